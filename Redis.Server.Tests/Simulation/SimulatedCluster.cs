@@ -30,14 +30,14 @@ internal sealed class SimulatedCluster : SimulatedWorld
     /// <summary>What backup-to stands for, on nodes without a store of their own.</summary>
     public SimulatedStore Store { get; } = new();
 
-    /// <summary>The group version beyond which no leader goes, as while a member runs an older release.</summary>
+    /// <summary>The raft.max-group-version of all nodes. It also stands for a member of an older release.</summary>
     public int VersionLimit
     {
         get;
         set
         {
             field = value;
-            _nodes.FindAll(node => node.IsUp).ForEach(node => node.Server.Host.Upgrade.Limit = value);
+            _nodes.FindAll(node => node.IsUp).ForEach(node => node.ApplyVersionLimit());
         }
     } = Redis.Server.Engine.Formats.GroupVersion.Newest;
 

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
 using Raft.Storage.Holds;
+using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -122,6 +123,8 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
 
     private SimulatedCluster Cluster => (SimulatedCluster)World;
 
+    private int VersionLimit => Cluster.VersionLimit < GroupVersion.Newest ? Cluster.VersionLimit : 0;
+
     protected override RaftLog? Log => Server.Host.Startup.Files?.Log;
 
     protected override void Launch(SimulatedProcess process)
@@ -138,7 +141,6 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
             _options.Raft.RecentChangeBits = Cluster.Settings.RecentChangeBits ?? _options.Raft.RecentChangeBits;
             Store.Attach(_options);
             _server = new Node(_options, new NodeLogger(Cluster, this, process), sink: null);
-            _server.Host.Upgrade.Limit = Cluster.VersionLimit;
             _server.Host.ApplyLoop.ScriptAnswers.Overdue += what =>
             {
                 Past.Note(Condition.ScriptOverdue);
@@ -162,6 +164,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     public void Stop() => Post(() => _stopRequested.TrySetResult());
 
     public void Dispose() => Crash();
+
+    /// <summary>Sets the cluster's limit at once, also while the node is paused.</summary>
+    public void ApplyVersionLimit() => _options!.Table.Find("raft.max-group-version")!.Set([$"{VersionLimit}"]);
 
     /// <summary>Opens a client connection.</summary>
     public SimulatedClient Connect() => new(Cluster, this);
@@ -273,6 +278,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
         string line = $"--bind {Host} --protected-mode no --raft.addr {Address} "
             + $"--raft.id {(Id <= Cluster.Settings.Nodes ? Id : 0)} "
             + (founders.Any() ? $"--raft.bootstrap {string.Join(',', founders)} " : "")
+            + (VersionLimit > 0 ? $"--raft.max-group-version {VersionLimit} " : "")
             + $"--raft.election-timeout {election} "
             + $"--raft.request-timeout {election / 5} --raft.periodic-interval {election / 10} "
             + $"{Cluster.Settings.Options} {Cluster.Options} {Options}";

@@ -5,7 +5,8 @@ namespace Redis.Server.Replica;
 /// <summary>
 /// Completes a rolling upgrade. New behavior stays disabled until the group version (the feature level that all members
 /// of the Raft group support) allows it. Once all members have announced support for a higher version, the leader
-/// raises the group version with a log entry.
+/// raises the group version with a log entry. That ends the chance of a rollback, so raft.max-group-version can
+/// defer it.
 /// </summary>
 internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, PeerMesh mesh, ServerOptions options)
 {
@@ -14,26 +15,42 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
 
     public int Proposed => Volatile.Read(ref _proposed);
 
-    /// <summary>The highest version to propose. The simulator lowers it, as an older member would.</summary>
-    public int Limit { get; set; } = GroupVersion.Newest;
+    /// <summary>
+    /// Whether all members support a higher version than the group has, and this node's limit forbids it. Thread-safe.
+    /// </summary>
+    public bool IsDeferred => Limit <= context.Version && context.Version < CommonVersion;
 
-    /// <summary>Proposes an increase if all members support one. Thread-safe.</summary>
+    /// <summary>Forwarding needs <see cref="GroupVersion.OldestPeer"/>, so no limit keeps a group below it.</summary>
+    private int Limit => Math.Max(options.Raft.MaxGroupVersion ?? GroupVersion.Newest, GroupVersion.OldestPeer);
+
+    /// <summary>The highest version that all members support.</summary>
+    private int CommonVersion
+    {
+        get
+        {
+            int common = mesh.Links.Aggregate(GroupVersion.Newest, (least, link) => Math.Min(least, link.Version));
+
+            // A member that was never reached has version 0 here, but supports what every peer must.
+            return Math.Max(common, GroupVersion.OldestPeer);
+        }
+    }
+
+    /// <summary>Proposes an increase if all members support one, and the limit allows it. Thread-safe.</summary>
     public void ProposeIfDue()
     {
         if (context.Version >= GroupVersion.Newest || consensus.State.Role != Raft.Core.RaftRole.Leader)
             return;
 
-        // Find the highest version that all members support. A member that was never reached has version 0 here. Such a
-        // member is assumed to support the oldest version that a peer may have.
-        int common = mesh.Links.Aggregate(GroupVersion.Newest, (least, link) => Math.Min(least, link.Version));
-        common = Math.Max(common, GroupVersion.OldestPeer);
-        common = Math.Min(common, Limit);
+        int target = Math.Min(CommonVersion, Limit);
         int before = Volatile.Read(ref _proposed);
-        if (common > consensus.Group.Version && Interlocked.CompareExchange(ref _proposed, common, before) == before
-            && !consensus.ProposeAsLeader(EntryOf(common), OnResolved))
-        {
+        if (target <= consensus.Group.Version)
+            return;
+
+        if (Interlocked.CompareExchange(ref _proposed, target, before) != before)
+            return; // another thread proposes it
+
+        if (!consensus.ProposeAsLeader(EntryOf(target), OnResolved))
             Volatile.Write(ref _proposed, 0);
-        }
     }
 
     private byte[] EntryOf(int version) =>

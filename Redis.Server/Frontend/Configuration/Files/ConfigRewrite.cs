@@ -52,6 +52,8 @@ internal static class ConfigRewrite
             Option? option = directive.HasUnbalancedQuotes ? null : table.Find(directive.Name);
             if (userLines is not null && directive.Is("user"))
                 continue;
+            if (option is { IsDefault: true } && option.Has(OptionFlags.OmittedIfDefault))
+                continue;
             if (option is null || kept?.Contains(option) == true)
                 lines.Add(line);
             else if (written.Add(option))

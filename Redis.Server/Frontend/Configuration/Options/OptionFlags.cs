@@ -44,4 +44,9 @@ internal enum OptionFlags
 
     /// <summary>At startup each directive adds its words to those before, and an empty one clears them.</summary>
     Cumulative = 2048,
+
+    /// <summary>
+    /// CONFIG REWRITE deletes the option's line if it has its default, so that an earlier release can read the file.
+    /// </summary>
+    OmittedIfDefault = 4096,
 }

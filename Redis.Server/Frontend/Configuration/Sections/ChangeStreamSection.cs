@@ -42,7 +42,8 @@ internal sealed class ChangeStreamSection(OptionTable table)
 
         string? reason = context.State.Slots is not null ? NeedsOneGroup
             : table.IsMember && context.Version < GroupVersion.ChangeStream
-                ? "all nodes must first be upgraded to release 0.8.0 or later"
+                ? "the group must first be upgraded to version 9, which needs release 0.8.0 or later on all nodes, "
+                    + "and no lower raft.max-group-version"
             : context.Databases[0].Peek(ByteText.Encode(key)).Type is not (RedisType.None or RedisType.Stream)
                 ? "that key of database 0 holds a value that is not a stream"
             : null;

@@ -24,7 +24,7 @@ internal sealed class RaftSection(OptionTable table)
     private readonly WordsOption _bootstrap = table.Add(new WordsOption(
         "raft.bootstrap", [], ',', "host:port,host:port,... | host:port/nodes",
         OptionFlags.Immutable | OptionFlags.NotInRedis,
-        "Nodes that form a cluster by themselves, the same on each of them: a list, or one name of all and how many there must be; empty: use RAFT.CLUSTER INIT and JOIN.",
+        "Nodes that form a cluster by themselves, the same on each of them: a list of addresses, or a DNS name that resolves to all nodes, followed by their number; empty: use RAFT.CLUSTER INIT and JOIN.",
         CheckBootstrap));
 
     /// <summary>
@@ -110,6 +110,14 @@ internal sealed class RaftSection(OptionTable table)
         "Replace a leader that answers clearly more slowly than the other voters; the same on all nodes."));
 
     public bool ReplaceSlowLeader => _replaceSlowLeader.Value;
+
+    private readonly IntegerOption _maxGroupVersion = table.Add(new IntegerOption(
+        "raft.max-group-version", 0, 0, int.MaxValue, "", OptionFlags.NotInRedis | OptionFlags.OmittedIfDefault,
+        "While this node leads, the group version does not rise above this, so that an upgrade can be rolled back. "
+            + "Set it on all nodes. 0: no limit."));
+
+    /// <summary>The highest group version that this node proposes; null if there is no limit.</summary>
+    public int? MaxGroupVersion => _maxGroupVersion.Value == 0 ? null : (int)_maxGroupVersion.Value;
 
     private readonly IntegerOption _responseTimeout = table.Add(Milliseconds(
         "raft.response-timeout", 1000, "How long another node may take to answer before the connection is replaced."));

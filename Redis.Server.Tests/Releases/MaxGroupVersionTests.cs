@@ -1,0 +1,84 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Releases;
+
+/// <summary>raft.max-group-version keeps a group at its version until the operator lifts the limit.</summary>
+internal sealed class MaxGroupVersionTests : FreshSimulation
+{
+    private const string Option = "raft.max-group-version";
+    private const int Previous = GroupVersion.Newest - 1;
+
+    [Test]
+    public void TheLimit_OutlastsElectionsAndRestarts_UntilItIsLifted()
+    {
+        Form(Previous);
+        Cluster.Leader.Restart();
+        AssertVersion(Previous);
+        Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Does.Contain(Option));
+
+        Assert.That(Cluster.Leader.Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));
+
+        AssertVersion(GroupVersion.Newest);
+        Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void ANodeWithoutTheLimit_RaisesTheVersion_OnlyOnceItLeads()
+    {
+        Form(Previous);
+        Cluster[2].Call($"CONFIG SET {Option} 0");
+        AssertVersion(Previous);
+
+        Assert.That(Cluster[1].Call("RAFT.TRANSFER_LEADER 2"), Is.EqualTo("OK"));
+
+        AssertVersion(GroupVersion.Newest);
+    }
+
+    [TestCase(1, Previous - 1)]
+    [TestCase(Previous, Previous)]
+    [TestCase(GroupVersion.Newest + 1, GroupVersion.Newest)]
+    public void AChangedLimit_NeverLowersTheVersion_OrExceedsTheRelease(int limit, int expected)
+    {
+        Form(Previous - 1);
+
+        Assert.That(Cluster[1].Call($"CONFIG SET {Option} {limit}"), Is.EqualTo("OK"));
+
+        AssertVersion(expected);
+    }
+
+    [Test]
+    public void ANewCluster_ForwardsWrites_WhateverItsLimit()
+    {
+        Form(GroupVersion.OldestPeer, $"--{Option} 1");
+
+        Assert.That(Cluster[2].Call("INCR count"), Is.EqualTo("1"));
+    }
+
+    [Test]
+    public void ConfigRewrite_StoresALimit_AndLeavesNoLineOfALiftedOne()
+    {
+        OptionTable table = CommandLine.Parse(ModuleList.All, [$"--{Option}", "8"], TextReader.Null).Table;
+        string file = ConfigRewrite.Rewrite("port 6379\n", table);
+        Assert.That(file, Does.Contain($"{Option} 8"));
+
+        table.Set([(Option, "0")]);
+
+        Assert.That(ConfigRewrite.Rewrite(file, table), Does.Contain("port 6379").And.Not.Contain(Option));
+    }
+
+    private void Form(int version, string options = "")
+    {
+        Cluster = new SimulatedCluster(new ClusterSettings()) { VersionLimit = version, Options = options };
+        Cluster.Form();
+    }
+
+    private void AssertVersion(int expected)
+    {
+        Cluster.Converge();
+        Cluster.RunFor(Cluster.Settings.ElectionTimeout * 2);
+        Assert.That(Cluster.Nodes.Select(node => node.Server.Host.GroupVersion), Is.All.EqualTo(expected));
+    }
+}
