@@ -12,6 +12,9 @@ namespace Raft.Core.Tests.Embedding;
 /// A counter that was compiled against an earlier release runs on today's assemblies without being compiled again,
 /// backups included. The release is built from the repository's history and kept for the next run.
 /// </summary>
+/// <param name="release">The commit of that release.</param>
+/// <param name="kind">The counter's state machine.</param>
+/// <param name="refusal">What the release prints in an upgraded directory; null if it has today's protocol.</param>
 [Category("Long")]
 [TestFixture("238df452", "bytes", "Start the newer version", Category = "Nightly")]
 [TestFixture("b567e63b", "typed", "Start the newer release", Category = "Nightly")]
@@ -22,9 +25,11 @@ namespace Raft.Core.Tests.Embedding;
 [TestFixture("1fcecc38", "dictionary", "Start the newer release", Category = "Nightly")]
 [TestFixture("e2c6eb50", "typed", "Start the newer release", Category = "Nightly")]
 [TestFixture("e2c6eb50", "dictionary", "Start the newer release", Category = "Nightly")]
-[TestFixture("d11294ae", "typed", "Start the newer release")]
+[TestFixture("d11294ae", "typed", "Start the newer release", Category = "Nightly")]
 [TestFixture("d11294ae", "dictionary", "Start the newer release", Category = "Nightly")]
-public sealed class PackageUpgradeTests(string release, string kind, string refusal)
+[TestFixture("8ba5686f", "typed", null)]
+[TestFixture("8ba5686f", "dictionary", null, Category = "Nightly")]
+public sealed class PackageUpgradeTests(string release, string kind, string? refusal)
 {
     // The typed state has a cache, and snapshots are frequent, so that each release reads those of the other.
     private const string TypedProgram = """
@@ -114,6 +119,19 @@ public sealed class PackageUpgradeTests(string release, string kind, string refu
 
         string metadata = Path.Combine(directory[$"node-{addresses[2].Split(':')[1]}"], MetadataFile.FileName);
         await TestCluster.UntilAsync(() => RequiredProtocol(metadata) == NodeCodec.Version);
+        if (refusal is null)
+        {
+            AddAtEachNode();
+            AssertRestored(from: 2, by: old);
+            for (int node = 0; node < 3; node++)
+            {
+                counter.Start(node, old);
+                AddAtEachNode();
+            }
+
+            return;
+        }
+
         counter.Kill(2);
         (int exitCode, string output) = await RunAsync(directory.Path, "dotnet", old, addresses[2]);
         Assert.That(exitCode, Is.Not.Zero);

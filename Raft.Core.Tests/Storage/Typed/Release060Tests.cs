@@ -69,8 +69,6 @@ public sealed class Release060Tests() : StoredRelease("e2c6eb50")
         Assert.That(await tally.ReadAsync(sum => sum), Is.EqualTo(7));
     }
 
-    private static Guid Token(int n) => new($"00000000-0000-0000-0000-{n:000000000000}");
-
     private sealed class Fee(int amount)
     {
         public static readonly Fee None = new(0), Usual = new(7);

@@ -76,8 +76,6 @@ public sealed class Release070Tests() : StoredRelease("d11294ae")
         }
     }
 
-    private static Guid Token(int n) => new($"00000000-0000-0000-0000-{n:000000000000}");
-
     private static int VersionOf(int n) => n <= 10 ? 0 : n <= 20 ? 1 : 3;
 
     private static Booking Book(int n, int version) => new(n, version, (100L * n) + (version * version));

@@ -23,12 +23,16 @@ public abstract class StoredRelease(string commit)
     [OneTimeTearDown]
     public void Delete() => _directory.Dispose();
 
+    protected static Guid Token(int n) => new($"00000000-0000-0000-0000-{n:000000000000}");
+
     protected string PathOf(string name) => Path.Combine(_directory["library"], name);
 
     protected Task<RaftTestCluster<T>> OpenAsync<T>(
-        string name, int firstPort, Func<int, IStateMachine<T>> create, int nodes = 3, int version = 0)
+        string name, int firstPort, Func<int, IStateMachine<T>> create, int nodes = 3, int version = 0,
+        Func<int, RaftNodeOptions, RaftNodeOptions>? adjust = null)
     {
-        return RaftTestCluster.StartAsync(nodes, create, options => options with
+        adjust ??= (_, options) => options;
+        return RaftTestCluster.StartAsync(nodes, create, options => adjust(IndexOf(options), options with
         {
             ClusterName = name,
             ApplicationVersion = version,
@@ -38,9 +42,11 @@ public abstract class StoredRelease(string commit)
             Disk = null,
             TimeProvider = new ShiftedTime(),
             DigestInterval = TimeSpan.Zero, // the final check would replay a log whose beginning it has not seen
-        });
+        }));
 
-        int PortOf(RaftNodeOptions options) => firstPort + options.Members.ToList().IndexOf(options.Address);
+        int PortOf(RaftNodeOptions options) => firstPort + IndexOf(options);
+
+        static int IndexOf(RaftNodeOptions options) => options.Members.ToList().IndexOf(options.Address);
     }
 
     /// <summary>Stays five minutes after the data was written, so that no timer fires and no token expires.</summary>

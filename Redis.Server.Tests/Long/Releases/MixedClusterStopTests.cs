@@ -9,7 +9,8 @@ namespace Redis.Server.Tests.Releases;
 [TestFixture("3c98f16b", Category = "Nightly")]
 [TestFixture("1fcecc38", Category = "Nightly")]
 [TestFixture("e2c6eb50", Category = "Nightly")]
-[TestFixture("d11294ae")]
+[TestFixture("d11294ae", Category = "Nightly")]
+[TestFixture("8ba5686f")]
 [Category("Long")]
 internal sealed class MixedClusterStopTests(string release) : RollingUpgrade(release)
 {

@@ -18,6 +18,7 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
     private const string DigestOf050 = "+5888a62685cdd201995409b68be2922b0e2f402a";
     private const string DigestOf060 = "+17b72ac696e84abd4bffaf3d0e09651098e12fad";
     private const string DigestOf070 = "+8725da0bee39bbc8fb539bc6b8da977a56e32cb2";
+    private const string DigestOf080 = "+0281f4b2dcc443d0c2648c99542bb00788eff3d7";
     private const string Known = "7b0b00926452febb629166835c95133343f15b42";
 
     private static readonly (string Command, string Reply)[] Reads =
@@ -116,6 +117,23 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
         ("RAFT.ONCE eight-log INCR v8:visits", ":2"),
     ];
 
+    private static readonly (string Command, string Reply)[] ReadsOf080 =
+    [
+        ("DBSIZE", ":883"),
+        ("LLEN v9:log:times", ":601"),
+        ("LINDEX v9:log:times 0", "$1798762117510750"),
+        ("LINDEX v9:log:times -1", "$1798762117851670"),
+        ("XLEN v9:log:short", ":20"),
+        ("XLEN v9:log:nodes", ":705"),
+        ("XLEN v9:log:bytes", ":1311"),
+        ("XLEN v9:log:stalled", ":5"),
+        ("XLEN v9:changes", ":212"),
+        ("GET v9:log:full", "$63"),
+        ("CONFIG GET change-stream", "[$change-stream, $v9:changes]"),
+        ("RAFT.ONCE nine-snap INCR v9:visits", ":1"),
+        ("RAFT.ONCE nine-log INCR v9:visits", ":2"),
+    ];
+
     [TestCase("5397305", "af96c09d26cc103ca4e8dfd65b3ba69e7df7b6a2", false)]
     [TestCase("9b962ff", "9a54c48c06a105a469f109b567095ffa61a85a5e", true)]
     [TestCase("238df452", "edd10ecfba75eddcbee1b9fcecd8d3d156ad3e0d", true)]
@@ -188,9 +206,31 @@ internal sealed class ReleaseTests() : FreshCluster(0, [.. TestCluster.ProductTi
 
     /// <summary>Upgraded once more. The log has scripts that store TIME, and a learner that joins and leaves.</summary>
     [Test]
-    [Category("Smoke")]
     public Task TheLogOfRelease070_ReplaysToTheSameResults() =>
         AssertReplayAsync("d11294ae", DigestOf070, ReadsOf070, "v8:none");
+
+    /// <summary>Upgraded once more. The replay must record, order and trim the stream of changes alike.</summary>
+    [Test]
+    [Category("Smoke")]
+    public Task TheLogOfRelease080_ReplaysToTheSameResults() =>
+        AssertReplayAsync("8ba5686f", DigestOf080, ReadsOf080, "v9:none");
+
+    [Test]
+    public async Task TheArchiveOfRelease080_IsRestored_WithAResetInItsStreamOfChanges()
+    {
+        await UnpackAsync("8ba5686f");
+        TestNode node = await Cluster.AddAsync("--once-retention", "1000000000");
+
+        await Tool.RunAsync(ExitCode.Success, "restore",
+            node.Address, "--from", Path.Combine(Cluster.Root, "backups"), "--until", "latest");
+
+        using TestClient client = await node.ConnectAsync();
+        Reply last = (await client.CallAsync("XREVRANGE", "v9:changes", "+", "-", "COUNT", "1")).Elements[0];
+        Assert.That(ReplyText.Of(last), Does.Contain("$reset"));
+        await client.CallAsync("XDEL", "v9:changes", last.Elements[0].AsString);
+        foreach ((string command, string reply) in ReadsOf080)
+            Assert.That(await client.AskAsync(command.Split(' ')), Is.EqualTo(reply), command);
+    }
 
     [TestCase("3c98f16b", DigestOf040, "630", 61, "v5:last")]
     [TestCase("1fcecc38", DigestOf050, "857", 78, "v6:last")]

@@ -30,32 +30,33 @@ internal abstract class RollingUpgrade(string release)
         Cluster?.Dispose();
     }
 
-    protected async Task ReplaceAsync(WriteLoad load, TestNode node, string? program)
+    public static async Task ReplaceAsync(
+        TestCluster cluster, WriteLoad load, TestNode node, string? program, params string[] options)
     {
         await node.TerminateAsync();
         node.Program = program;
         await load.ProgressAsync(20); // CleanStopTests bounds the pause, in simulated time
-        node.Start();
+        node.Start(options);
         await node.ReadyAsync();
-        await Cluster.SettledAsync();
+        await cluster.SettledAsync();
     }
 
-    protected static async Task<long> VersionAsync(TestNode node) =>
+    public static async Task<long> VersionAsync(TestNode node) =>
         (await node.InfoAsync()).Number("raft_group_version");
 
     /// <summary>All nodes hold each acknowledged write, and are equal once the load pauses.</summary>
-    protected async Task AssertEqualAsync(WriteLoad load)
+    public static async Task AssertEqualAsync(TestCluster cluster, WriteLoad load)
     {
         WriteLoad.Acknowledgements acknowledged = load.Snapshot();
-        await Cluster.SettledAsync();
-        foreach (TestNode node in Cluster.Nodes)
+        await cluster.SettledAsync();
+        foreach (TestNode node in cluster.Nodes)
             await acknowledged.AssertHeldByAsync(node);
         await Eventually.TrueAsync("equal digests", async () =>
         {
-            using TestClient leader = await (await Cluster.LeaderAsync()).ConnectAsync();
+            using TestClient leader = await (await cluster.LeaderAsync()).ConnectAsync();
             await leader.AskAsync("CLIENT", "PAUSE", "30000", "WRITE");
-            await Cluster.SettledAsync();
-            string[] digests = await Task.WhenAll(Cluster.Nodes.Select(node => node.DigestAsync()));
+            await cluster.SettledAsync();
+            string[] digests = await Task.WhenAll(cluster.Nodes.Select(node => node.DigestAsync()));
             await leader.AskAsync("CLIENT", "UNPAUSE");
             return digests.Distinct().Count() == 1;
         });

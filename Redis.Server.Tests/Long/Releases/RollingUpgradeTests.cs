@@ -13,7 +13,8 @@ namespace Redis.Server.Tests.Releases;
 [TestFixture("3c98f16b", 5, Category = "Nightly")]
 [TestFixture("1fcecc38", 6, Category = "Nightly")]
 [TestFixture("e2c6eb50", 7, Category = "Nightly")]
-[TestFixture("d11294ae", 8)]
+[TestFixture("d11294ae", 8, Category = "Nightly")]
+[TestFixture("8ba5686f", 9)]
 internal sealed class RollingUpgradeTests(string release, int version) : RollingUpgrade(release)
 {
     private int _round;
@@ -30,25 +31,25 @@ internal sealed class RollingUpgradeTests(string release, int version) : Rolling
         await load.ProgressAsync(100);
         await application.ProgressAsync();
 
-        await ReplaceAsync(load, nodes[1], program: null);
+        await ReplaceAsync(Cluster, load, nodes[1], program: null);
         foreach (TestNode leader in nodes[..2])
         {
             await UseEveryNodeAsync(load, leader);
             await application.ProgressAsync();
             await RunGeneratedCommandsAsync(upgraded: nodes[1], earlier: nodes[2]);
-            await AssertEqualAsync(load);
+            await AssertEqualAsync(Cluster, load);
         }
 
         Assert.That(await VersionAsync(nodes[1]), Is.EqualTo(version));
 
         // The earlier release starts from a snapshot of this one.
         Assert.That(await nodes[1].AskAsync("RAFT.DEBUG", "COMPACT"), Is.EqualTo("+OK"));
-        await ReplaceAsync(load, nodes[1], Earlier);
-        await AssertEqualAsync(load);
+        await ReplaceAsync(Cluster, load, nodes[1], Earlier);
+        await AssertEqualAsync(Cluster, load);
 
         foreach (TestNode node in nodes)
         {
-            await ReplaceAsync(load, node, program: null);
+            await ReplaceAsync(Cluster, load, node, program: null);
             await application.ProgressAsync();
         }
 
@@ -92,7 +93,7 @@ internal sealed class RollingUpgradeTests(string release, int version) : Rolling
         foreach (TestNode node in Cluster.Nodes)
             await UseAsync(node, other: Cluster.Nodes.First(other => other != node));
 
-        await AssertEqualAsync(load);
+        await AssertEqualAsync(Cluster, load);
     }
 
     private async Task UseAsync(TestNode node, TestNode other)

@@ -22,8 +22,8 @@ internal sealed class UpgradeTests(string release) : RollingUpgrade(release)
         await node.PrintedAsync("upgrade one release at a time (up to 0.3.0 first), or stop all nodes");
         await load.ProgressAsync(100);
 
-        await ReplaceAsync(load, node, Earlier);
-        await AssertEqualAsync(load);
+        await ReplaceAsync(Cluster, load, node, Earlier);
+        await AssertEqualAsync(Cluster, load);
     }
 
     [Test]

@@ -21,10 +21,10 @@ internal sealed class WriteLoad : IAsyncDisposable
     private readonly Task[] _running;
     private int _acknowledged;
 
-    public WriteLoad(TestCluster cluster, int writers)
+    public WriteLoad(TestCluster cluster, int writers, string keyPrefix = "")
     {
         _cluster = cluster;
-        _writers = [.. Enumerable.Range(0, writers).Select(number => new Writer(number))];
+        _writers = [.. Enumerable.Range(0, writers).Select(number => new Writer(number, keyPrefix))];
         _running = [.. _writers.Select(writer => Task.Run(() => RunAsync(writer)))];
     }
 
@@ -146,19 +146,19 @@ internal sealed class WriteLoad : IAsyncDisposable
     }
 
     /// <summary>One client's numbers.</summary>
-    internal sealed class Writer(int number)
+    internal sealed class Writer(int number, string keyPrefix)
     {
         private readonly List<int> _keys = [];
         private readonly List<int> _elements = [];
 
         public int Number => number;
 
-        public string List => $"load:{number}";
+        public string List => $"{keyPrefix}load:{number}";
 
         /// <summary>The first number not yet tried.</summary>
         public int Next { get; set; }
 
-        public string KeyOf(int n) => $"load:{number}:{n}";
+        public string KeyOf(int n) => $"{List}:{n}";
 
         public void Acknowledge(int n, bool isKey)
         {

@@ -15,7 +15,7 @@ namespace Redis.Server.Tests.Documents.Walks.Production;
 [UnsupportedOSPlatform("windows")]
 internal sealed class EarlierClusterWalkTests
 {
-    private const string PreviousRelease = "d11294ae", Edit = "# edited by the operator";
+    private const string PreviousRelease = "8ba5686f", Edit = "# edited by the operator";
 
     [Test]
     public async Task ThePreviousRelease_IsUpgraded_WithARollback()
@@ -37,10 +37,13 @@ internal sealed class EarlierClusterWalkTests
             $"test -z \"$(grep -L '{Edit}' haproxy.cfg admin.sh redis-raft-production.conf)\"");
         int leader = await cluster.LeaderAsync();
         int[] order = [.. Nodes.OrderBy(node => node == leader)];
-        await InstallAsync(order[0], isRollback: false);
-        await InstallAsync(order[0], isRollback: true);
         foreach (int node in order)
             await InstallAsync(node, isRollback: false);
+
+        // The previous release does not start with this option, so the rollback must remove it.
+        await cluster.RunOnAsync($"node{leader}", "echo raft.max-group-version 9 >> /etc/redis-raft/redis-raft.conf");
+        await InstallAsync(leader, isRollback: true);
+        await InstallAsync(leader, isRollback: false);
 
         await cluster.ExpectAsync("redis-cli -h node1.example INFO raft", page.Inline(section, "raft_group_version"));
         await cluster.FollowAsync(page.Steps(section, "mv haproxy"));
@@ -50,9 +53,8 @@ internal sealed class EarlierClusterWalkTests
 
         async Task InstallAsync(int node, bool isRollback)
         {
-            await cluster.FollowAsync(page.Steps(section, "redis-raft-server status").Select(step =>
-                step.With("node2", $"node{node}").With("scp /usr/local/bin/redis-raft-server",
-                    isRollback ? "scp previous" : "scp /usr/local/bin/redis-raft-server")));
+            await cluster.FollowAsync(page.Steps(isRollback ? "Roll back" : section, "redis-raft-server status")
+                .Select(step => step.With("node2", $"node{node}")));
             await cluster.SettleAsync();
             await cluster.Ledger.ProgressAsync();
             Assert.That((await cluster.RunAsync($"redis-cli -h node{node}.example INFO server", isQuiet: true))
