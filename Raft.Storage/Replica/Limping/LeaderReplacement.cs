@@ -58,10 +58,14 @@ internal sealed class LeaderReplacement
     public ReplacementStage Stage { get; private set; }
 
     /// <summary>Whether the followers have begun to elect a successor for <see cref="Leader"/>.</summary>
-    public bool IsOverruled { get; private set; }
+    public bool IsElectionForced { get; private set; }
 
     /// <summary>Whether a verdict stands, so that the measuring must go on.</summary>
     public bool IsPending => _slowSince is not null || Stage != ReplacementStage.None;
+
+    public bool IsUnderWay => Stage != ReplacementStage.None;
+
+    public bool Ignores(int node) => Stage == ReplacementStage.Election && node == Leader;
 
     public void OnStateChanged(long term, int leader, TimeSpan now)
     {
@@ -73,34 +77,40 @@ internal sealed class LeaderReplacement
 
         bool wasSlow = now - _lastSlowAt < ElectionTime;
         (Deposed, Doublings) = wasSlow ? (Leader, Doublings + 1) : (0, 0);
-        (_term, Leader, _ledSince, _lastSlowAt, _failedAttempts, IsOverruled) = (term, leader, now, null, 0, false);
+        _term = term;
+        Leader = leader;
+        _ledSince = now;
+        _lastSlowAt = null;
+        _failedAttempts = 0;
+        IsElectionForced = false;
     }
 
     /// <summary>Advances with the latest verdicts.</summary>
     /// <param name="verdict">What the majority finds.</param>
+    /// <param name="term">This member's term.</param>
     /// <param name="electionTimeout">Raft's setting.</param>
     /// <param name="now">The time.</param>
-    public void Update(LeaderVerdict verdict, TimeSpan electionTimeout, TimeSpan now)
+    public void Update(LimpVerdict verdict, long term, TimeSpan electionTimeout, TimeSpan now)
     {
-        bool isSlow = verdict.IsSlow && verdict.Term == _term;
+        bool isSlow = verdict.ShouldReplaceLeader && term == _term;
         _lastSlowAt = isSlow ? now : _lastSlowAt;
         if (Stage != ReplacementStage.None)
         {
-            Continue(isSlow && verdict.MayElect, now);
+            Continue(isSlow && verdict.MayForceElection, now);
             return;
         }
 
         _slowSince = isSlow ? _slowSince ?? now : null;
-        IsOverruled &= now - _lastSlowAt < ElectionTime;
-        bool hasHelped = verdict.IsDeposedSlow && _lastSlowAt is null && now - _ledSince >= ProofTime;
+        IsElectionForced &= now - _lastSlowAt < ElectionTime;
+        bool hasHelped = verdict.IsDeposedLeaderSlow && _lastSlowAt is null && now - _ledSince >= ProofTime;
         if (hasHelped || now - (_lastSlowAt ?? _ledSince) >= ResetTime)
             (Doublings, _failedAttempts) = (0, 0);
 
-        // The verdict itself took one spell.
-        TimeSpan wait = LateEchoes.MinSpell * (1 << Math.Min(Doublings + _failedAttempts, MaxDoublings));
-        if (now - _slowSince >= wait - LateEchoes.MinSpell && now - _ledSince >= wait)
+        // The verdict itself took one streak.
+        TimeSpan wait = Thresholds.MinStreak * (1 << Math.Min(Doublings + _failedAttempts, MaxDoublings));
+        if (now - _slowSince >= wait - Thresholds.MinStreak && now - _ledSince >= wait)
         {
-            TimeSpan election = now + verdict.WorkLimit + HandOverTime;
+            TimeSpan election = now + verdict.LeadersWorkLimit + HandOverTime;
             (Stage, _attempt) = (ReplacementStage.HandOver, (election, election + (3 * electionTimeout)));
         }
     }
@@ -114,16 +124,7 @@ internal sealed class LeaderReplacement
         }
         else if (now >= _attempt.Election && mayElect)
         {
-            (Stage, IsOverruled) = (ReplacementStage.Election, true);
+            (Stage, IsElectionForced) = (ReplacementStage.Election, true);
         }
     }
 }
-
-/// <summary>What a majority of the voters finds about the leader.</summary>
-/// <param name="Term">This member's term.</param>
-/// <param name="IsSlow">Whether the leader is slow, and one of that majority could succeed it.</param>
-/// <param name="IsDeposedSlow">Whether <see cref="LeaderReplacement.Deposed"/> is slow.</param>
-/// <param name="MayElect">Whether the followers could elect a successor without the leader's help.</param>
-/// <param name="WorkLimit">How long the leader may need to end its leader work.</param>
-internal readonly record struct LeaderVerdict(
-    long Term, bool IsSlow, bool IsDeposedSlow = false, bool MayElect = true, TimeSpan WorkLimit = default);

@@ -1,128 +1,77 @@
-using Raft.Core;
-
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Finds the members that answer this one clearly later than the other voters do. An echo goes to all members at the
-/// same moment, which cancels this member's own delays and those that all share.
+/// Tracks the echoes in flight, and decides for each which peers have answered clearly later than the other voters.
+/// An echo goes to all peers at the same moment, which cancels this member's own delays and those that all share.
+/// This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// A member is compared with its rivals: the voters other than itself and this member. As many of them must be faster
-/// as this member would need for a majority. Four things excuse a delay, because another leader would not cure it or
-/// the operator has chosen it: the member's usual distance, the bytes that it has delivered meanwhile, the load on its
-/// processor, and a member that it helps to catch up. This class has no clock and sends nothing.
+/// Four delays are allowed for, because another leader would not cure them or the operator has chosen them: the peer's
+/// usual distance, the load on its processor, a member that it helps to catch up, and the data that it has delivered
+/// ahead of its answer. To learn how long the other voters would need for that data, an occasional echo asks them for a
+/// padded reply.
 /// </remarks>
-internal sealed class PeerComparison
+internal sealed class PeerComparison(EchoPeers peers)
 {
-    // An answer is late after twice the time of the rivals, plus the margin.
-    private const double TimeFactor = 2;
+    // Less data ahead of an answer cannot explain its delay, and so is no reason to ask for padding.
+    private const int MinBacklogBytes = EchoCodec.PaddingBytes / 4;
 
-    // The usual round trip is a minimum, and long links have jitter.
-    private const double DistanceFactor = 1.5;
-
-    // A member must be late this many times as often as its rivals.
-    private const double ShareFactor = 4;
-
-    // A single stumble counts for about ten seconds.
-    private const double OneStumble = 0.7, SomeStumbles = 1.5, ManyStumbles = 4.5;
-    private const double Mostly = 2.0 / 3, NearlyAlways = 0.95;
-
-    private static readonly TimeSpan Margin = TimeSpan.FromMilliseconds(20);
-
-    // Requests queue in a busy process. The excuse grows with the square of its load, up to this for a whole core.
-    private static readonly TimeSpan FullLoadExcuse = TimeSpan.FromMilliseconds(200);
-
-    // An echo is judged without its missing answers after this time, plus twice the longest usual round trip.
-    private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan MinEchoTimeout = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan PaddingInterval = TimeSpan.FromSeconds(2);
 
     private readonly Echo[] _echoes = new Echo[EchoPeer.Slots];
-    private readonly List<double> _ofRivals = [];
-    private long _sent;
-    private long _judged;
-    private TimeSpan? _paddedAt;
+    private long _sentCount;
+    private long _judgedCount;
+    private TimeSpan _nextPaddingAt = TimeSpan.MinValue;
     private bool _needsPadding;
 
-    /// <summary>The members that this one measures: all for a voter, and the voters for a learner.</summary>
-    public List<EchoPeer> Peers { get; } = [];
+    public bool HasEchoesInFlight => _judgedCount < _sentCount;
 
-    public int Voters { get; private set; }
+    private bool HasFreeSlot => _sentCount - _judgedCount < EchoPeer.Slots;
 
-    public int Majority => (Voters / 2) + 1;
-
-    public bool HasUnjudged => _judged < _sent;
-
-    public EchoPeer? Find(int id)
-    {
-        foreach (EchoPeer peer in Peers)
-        {
-            if (peer.Id == id)
-                return peer;
-        }
-
-        return null;
-    }
-
-    /// <summary>A member at a new address is measured anew, because its distance may have changed.</summary>
-    public void Configure(ClusterConfiguration members, int self)
-    {
-        bool isVoter = members.Find(self) is { IsVoter: true };
-        EchoPeer[] before = [.. Peers];
-        Voters = members.Members.Count(member => member.IsVoter);
-        Peers.Clear();
-        foreach (Member member in members.Members.Where(one => one.Id != self && (isVoter || one.IsVoter)))
-        {
-            Peers.Add(Array.Find(before, peer => peer.Id == member.Id && peer.Member.Address == member.Address)
-                ?? new EchoPeer(member));
-            Peers[^1].Member = member;
-        }
-    }
-
-    /// <summary>Begins an echo. The caller reports it to each peer with the returned slot.</summary>
+    /// <summary>Begins an echo, and returns its slot for <see cref="EchoPeer.OnEcho"/>.</summary>
     /// <param name="now">The time.</param>
     /// <param name="isPadded">Whether the peers that are not late are to pad their replies.</param>
     public int Begin(TimeSpan now, out bool isPadded)
     {
-        Invariant.Check(_sent - _judged < EchoPeer.Slots, "the oldest echo is judged before its slot is reused");
-        isPadded = _needsPadding && !(now - _paddedAt < PaddingInterval);
-        (_needsPadding, _paddedAt) = (false, isPadded ? now : _paddedAt);
-        int slot = SlotOf(_sent++);
+        Invariant.Check(HasFreeSlot, "the oldest echo is judged before its slot is reused");
+        isPadded = _needsPadding && now >= _nextPaddingAt;
+        _needsPadding = false;
+        if (isPadded)
+            _nextPaddingAt = now + PaddingInterval;
+
+        int slot = SlotOf(_sentCount);
         _echoes[slot] = new Echo(now, isPadded);
+        _sentCount++;
         return slot;
     }
 
     public void OnReply(EchoPeer peer, Echo echo, TimeSpan now)
     {
-        int? slot = null;
-        for (long number = _judged; number < _sent; number++)
-            slot = _echoes[SlotOf(number)].SentAt == echo.SentAt ? SlotOf(number) : slot;
-
-        // The reply may be meant for an earlier run of this node, whose clock was another.
+        // A time in the future is from an earlier run of this node, which had another clock.
         if (echo.SentAt <= now)
-            peer.OnReply(slot, now - echo.SentAt, echo.IsPadded);
+            peer.OnReply(FindSlot(echo), now - echo.SentAt, echo.IsPadded);
     }
 
-    /// <summary>Judges the echoes that are answered or overdue, and updates the peers' findings.</summary>
+    /// <summary>Judges the echoes that are answered or have timed out, and updates the peers' findings.</summary>
     public void Judge(TimeSpan now)
     {
-        for (; HasUnjudged && (_sent - _judged == EchoPeer.Slots || IsComplete(SlotOf(_judged), now)); _judged++)
+        while (HasEchoesInFlight)
         {
-            int slot = SlotOf(_judged);
-            if (_echoes[slot].IsPadded)
-                continue;
+            int oldest = SlotOf(_judgedCount);
+            if (HasFreeSlot && AwaitsReplies(oldest, now))
+                break;
 
-            TimeSpan sentAt = _echoes[slot].SentAt;
-            foreach (EchoPeer peer in Peers)
-            {
-                // A silent member is down, which elections deal with.
-                TimeSpan? took = peer.WasSent(slot) && peer.IsHeard(now) ? peer.Took(slot) ?? now - sentAt : null;
-                peer.Late.Add(took is not null && IsLate(peer, slot, now - sentAt), sentAt, took);
-            }
+            // Padded replies are slow on purpose.
+            if (!_echoes[oldest].IsPadded)
+                RecordLateAnswers(oldest, now);
+
+            _judgedCount++;
         }
 
-        foreach (EchoPeer peer in Peers)
+        foreach (EchoPeer peer in peers.All)
         {
-            peer.Finding = FindingOf(peer);
+            peer.Finding = PeerFindings.Of(peer, peers);
             if (peer.Finding == Finding.Slow)
                 peer.Late.OnFoundSlow();
         }
@@ -130,80 +79,99 @@ internal sealed class PeerComparison
 
     private static int SlotOf(long number) => (int)(number % EchoPeer.Slots);
 
-    private bool IsComplete(int slot, TimeSpan now)
+    private int? FindSlot(Echo echo)
     {
-        (bool isAnswered, TimeSpan farthest) = (true, TimeSpan.Zero);
-        foreach (EchoPeer peer in Peers)
+        for (long number = _sentCount - 1; number >= _judgedCount; number--)
         {
-            isAnswered &= !peer.WasSent(slot) || peer.Took(slot) is not null;
-            farthest = peer.Usual > farthest ? peer.Usual : farthest;
+            if (_echoes[SlotOf(number)].SentAt == echo.SentAt)
+                return SlotOf(number);
         }
 
-        return isAnswered || now - _echoes[slot].SentAt > Patience + (2 * farthest);
+        return null;
     }
 
-    private bool IsLate(EchoPeer peer, int slot, TimeSpan age)
+    private bool AwaitsReplies(int slot, TimeSpan now)
+    {
+        bool lacksReply = false;
+        TimeSpan longestRoundTrip = TimeSpan.Zero;
+        foreach (EchoPeer peer in peers.All)
+        {
+            lacksReply |= peer.OwesReply(slot);
+            if (peer.Distance.UsualRoundTrip > longestRoundTrip)
+                longestRoundTrip = peer.Distance.UsualRoundTrip;
+        }
+
+        TimeSpan timeout = MinEchoTimeout + (2 * longestRoundTrip);
+        return lacksReply && now - _echoes[slot].SentAt <= timeout;
+    }
+
+    private void RecordLateAnswers(int slot, TimeSpan now)
+    {
+        TimeSpan sentAt = _echoes[slot].SentAt;
+        foreach (EchoPeer peer in peers.All)
+        {
+            // A peer that is down is not late. Elections deal with it.
+            if (!peer.WasSent(slot) || !peer.IsUp(now))
+            {
+                peer.Late.Add(isLate: false, sentAt, roundTrip: null);
+                continue;
+            }
+
+            long backlogBytes = peer.BytesDuring(slot);
+            bool seemsLate = IsLate(peer, slot, backlogBytes: 0, now);
+            if (seemsLate && backlogBytes >= MinBacklogBytes)
+                _needsPadding = true;
+
+            bool isLate = seemsLate && IsLate(peer, slot, backlogBytes, now);
+            peer.Late.Add(isLate, sentAt, RoundTripSoFar(peer, slot, now));
+        }
+    }
+
+    /// <summary>Whether enough other voters would have answered much sooner behind the same backlog.</summary>
+    private bool IsLate(EchoPeer peer, int slot, long backlogBytes, TimeSpan now)
     {
         if (peer.Report.Has(EchoFlags.SendsCatchUp))
             return false;
 
-        double load = Math.Min(1, peer.Report.Load / 100.0);
-        double took = ((peer.Took(slot) ?? age) - Margin - (FullLoadExcuse * load * load)).Ticks;
-
-        // As the leader, a rival would have to send those bytes to every member.
-        long bytes = peer.BytesDuring(slot);
-        double paddings = (double)bytes * Peers.Count / EchoCodec.PaddingBytes;
-        if (took <= OfRivals(peer, (peer, slot, age, paddings: 0.0), Limit))
-            return false;
-
-        _needsPadding |= bytes >= EchoCodec.PaddingBytes / 4;
-        return took > OfRivals(peer, (peer, slot, age, paddings), Limit);
-
-        static double Limit(EchoPeer rival, (EchoPeer Peer, int SlotNumber, TimeSpan Age, double Paddings) echo) =>
-            (TimeFactor * (rival.Took(echo.SlotNumber) ?? echo.Age).Ticks)
-            + (TimeFactor * echo.Paddings * rival.PaddingTime.Ticks)
-            + (DistanceFactor * Math.Max(0, (echo.Peer.Usual - rival.Usual).Ticks));
-    }
-
-    private Finding FindingOf(EchoPeer peer)
-    {
-        LateEchoes late = peer.Late;
-        return late.IsPersistent && late.ShareOf(late.SpellLength) is var inSpell
-            && Exceeds(inSpell, late.SpellLength) && !MayBeSharedLoss(peer, inSpell) ? Finding.Slow
-            : peer.IsUnanswered ? Finding.Unanswered
-            : late.IsFrequent && Exceeds(late.Share, null) ? Finding.OftenLate
-            : Finding.Answers;
-
-        bool Exceeds(double share, int? echoes) => share >= OfRivals(peer, echoes, ShareToBeat);
-    }
-
-    /// <summary>
-    /// Followers send each other few packets, so a light loss on all links shows there as a single stumble at first.
-    /// </summary>
-    private bool MayBeSharedLoss(EchoPeer peer, double share) =>
-        share < Mostly && !peer.Report.Has(EchoFlags.IsStarved)
-        && OfRivals(peer, 0, static (rival, _) => rival.Late.Stumbles) > OneStumble;
-
-    /// <summary>
-    /// If all links lose packets, those of the leader stall most often, because they carry the most. So a rival that
-    /// stumbles now and then beats only a member that is nearly always late, and one that does so often beats none.
-    /// </summary>
-    private static double ShareToBeat(EchoPeer rival, int? echoes) =>
-        rival.IsUnanswered || rival.Late.Stumbles > ManyStumbles ? double.PositiveInfinity : Math.Max(
-            ShareFactor * rival.Late.UsualShare(echoes), rival.Late.Stumbles > SomeStumbles ? NearlyAlways : 0);
-
-    /// <summary>The least value that enough rivals stay within; infinite if there are too few.</summary>
-    private double OfRivals<TState>(EchoPeer peer, TState state, Func<EchoPeer, TState, double> value)
-    {
-        _ofRivals.Clear();
-        foreach (EchoPeer rival in Peers)
+        TimeSpan roundTrip = RoundTripSoFar(peer, slot, now);
+        int fasterVoters = 0;
+        foreach (EchoPeer other in peers.All)
         {
-            if (rival != peer && rival.Member.IsVoter)
-                _ofRivals.Add(value(rival, state));
+            if (other == peer || !other.Member.IsVoter)
+                continue;
+
+            TimeSpan othersTime = RoundTripSoFar(other, slot, now) + TimeToDeliver(other, backlogBytes);
+            TimeSpan allowance = Thresholds.Margin + LoadAllowance(peer) + DistanceAllowance(peer, other);
+            if (roundTrip > (Thresholds.RoundTripFactor * othersTime) + allowance)
+                fasterVoters++;
         }
 
-        _ofRivals.Sort();
-        int needed = Math.Max(1, Majority - 1);
-        return needed <= _ofRivals.Count ? _ofRivals[needed - 1] : double.PositiveInfinity;
+        return fasterVoters >= peers.BetterVotersNeeded;
+    }
+
+    private TimeSpan RoundTripSoFar(EchoPeer peer, int slot, TimeSpan now) =>
+        peer.RoundTrip(slot) ?? now - _echoes[slot].SentAt;
+
+    /// <summary>How long a voter would need as the leader to send so many bytes to every member.</summary>
+    private TimeSpan TimeToDeliver(EchoPeer voter, long bytes)
+    {
+        double paddings = (double)bytes * peers.All.Count / EchoCodec.PaddingBytes;
+
+        // A reply to an earlier run of this node can yield any time, which must not overflow.
+        double ticks = Math.Min(paddings * voter.PaddingTime.Ticks, TimeSpan.TicksPerDay);
+        return new TimeSpan((long)ticks);
+    }
+
+    /// <summary>Queues grow faster than the load, so the allowance goes by its square.</summary>
+    private static TimeSpan LoadAllowance(EchoPeer peer)
+    {
+        double load = Math.Min(1, peer.Report.Load / 100.0);
+        return Thresholds.FullLoadAllowance * load * load;
+    }
+
+    private static TimeSpan DistanceAllowance(EchoPeer peer, EchoPeer other)
+    {
+        TimeSpan extra = peer.Distance.UsualRoundTrip - other.Distance.UsualRoundTrip;
+        return extra > TimeSpan.Zero ? Thresholds.DistanceFactor * extra : TimeSpan.Zero;
     }
 }

@@ -1,38 +1,31 @@
 namespace Raft.Storage.Limping;
 
-/// <summary>A position in each of the queues through which a member's requests pass.</summary>
-/// <param name="Reads">The number of a read.</param>
-/// <param name="Proposals">The number of a forwarded proposal.</param>
-/// <param name="Index">An index of the log.</param>
-internal readonly record struct QueuePositions(long Reads, long Proposals, long Index)
-{
-    public bool HasReached(QueuePositions other) =>
-        Reads >= other.Reads && Proposals >= other.Proposals && Index >= other.Index;
-}
-
 /// <summary>
-/// Measures how long this member's requests wait, and decides whether clients would be better off at another member.
-/// It goes by the age of the oldest request, because a queue that moves can still be long. The queues are sampled, so
-/// a request does not read the clock.
+/// Measures how long this member's requests wait, and smooths the verdicts on that into its readiness. It goes by the
+/// age of the oldest request, because a queue that moves can still be long. The queues are sampled, so a request does
+/// not read the clock.
 /// </summary>
 internal sealed class RequestWaits
 {
     private const int MaxSamples = 1024;
 
-    // Waiting for two fifths of the time is enough to become too slow in the end.
-    private const double RecoveryRate = 2.0 / 3;
+    // The bucket drains more slowly than it fills, so waiting for over two fifths of the time fills it in the end.
+    private const double DrainRate = 2.0 / 3;
 
-    private static readonly TimeSpan Threshold = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan MaxDebt = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan MaxSlowTime = TimeSpan.FromSeconds(5);
 
-    // A longer time between two samples is a pause, of which nothing is known.
+    // A longer time between two verdicts is a pause, of which nothing is known.
     private static readonly TimeSpan MaxStep = TimeSpan.FromMilliseconds(200);
 
-    private readonly Queue<(TimeSpan At, QueuePositions Newest)> _samples = new();
-    private TimeSpan _judgedAt;
-    private TimeSpan _debt; // grows while requests wait too long, and shrinks while they do not
-    private int _episodes;
-    private bool _wasTooLong;
+    private readonly Queue<QueueSample> _samples = new();
+
+    // A leaky bucket, which fills while requests wait too long, and drains while they do not.
+    private TimeSpan _slowTime;
+    private TimeSpan _lastVerdictAt;
+    private bool _waitsTooLong;
+
+    // These two cover the time since the bucket was last empty. An episode is an unbroken run of long waits.
+    private long _episodes;
     private bool _hasReachedThreshold;
 
     /// <summary>For how long the oldest unfinished request or unapplied entry has waited.</summary>
@@ -40,42 +33,66 @@ internal sealed class RequestWaits
 
     /// <summary>
     /// Whether requests have waited too long for seconds. After a single episode, such as a partition, this ends as
-    /// soon as the member has caught up. After several it lasts longer, so that readiness does not flap.
+    /// soon as the member has caught up. After several it lasts until the bucket is empty, so that it does not flap.
     /// </summary>
-    public bool IsTooSlow => _hasReachedThreshold && (_wasTooLong || _episodes > 1);
+    public bool IsTooSlow => _hasReachedThreshold && (_waitsTooLong || _episodes > 1);
 
-    public bool IsCalm => Current == TimeSpan.Zero && _debt == TimeSpan.Zero;
+    /// <summary>Whether a request waits now, or some have recently waited too long.</summary>
+    public bool HasRecentWaits => Current > TimeSpan.Zero || _slowTime > TimeSpan.Zero;
 
+    /// <summary>Updates <see cref="Current"/> from the last requests that have left and entered the queues.</summary>
     public void Sample(QueuePositions completed, QueuePositions newest, TimeSpan now)
     {
-        // A deposed leader's last entries may be gone.
-        while (_samples.TryPeek(out (TimeSpan At, QueuePositions Newest) oldest)
-            && completed.HasReached(oldest.Newest with { Index = Math.Min(oldest.Newest.Index, newest.Index) }))
+        while (_samples.TryPeek(out QueueSample oldest))
         {
+            // A deposed leader's last entries may be gone, and so are not awaited.
+            long index = Math.Min(oldest.Newest.Index, newest.Index);
+            if (!completed.HasReached(oldest.Newest with { Index = index }))
+                break;
+
             _samples.Dequeue();
         }
 
         if (!completed.HasReached(newest) && _samples.Count < MaxSamples)
-            _samples.Enqueue((now, newest));
+            _samples.Enqueue(new QueueSample(now, newest));
 
         Current = _samples.Count > 0 ? now - _samples.Peek().At : TimeSpan.Zero;
     }
 
-    /// <summary>Records whether <see cref="Current"/> is too long, compared with the other members.</summary>
-    public void Judge(bool isTooLong, TimeSpan now)
+    /// <summary>Records <see cref="LimpVerdict.WaitsTooLong"/>.</summary>
+    public void OnVerdict(bool waitsTooLong, TimeSpan now)
     {
-        long step = Math.Min((now - _judgedAt).Ticks, MaxStep.Ticks);
-        long debt = _debt.Ticks + (isTooLong ? step : -(long)(step * RecoveryRate));
-        _debt = new TimeSpan(Math.Clamp(debt, 0, MaxDebt.Ticks));
-        _episodes = _debt == TimeSpan.Zero ? 0 : Math.Min(2, _episodes + (isTooLong && !_wasTooLong ? 1 : 0));
-        _hasReachedThreshold = _debt >= Threshold || (_hasReachedThreshold && _debt > TimeSpan.Zero);
-        (_wasTooLong, _judgedAt) = (isTooLong, now);
+        long step = Math.Min((now - _lastVerdictAt).Ticks, MaxStep.Ticks);
+        long change = waitsTooLong ? step : -(long)(step * DrainRate);
+        _slowTime = new TimeSpan(Math.Clamp(_slowTime.Ticks + change, 0, MaxSlowTime.Ticks));
+
+        if (waitsTooLong && !_waitsTooLong)
+            _episodes++;
+
+        if (_slowTime >= Thresholds.SlowTimeUntilUnready)
+            _hasReachedThreshold = true;
+        else if (_slowTime == TimeSpan.Zero)
+            ForgetEpisodes();
+
+        _waitsTooLong = waitsTooLong;
+        _lastVerdictAt = now;
     }
 
     /// <summary>Forgets all waits, because the sampling ends.</summary>
     public void Reset()
     {
         _samples.Clear();
-        (Current, _debt, _episodes, _wasTooLong, _hasReachedThreshold) = (default, default, 0, false, false);
+        Current = TimeSpan.Zero;
+        _slowTime = TimeSpan.Zero;
+        _waitsTooLong = false;
+        ForgetEpisodes();
     }
+
+    private void ForgetEpisodes()
+    {
+        _episodes = 0;
+        _hasReachedThreshold = false;
+    }
+
+    private readonly record struct QueueSample(TimeSpan At, QueuePositions Newest);
 }

@@ -81,7 +81,17 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         && context.Mesh.IsConnected(peer.Id)
         && context.Replica.Clocks.OffsetOf(peer.Id) == 0 // a leader with a skewed clock would resign again
         && (!context.Options.ReplacesSlowLeader
-            || context.Read(_ => context.Replica.Limping.HasRecovered(peer.Id), false));
+            || context.Read(_ => CheckRecovery(peer.Id), false));
+
+    /// <summary>Returns whether a member is known not to limp. Until then, it keeps the echoes going.</summary>
+    private bool CheckRecovery(int node)
+    {
+        if (!context.Replica.Limping.IsRecovering(node))
+            return true;
+
+        context.Replica.Limping.RequestEchoes();
+        return false;
+    }
 
     private void Transfer(Member preferred, long now)
     {

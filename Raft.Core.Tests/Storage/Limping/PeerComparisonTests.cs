@@ -3,16 +3,19 @@ using Raft.Storage;
 using Raft.Storage.Limping;
 using Raft.Storage.Links;
 
-namespace Raft.Core.Tests.Storage.Driver;
+namespace Raft.Core.Tests.Storage.Limping;
 
 /// <summary>Node 1 compares the answers of node 2 with those of node 3, ten times a second.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
 internal sealed class PeerComparisonTests
 {
-    private readonly PeerComparison _comparison = new();
+    private readonly EchoPeers _peers = new();
+    private readonly PeerComparison _comparison;
     private TimeSpan _now = TimeSpan.FromHours(1);
 
-    private EchoPeer Second => _comparison.Find(2)!;
+    public PeerComparisonTests() => _comparison = new PeerComparison(_peers);
+
+    private EchoPeer Second => _peers.Find(2)!;
 
     [SetUp]
     public void MeasureTheUsualRoundTrips()
@@ -25,7 +28,7 @@ internal sealed class PeerComparisonTests
     [TestCase(23, 1, true)]
     [TestCase(79, 30, false)]
     [TestCase(81, 30, true)]
-    public void AnAnswer_IsLateAfterTwiceTheRivalsTime_AndAMargin(int second, int third, bool isSlow)
+    public void AnAnswer_IsLateAfterTwiceTheOtherVotersTime_AndAMargin(int second, int third, bool isSlow)
     {
         Exchange(echoes: 60, second, third);
         Assert.That(Second.Finding, Is.EqualTo(isSlow ? Finding.Slow : Finding.Answers));
@@ -43,7 +46,7 @@ internal sealed class PeerComparisonTests
 
     [TestCase(40, false)]
     [TestCase(1, true)]
-    public void ABacklog_IsExcused_IfTheRivalWouldDeliverItNoFaster(int paddingTime, bool isSlow)
+    public void ABacklog_IsAllowedFor_IfTheOtherVoterWouldDeliverItNoFaster(int paddingTime, bool isSlow)
     {
         Exchange(echoes: 80, second: 90, third: 1, bytes: EchoCodec.PaddingBytes, paddingTime);
         Assert.That(Second.Finding, Is.EqualTo(isSlow ? Finding.Slow : Finding.Answers));
@@ -66,14 +69,14 @@ internal sealed class PeerComparisonTests
     [TestCase(4, true, false, false)]
     [TestCase(4, true, true, true)]
     [TestCase(8, true, false, true)]
-    public void OneStumbleOfTheRival_ExcusesALinkThatIsLateNowAndThen(
-        int lateOfTen, bool stumbles, bool isStarved, bool isSlow)
+    public void OneLatencySpikeOfTheOtherVoter_AllowsForALinkThatIsLateNowAndThen(
+        int lateOfTen, bool hasSpike, bool isStarved, bool isSlow)
     {
         Second.Report.Flags = isStarved ? EchoFlags.IsStarved : EchoFlags.None;
         for (int second = 0; second < 7; second++)
         {
             Exchange(echoes: lateOfTen, second: 90, third: 1);
-            Exchange(echoes: 1, second: 1, third: stumbles && second == 1 ? 200 : 1);
+            Exchange(echoes: 1, second: 1, third: hasSpike && second == 1 ? 200 : 1);
             Exchange(echoes: 9 - lateOfTen, second: 1, third: 1);
         }
 
@@ -119,7 +122,7 @@ internal sealed class PeerComparisonTests
         }
     }
 
-    private void Configure(string secondAddress) => _comparison.Configure(
+    private void Configure(string secondAddress) => _peers.Configure(
         ClusterConfiguration.Empty.With(new Member(1, true, "a")).With(new Member(2, true, secondAddress))
             .With(new Member(3, true, "c")), self: 1);
 
@@ -129,7 +132,7 @@ internal sealed class PeerComparisonTests
         for (int i = 0; i < echoes; i++)
         {
             int slot = _comparison.Begin(_now, out bool isPadded);
-            foreach (EchoPeer peer in _comparison.Peers)
+            foreach (EchoPeer peer in _peers.All)
             {
                 bool pads = isPadded && peer != Second;
                 int took = peer == Second ? second : third + (pads ? paddingTime : 0);

@@ -1,0 +1,130 @@
+namespace Raft.Storage.Limping;
+
+/// <summary>
+/// Remembers which of the recent echoes one peer has answered late. A streak begins with a late answer, and lasts until
+/// there has been none for <see cref="Thresholds.MaxStreakGap"/>.
+/// </summary>
+internal sealed class LateEchoes
+{
+    /// <summary>How many echoes are remembered one by one.</summary>
+    public const int WindowLength = 128;
+
+    // The moving averages reach back about this many echoes, which is half a minute.
+    private const int AverageLength = 300;
+
+    private UInt128 _window; // a set bit is a late answer, and bit 0 is the newest
+    private TimeSpan _streakBeganAt;
+    private TimeSpan _lastLateAt;
+    private TimeSpan? _lastRoundTrip;
+    private bool _wasFoundSlowInStreak;
+
+    /// <summary>The echoes since the streak began, up to <see cref="WindowLength"/>; 0 without a streak.</summary>
+    public int StreakLength { get; private set; }
+
+    public bool IsInStreak => StreakLength > 0;
+
+    public bool WasLastAnswerLate => CountLate(1) == 1;
+
+    /// <summary>The moving average of the share of late answers.</summary>
+    public double AverageShare { get; private set; }
+
+    /// <summary>A decaying count of the answers that took far longer than the one before.</summary>
+    public double LatencySpikes { get; private set; }
+
+    /// <summary>Whether the peer was late on several occasions, or for much of the window.</summary>
+    public bool IsFrequent =>
+        CountOccasions() >= Thresholds.FrequentOccasions || ShareOf(WindowLength) >= Thresholds.FrequentShare;
+
+    /// <summary>Whether the streak is long, and has enough late answers in both of its halves.</summary>
+    public bool IsPersistent
+    {
+        get
+        {
+            if (!IsInStreak || _lastLateAt - _streakBeganAt < Thresholds.MinStreak)
+                return false;
+
+            int inNewerHalf = CountLate(StreakLength / 2);
+            int inOlderHalf = CountLate(StreakLength) - inNewerHalf;
+            double needed = StreakLength / 2.0 / Thresholds.EchoesPerLateAnswer;
+            return inNewerHalf >= needed && inOlderHalf >= needed;
+        }
+    }
+
+    /// <summary>The share of late answers among so many of the newest echoes.</summary>
+    public double ShareOf(int echoes) => (double)CountLate(echoes) / echoes;
+
+    /// <param name="isLate">Whether the answer was late.</param>
+    /// <param name="sentAt">The time of the echo.</param>
+    /// <param name="roundTrip">How long the answer took, or has been awaited; null if the peer is down.</param>
+    public void Add(bool isLate, TimeSpan sentAt, TimeSpan? roundTrip)
+    {
+        bool isSpike = roundTrip - _lastRoundTrip > Thresholds.MinLatencySpike;
+        LatencySpikes += (isSpike ? 1 : 0) - (LatencySpikes / AverageLength);
+        _lastRoundTrip = roundTrip;
+
+        UpdateStreak(isLate, sentAt);
+
+        uint lateBit = isLate ? 1u : 0u;
+        _window = (_window << 1) | lateBit;
+        AverageShare += (lateBit - AverageShare) / AverageLength;
+    }
+
+    public void OnFoundSlow() => _wasFoundSlowInStreak = true;
+
+    /// <summary>Called when the echoes stop. The fault may be over by the time that they resume.</summary>
+    public void OnIdle()
+    {
+        if (IsFrequent)
+            _window = UInt128.Zero;
+
+        EndStreak();
+    }
+
+    private void UpdateStreak(bool isLate, TimeSpan sentAt)
+    {
+        if (IsInStreak && sentAt - _lastLateAt > Thresholds.MaxStreakGap)
+            EndStreak();
+
+        if (IsInStreak)
+        {
+            StreakLength = Math.Min(StreakLength + 1, WindowLength);
+        }
+        else if (isLate)
+        {
+            StreakLength = 1;
+            _streakBeganAt = sentAt;
+        }
+
+        if (isLate)
+            _lastLateAt = sentAt;
+    }
+
+    private void EndStreak()
+    {
+        // The averages stand for the noise that all members share, and a fault of this peer says nothing about that.
+        if (_wasFoundSlowInStreak)
+        {
+            AverageShare = 0;
+            LatencySpikes = 0;
+        }
+
+        StreakLength = 0;
+        _wasFoundSlowInStreak = false;
+    }
+
+    private int CountLate(int newestEchoes)
+    {
+        if (newestEchoes == 0)
+            return 0;
+
+        UInt128 withoutOlder = _window << (WindowLength - newestEchoes);
+        return (int)UInt128.PopCount(withoutOlder);
+    }
+
+    /// <summary>Consecutive late answers are one occasion.</summary>
+    private int CountOccasions()
+    {
+        UInt128 lastOfEachOccasion = _window & ~(_window << 1);
+        return (int)UInt128.PopCount(lastOfEachOccasion);
+    }
+}

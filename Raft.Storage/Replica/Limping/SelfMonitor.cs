@@ -1,0 +1,86 @@
+using Raft.Core;
+using Raft.Storage.Driver;
+
+namespace Raft.Storage.Limping;
+
+/// <summary>Keeps this member's measurements of itself, and writes its <see cref="EchoReport"/>.</summary>
+internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, EchoPeers peers, ProcessorUse processor)
+{
+    private QueuePositions _newestRequests;
+    private bool _isAnyPeerCatchingUp;
+
+    public EchoReport Report { get; } = new();
+
+    public RequestWaits Waits { get; } = new();
+
+    /// <inheritdoc cref="IRequestQueues.OldestProposalBytes"/>
+    public int OldestProposalBytes => queues.OldestProposalBytes;
+
+    /// <summary>Whether this member is in the configuration, and is no witness.</summary>
+    public static bool ServesRequests(RaftServer server) =>
+        server.Configuration.Find(server.NodeId) is { Role: not MemberRole.Witness };
+
+    /// <summary>Returns whether requests or entries have arrived since the last call.</summary>
+    public bool PollNewRequests(RaftServer server)
+    {
+        QueuePositions before = _newestRequests;
+        _newestRequests = queues.Newest(server.Cursors.Last);
+        return _newestRequests != before;
+    }
+
+    /// <summary>Takes the measurements of one round, and copies the findings about the peers into the report.</summary>
+    public void Measure(RaftServer server, bool isUnready, TimeSpan now)
+    {
+        _isAnyPeerCatchingUp = false;
+        foreach (EchoPeer peer in peers.All)
+        {
+            Report.Findings[peer.Id] = peer.Finding;
+            if (peer.CatchUp.Update(server.Cursors.Committed, peer.Report.Committed, peer.IsUp(now), now))
+                _isAnyPeerCatchingUp = true;
+        }
+
+        if (ServesRequests(server))
+            SampleWaits(server, isUnready, now);
+    }
+
+    /// <summary>Brings the figures and flags of <see cref="Report"/> up to date.</summary>
+    public void UpdateReport(RaftServer server, TimeSpan now)
+    {
+        Report.Term = server.Term;
+        Report.Committed = server.Cursors.Committed;
+        Report.Wait = Waits.Current;
+        Report.Load = processor.MeasureLoad(now);
+        Report.Flags = EchoFlags.None;
+        Report.Set(EchoFlags.CanLead, CanLead(server));
+        Report.Set(EchoFlags.IsStarved, processor.IsStarved);
+        Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
+    }
+
+    private void SampleWaits(RaftServer server, bool isUnready, TimeSpan now)
+    {
+        // A leader's wait includes the time to commit, so a load that all share shows there even without clients.
+        long awaitedIndex = server.Role == RaftRole.Leader ? server.Cursors.Last : server.Cursors.Committed;
+
+        // An unready member has few clients left, and goes by how far it lags.
+        if (isUnready)
+            awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
+
+        Waits.Sample(queues.Completed(replica.Loop.AppliedIndex), queues.Newest(awaitedIndex), now);
+    }
+
+    private bool CanLead(RaftServer server)
+    {
+        bool isEligible = server.Configuration.Find(server.NodeId)?.CanLead() == true;
+        bool hasSoundData = !server.NeedsSnapshot && server.HeldAt == 0;
+        return isEligible && hasSoundData && !replica.Disk.IsFull;
+    }
+
+    private bool MayBeDelayedByCatchUp(RaftServer server)
+    {
+        if (server.Role != RaftRole.Leader || !_isAnyPeerCatchingUp)
+            return false;
+
+        // A catch-up explains neither late timers nor long waits, because Raft's send window keeps its queue short.
+        return !processor.IsStarved && Waits.Current < Thresholds.LongWait;
+    }
+}
