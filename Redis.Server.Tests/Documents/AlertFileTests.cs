@@ -44,7 +44,7 @@ internal sealed class AlertFileTests
             new JsonArray([.. Conditions.All.Select(row => new JsonObject
             {
                 ["refId"] = row.Name,
-                ["expr"] = $"({row.Expression}) * 0 + 1",
+                ["expr"] = $"({row.Alert.Expression}) * 0 + 1",
                 ["legendFormat"] = $"{row.Name} {{{{instance}}}}",
             })]);
         string expected = dashboard.ToJsonString(Readable) + "\n";
@@ -60,8 +60,8 @@ internal sealed class AlertFileTests
     {
         foreach (HealthCondition rule in Conditions.All)
         {
-            Assert.That(rule.Summary + rule.Action, Does.Not.Match(@"[""\\\n]"), rule.Name);
-            Assert.That(rule.Expression, Does.Match(@"^\w").And.Not.Match(@": | #|\n"), rule.Name);
+            Assert.That(rule.Alert.Summary + rule.Action, Does.Not.Match(@"[""\\\n]"), rule.Name);
+            Assert.That(rule.Alert.Expression, Does.Match(@"^\w").And.Not.Match(@": | #|\n"), rule.Name);
         }
     }
 
@@ -74,12 +74,12 @@ internal sealed class AlertFileTests
 
     private static string Yaml(HealthCondition rule) => $"""
               - alert: {rule.Name}
-                expr: {rule.Expression}
-                for: {rule.For}
+                expr: {rule.Alert.Expression}
+                for: {rule.AlertAfter}
                 labels:
                   severity: {rule.Severity}
                 annotations:
-                  summary: "{rule.Summary}"
+                  summary: "{rule.Alert.Summary}"
                   action: "{rule.Action}"
                   runbook: "docs/{rule.Runbook}"
 

@@ -33,14 +33,8 @@ internal sealed partial class MetricReferenceTests
     public void TheTableOfConditions_MatchesTheRows() => AssertTable("conditions",
         "| alert | severity | field of `INFO raft` | meaning |\n|---|---|---|---|\n" + string.Concat(
             from row in Conditions.All
-            let summary = Placeholder().Replace(row.Summary, match => match.Groups[1].Value switch
-            {
-                "labels.job" => "the cluster",
-                "labels.instance" => "a node",
-                _ => "…",
-            })
             select $"| `{row.Name}` | {row.Severity} | {(row.Field is null ? "none" : $"`{row.Field}`")} "
-                + $"| [{char.ToUpperInvariant(summary[0])}{summary[1..]}]({row.Runbook}) |\n"));
+                + $"| [{row.Meaning}]({row.Runbook}) |\n"));
 
     [Test]
     public void TheTablesOfInfoRaft_HaveEveryField()
@@ -85,9 +79,6 @@ internal sealed partial class MetricReferenceTests
 
     private static IEnumerable<string> Names(Regex pattern, string text) =>
         pattern.Matches(text).Select(match => match.Groups["name"].Value);
-
-    [GeneratedRegex(@"\{\{ \$([\w.]+)[^}]*\}\}")]
-    private static partial Regex Placeholder();
 
     [GeneratedRegex(@"raft_(?<name>\w+):")]
     private static partial Regex RepliedField();

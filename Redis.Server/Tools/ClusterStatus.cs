@@ -217,7 +217,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             else
                 Array.ForEach(members, member => ShowOfNode(output, member, field));
         }
-        foreach ((string node, Reading offset) in Conditions.WrongClocks([.. members
+        foreach ((string node, Reading offset) in ClockComparison.WrongClocks([.. members
             .Where(member => member.Info!.ClockAhead is not null)
             .Select(member => ($"node {member.Id}", member.Info!.ClockAhead!.Value))]))
         {

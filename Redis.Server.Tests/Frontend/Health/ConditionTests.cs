@@ -43,10 +43,10 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         SimulatedNode asked = Cluster[1];
         if (row.Field is { } field)
         {
-            Assert.That(fault.Logs is not null, Is.EqualTo(row.LogAfter == Conditions.NextDay));
+            Assert.That(fault.Logs is not null, Is.EqualTo(row.IsLoggedElsewhere));
             string pattern = fault.Logs ?? $" {name}: .*{Regex.Escape(fault.Says)}";
             Await("the log", () => log.Exists(line => Regex.IsMatch(line, pattern)),
-                fault.Logs is null ? row.LogAfter + 70 : 10);
+                fault.Logs is null ? (int)row.LogAfter.TotalSeconds + 70 : 10);
             asked = Cluster.Nodes.First(node => node.IsUp && node.Info().Field(field).Length > 0);
         }
 

@@ -30,7 +30,7 @@ internal sealed class HealthViews(SimulatedCluster cluster) : IDisposable
         }
 
         _earlier = [.. scrape.Samples.Concat(_earlier).DistinctBy(one => (one.Labels["__name__"], one.Key))];
-        return [.. Conditions.All.Where(row => Expression.Evaluate(row.Expression, scrape).Count > 0)
+        return [.. Conditions.All.Where(row => Expression.Evaluate(row.Alert.Expression, scrape).Count > 0)
             .Select(row => row.Name)];
     }
 

@@ -24,7 +24,7 @@ internal static class NodeMetrics
         foreach (HealthCondition row in Conditions.All)
         {
             AddGauge(node, row, row.Gauge, reading => reading.Value);
-            AddGauge(node, row, row.Limit, reading => reading.Limit);
+            AddGauge(node, row, row.LimitGauge, reading => reading.Limit);
         }
     }
 
@@ -84,7 +84,7 @@ internal static class NodeMetrics
             () => node.Control.Snapshots.Latest.Size);
         metrics.Gauge("raft.snapshot.age.seconds",
             "Seconds since the latest snapshot was written, or since startup if there is none",
-            () => Conditions.SnapshotAge(node), "s");
+            () => Measurements.SnapshotAge(node), "s");
         metrics.Gauge("raft.snapshot.overdue", "1 if the last snapshot failed, or one is due and has not begun",
             () => node.Control.Snapshots.IsOverdue ? 1 : 0);
         metrics.Counter("raft.snapshots.taken", "Snapshots taken", () => node.Control.Snapshots.TakenCount);

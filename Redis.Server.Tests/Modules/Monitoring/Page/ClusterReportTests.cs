@@ -113,7 +113,7 @@ internal sealed class ClusterReportTests
     [TestCase("RedisRaftClockOff", "process_clock_seconds", 2, 2.5, "The clock of node1:6379 is 2 s off")]
     public void AWarning_IsTheAlert(string alert, string metric, double good, double bad, string summary)
     {
-        string rule = Conditions.All.Single(one => one.Name == alert).Expression;
+        string rule = Conditions.All.Single(one => one.Name == alert).Alert.Expression;
         foreach (double value in (double[])[good, bad])
         {
             Scrape scrape = new();

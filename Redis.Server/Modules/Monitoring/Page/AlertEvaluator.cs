@@ -14,7 +14,7 @@ internal static class AlertEvaluator
         IEnumerable<PageWarning> firing = fresh.OrderBy(member => member.Id != leader)
             .SelectMany(member => member.Latest!.Warnings ?? ReadingsOf(member.Latest)
                 .Where(one => one.Row.Holds(one.Reading)).Select(one => one.Row.Fire(one.Reading, member.Address)))
-            .Concat(WrongClocks([.. fresh.Select(member => (member.Address, member.ClockAhead))])
+            .Concat(ClockComparison.WrongClocks([.. fresh.Select(member => (member.Address, member.ClockAhead))])
                 .Select(clock => ClockOff.Fire(clock.Offset, clock.Node)))
             .DistinctBy(one => All.Any(row => row.IsOfGroup && row.Name == one.Alert) ? one.Alert : one.Summary);
         return [.. (leader == 0 && members.Count > 0 ? firing.Prepend(NoLeader.Fire(new(0), "")) : firing)

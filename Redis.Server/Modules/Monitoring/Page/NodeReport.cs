@@ -157,7 +157,7 @@ internal sealed record NodeReport
             DiskWanted = node.Group.Statistics.DiskWantedBytes,
             Log = node.Group.Statistics.LogBytes,
             Snapshot = node.Control.Snapshots.Latest.Size,
-            SnapshotAge = Conditions.SnapshotAge(node),
+            SnapshotAge = Measurements.SnapshotAge(node),
             IsSnapshotOverdue = node.Control.Snapshots.IsOverdue,
             BackupAge = backup?.Value is >= 0 and double age ? age : -1,
             BackupEvery = backup?.Limit is > 0 and double every ? every : 0,

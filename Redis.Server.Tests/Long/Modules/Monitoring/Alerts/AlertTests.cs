@@ -17,7 +17,7 @@ namespace Redis.Server.Tests.Modules.Monitoring.Alerts;
 internal sealed partial class AlertTests
 {
     private static readonly IReadOnlyDictionary<string, string> Rules =
-        Conditions.All.ToDictionary(rule => rule.Name, rule => rule.Expression);
+        Conditions.All.ToDictionary(rule => rule.Name, rule => rule.Alert.Expression);
 
     private IReadOnlyList<Sample> _earlier = [];
 

@@ -60,5 +60,5 @@ internal sealed class DiskAlertTests
     }
 
     private static async Task<bool> FiresAsync(int port) =>
-        Expression.Evaluate(Conditions.DiskFull.Expression, await Scrape.OfAsync(port)).Count > 0;
+        Expression.Evaluate(Conditions.DiskFull.Alert.Expression, await Scrape.OfAsync(port)).Count > 0;
 }

@@ -1,0 +1,148 @@
+using Raft.Core;
+using Raft.Storage;
+using Raft.Storage.Limping;
+using Redis.Server.Frontend.Peers;
+
+namespace Redis.Server.Frontend.Hosting;
+
+/// <summary>
+/// Takes the readings of the <see cref="Conditions"/> that need more than a line. All methods run on any thread. What
+/// can be wrong with any Raft node is detected in Raft.Storage, where RaftHealthCheck reads it too.
+/// </summary>
+internal static class Measurements
+{
+    private static readonly Reading Healthy = new(0);
+
+    /// <summary>Only a leader has the status of its peers.</summary>
+    public static IEnumerable<Reading> PeerSilences(ModuleContext node)
+    {
+        foreach (PeerStatus peer in node.Group.Status?.Peers ?? [])
+            yield return new Reading(peer.Silence.TotalSeconds) { Labels = [("peer", $"{peer.Id}")] };
+    }
+
+    public static Reading DiskSpace(ModuleContext node, long? freeBytes) =>
+        new(freeBytes ?? double.NaN, Limit: node.Group.Statistics.DiskWantedBytes);
+
+    public static Reading MemoryPercent(ModuleContext node)
+    {
+        // A cache that evicts is full by design.
+        long limit = node.Capacity.WriteLimit;
+        if (node.Capacity.CanEvict || limit <= 0)
+            return Healthy;
+
+        return new Reading(100.0 * node.Capacity.UsedMemory / limit);
+    }
+
+    public static Reading DataDifference(ModuleContext node)
+    {
+        if (!node.Control.Digests.NeedsAttention)
+            return Healthy;
+
+        if (node.Control.Digests.IsDiverged)
+            return Fault("its data differs from the majority's, and it serves nothing until it has reloaded it");
+
+        if (node.Control.Digests.Latest is { Outcome: ComparisonOutcome.NoMajority } split)
+            return Fault($"the data of nodes {string.Join(", ", split.Differing)} differs, and no majority agrees");
+
+        return Fault(
+            "its data differed from the majority's and was reloaded; its earlier files are in the folder 'diverged'");
+    }
+
+    public static Reading HeldEntry(ModuleContext node)
+    {
+        if (node.Status.Held is not { } held)
+            return Healthy;
+
+        return new Reading(held.Index, $"it is held at {held}, and serves no data: see RAFT.HELD HELP")
+        {
+            Labels = [("command", held.Command), ("user", held.User)],
+        };
+    }
+
+    /// <summary>One reading for each option's file: that of the certificate whose warning begins first.</summary>
+    public static IEnumerable<Reading> CertificateExpiries(ModuleContext node) => node.Tls.CertificateExpiries
+        .OrderBy(expiry => expiry.Left - expiry.Notice)
+        .DistinctBy(expiry => expiry.Option)
+        .Select(expiry => new Reading(expiry.Left.TotalSeconds, expiry.Warning, Limit: expiry.Notice.TotalSeconds)
+        {
+            Labels = [("option", expiry.Option)],
+        });
+
+    public static Reading OverdueSnapshotAge(ModuleContext node) =>
+        node.Control.Snapshots.IsOverdue ? new Reading(SnapshotAge(node)) : Healthy;
+
+    /// <summary>Seconds since the latest snapshot was written, or since startup if there is none.</summary>
+    public static double SnapshotAge(ModuleContext node)
+    {
+        FileInfo file = new(node.Options.ResolvePath(node.Options.DbFileName));
+        if (file.Exists && node.Control.Snapshots.Latest.Size > 0)
+            return (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc).TotalSeconds;
+
+        return (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
+    }
+
+    public static IEnumerable<Reading> ClusterTimeAhead(ModuleContext node)
+    {
+        // A follower cannot tell this from its own clock being behind.
+        if (node.Group.State.Role != RaftRole.Leader)
+            return [];
+
+        long seconds = node.Group.Clock.Ahead / 1000;
+        string text = $"cluster time is {seconds} s ahead of the clocks, and runs at half speed for the next "
+            + $"{2 * seconds} s. Until then EXPIREAT and EXAT expire early, and TTLs last longer";
+        return [new Reading(seconds, text)];
+    }
+
+    public static Reading FormationWait(ModuleContext node) =>
+        node.Membership.WaitReason is { } reason ? Fault($"it has no cluster yet: {reason}") : Healthy;
+
+    public static Reading LinkRefusals(ModuleContext node)
+    {
+        List<string> refusals = [];
+        PeerLink[] down = [.. node.Group.Links.Where(link => !link.IsConnected)];
+        bool needsConnection = down.Length > 0 || !node.Group.IsStarted;
+        if (needsConnection && node.Tls.PeerFault is { } faultOfOwnCertificate)
+            refusals.Add(faultOfOwnCertificate);
+
+        if (down.Length > 0 && node.NodeClient.LacksTls)
+            refusals.Add($"it connects to other nodes without TLS: {NodeClient.TlsAdvice}");
+
+        foreach (PeerLink link in down)
+        {
+            string symptom = $"it has no connection to node {link.NodeId}";
+            string failure = link.LastFailure;
+            if (failure.StartsWith("DENIED ", StringComparison.Ordinal))
+                refusals.Add($"{symptom}, which is in protected mode and has no password");
+            else if (LoginRefusal.IsLoginError(failure) || failure.Contains("certificate", StringComparison.Ordinal))
+                refusals.Add($"{symptom}: {failure}");
+        }
+
+        return Reading.Count(refusals);
+    }
+
+    public static Reading ChangeStreamStall(ModuleContext node)
+    {
+        if (!node.Engine.State.Changes.IsStalled)
+            return Healthy;
+
+        return Fault(
+            $"the cluster records no changes, because the key '{node.Engine.Options.ChangeStream?.Key}' of database 0 "
+            + "holds another value. Rename or delete that key, or give change-stream another name");
+    }
+
+    public static IEnumerable<Reading> LimpingMembers(ModuleContext node) =>
+        MembersWith(node, LimpCause.Network, LimpCause.Processor);
+
+    public static IEnumerable<Reading> BrokenLinks(ModuleContext node) => MembersWith(node, LimpCause.Link);
+
+    private static IEnumerable<Reading> MembersWith(ModuleContext node, params LimpCause[] causes) =>
+        node.Group.Limping.Members
+            .Where(member => causes.Contains(member.Cause))
+            .Select(member => Fault(member.Describe(observer: node.Group.Self.NodeId)) with
+            {
+                Labels = [("peer", $"{member.NodeId}"), ("cause", member.Cause.ToString().ToLowerInvariant())],
+            })
+            .DefaultIfEmpty(Healthy);
+
+    private static Reading Fault(string text) => new(1, text);
+}

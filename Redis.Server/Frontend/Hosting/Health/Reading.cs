@@ -1,0 +1,17 @@
+namespace Redis.Server.Frontend.Hosting;
+
+/// <summary>One measurement of a <see cref="HealthCondition"/>.</summary>
+/// <param name="Value">NaN if there is none, which raises no warning and exports no sample.</param>
+/// <param name="Text">
+/// The details and the cure, for INFO, status and the log. If it is null, they show the condition's summary and action.
+/// </param>
+/// <param name="Limit">What the value is compared with, if the <see cref="Threshold"/> refers to a limit.</param>
+internal sealed record Reading(double Value, string? Text = null, double Limit = 1)
+{
+    /// <summary>The labels of its sample in Prometheus.</summary>
+    public (string Name, string Text)[] Labels { get; init; } = [];
+
+    /// <summary>The number of faults that these texts describe. Empty ones do not count.</summary>
+    public static Reading Count(params IReadOnlyList<string?> faults) =>
+        new(faults.Count(text => !string.IsNullOrEmpty(text)), string.Join("; ", faults));
+}
