@@ -195,7 +195,8 @@ public sealed class ClusterConfiguration
             int id = ReadInt(ref bytes);
             int index = Array.FindIndex(members, member => member.Id == id);
             int packed = Take(ref bytes, 1)[0];
-            (MemberRole role, MemberVote vote) = ((MemberRole)(packed & 15), (MemberVote)(packed >> 4));
+            MemberRole role = (MemberRole)(packed & 15);
+            MemberVote vote = (MemberVote)(packed >> 4);
             if (index < 0 || !Enum.IsDefined(role) || !Enum.IsDefined(vote))
                 throw new FormatException("The cluster configuration contains an unknown role.");
 

@@ -74,7 +74,9 @@ public sealed class MemoryLog : IRaftLog
     public void ResetTo(EntryId snapshot)
     {
         Array.Clear(_entries, _first, _count);
-        (_first, _count, Base) = (0, 0, snapshot);
+        _first = 0;
+        _count = 0;
+        Base = snapshot;
     }
 
     private int SlotOf(long index)
@@ -92,6 +94,7 @@ public sealed class MemoryLog : IRaftLog
         if (ReferenceEquals(target, _entries))
             Array.Clear(_entries, _count, _entries.Length - _count);
 
-        (_entries, _first) = (target, 0);
+        _entries = target;
+        _first = 0;
     }
 }

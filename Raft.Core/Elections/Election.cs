@@ -364,7 +364,8 @@ internal sealed class Election
         // Only ever move the deadline earlier.
         TimeSpan before = _state.ElectionDeadline;
         DeferCampaign();
-        _state.ElectionDeadline = before < _state.ElectionDeadline ? before : _state.ElectionDeadline;
+        if (before < _state.ElectionDeadline)
+            _state.ElectionDeadline = before;
     }
 
     /// <summary>

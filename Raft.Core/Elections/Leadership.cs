@@ -98,7 +98,8 @@ internal sealed class Leadership
         {
             // Next does not advance when a probe is sent, so assume that the probe carried the whole log.
             long through = peer is { State: PeerState.Probe, IsProbeSent: true } ? last : peer.Next - 1;
-            sent = peer.IsVoter && through > sent ? through : sent;
+            if (peer.IsVoter && through > sent)
+                sent = through;
         }
 
         return sent;
@@ -199,7 +200,10 @@ internal sealed class Leadership
     public void RecordLastIndex(long lastIndex, TimeSpan now)
     {
         if (lastIndex != _recordedLastIndex)
-            (_recordedLastIndex, LastUsed) = (lastIndex, now);
+        {
+            _recordedLastIndex = lastIndex;
+            LastUsed = now;
+        }
     }
 
     /// <summary>Whether nothing was read or written during the last <paramref name="time"/>.</summary>
@@ -213,7 +217,8 @@ internal sealed class Leadership
         long agreed = Round > ConfirmedRound ? QuorumValue(Round, static peer => peer.AnsweredRound) : ConfirmedRound;
         bool isNew = agreed > ConfirmedRound;
         ConfirmedRound = Math.Max(ConfirmedRound, agreed);
-        _roundDepth = isNew ? DepthOfVotersAt(agreed) : _roundDepth;
+        if (isNew)
+            _roundDepth = DepthOfVotersAt(agreed);
         return isNew;
     }
 
@@ -239,7 +244,10 @@ internal sealed class Leadership
     public TimeSpan LeaseDuration(TimeSpan own)
     {
         foreach (Peer peer in _peers)
-            peer.Lease = peer.Lease.Round < ConfirmedRound ? default : peer.Lease;
+        {
+            if (peer.Lease.Round < ConfirmedRound)
+                peer.Lease = default;
+        }
 
         return new TimeSpan(Math.Min(own.Ticks, QuorumValue(own.Ticks, static peer => peer.Lease.Duration.Ticks)));
     }
@@ -269,7 +277,10 @@ internal sealed class Leadership
     {
         int depth = 0;
         foreach (Peer peer in _peers)
-            depth = peer.IsVoter && peer.AnsweredRound >= round ? Math.Max(depth, peer.Depth) : depth;
+        {
+            if (peer.IsVoter && peer.AnsweredRound >= round)
+                depth = Math.Max(depth, peer.Depth);
+        }
 
         return depth;
     }

@@ -87,7 +87,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         foreach (Peer peer in Leadership.Peers)
         {
             TimeSpan next = peer.NeedsNoTimer ? peer.LastSent + HeartbeatIntervalOf(peer) - state.Now : usual;
-            due = next < due ? next : due;
+            if (next < due)
+                due = next;
         }
 
         return due > TimeSpan.Zero ? due : TimeSpan.Zero;

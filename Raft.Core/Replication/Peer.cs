@@ -197,7 +197,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
             return;
 
         if (reply.RunId != _runId)
-            (_runId, _announcedToEarlierRun) = (reply.RunId, HighestAnnounced);
+        {
+            _runId = reply.RunId;
+            _announcedToEarlierRun = HighestAnnounced;
+        }
 
         _reportedRound = Math.Max(_reportedRound, reply.Round);
     }
@@ -229,10 +232,18 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public bool NeedsNoTimer => IsQuiescent && !_repliedThisTick;
 
-    public void RequestQuiescence(long round) => (_quiescenceRound, IsQuiescent) = (round, false);
+    public void RequestQuiescence(long round)
+    {
+        _quiescenceRound = round;
+        IsQuiescent = false;
+    }
 
     /// <summary>Returns the peer to the normal heartbeat interval.</summary>
-    public void EndQuiescence() => (_quiescenceRound, IsQuiescent) = (0, false);
+    public void EndQuiescence()
+    {
+        _quiescenceRound = 0;
+        IsQuiescent = false;
+    }
 
     /// <summary>Records the peer's agreement to quiesce, unless the reply is from a round before the request.</summary>
     public void AcceptQuiescence(long round) => IsQuiescent |= _quiescenceRound > 0 && round >= _quiescenceRound;
@@ -246,9 +257,14 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     public void Tick(TimeSpan time, TimeSpan quietFor)
     {
         if (_repliedThisTick)
-            (_repliedThisTick, LastContact) = (false, time);
+        {
+            _repliedThisTick = false;
+            LastContact = time;
+        }
         else if (IsQuiescent && LastSent + quietFor > LastContact)
+        {
             LastContact = time < LastSent + quietFor ? time : LastSent + quietFor;
+        }
     }
 
     /// <summary>Records that the peer's log is durable up to an index.</summary>
@@ -261,7 +277,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
             MatchRound = Math.Max(MatchRound, round);
 
         Match = Math.Max(Match, match);
-        Acknowledged = last > Acknowledged ? last : Acknowledged;
+        if (last > Acknowledged)
+            Acknowledged = last;
         HasLostEntries &= Match < Acknowledged.Index;
         Next = Math.Max(Next, Match + 1);
         while (_inFlight.Count > 0 && _inFlight[0].Last <= Match)

@@ -29,7 +29,11 @@ internal sealed class SendWindow
     public bool CanMeasure => _round == 0;
 
     /// <summary>Starts a measurement with the first message that carries a new round.</summary>
-    public void StartMeasurement(long round, TimeSpan now) => (_round, _sentAt) = (round, now);
+    public void StartMeasurement(long round, TimeSpan now)
+    {
+        _round = round;
+        _sentAt = now;
+    }
 
     /// <summary>Completes the measurement if the peer has echoed its round, and adjusts the window.</summary>
     public void OnReply(long round, TimeSpan now, TimeSpan electionTimeout)
@@ -41,7 +45,8 @@ internal sealed class SendWindow
         // When the window has its minimum size, no data queues on the link, so the measured delay then becomes the new
         // base latency.
         TimeSpan delay = now - _sentAt;
-        _baseLatency = delay < _baseLatency || Bytes == MinBytes ? delay : _baseLatency;
+        if (delay < _baseLatency || Bytes == MinBytes)
+            _baseLatency = delay;
         TimeSpan queued = delay - _baseLatency;
         if (queued > electionTimeout / 4 || delay > electionTimeout / 2)
             Bytes = Math.Max(MinBytes, Bytes / 2);

@@ -425,7 +425,10 @@ internal sealed class RaftState
             AcknowledgedEntries.Record(Leadership.Peers, new EntryId(Log.TermAt(Committed), Committed));
 
         if (leader != 0)
-            (IsCampaignOpen, TimedOutCampaigns) = (false, 0);
+        {
+            IsCampaignOpen = false;
+            TimedOutCampaigns = 0;
+        }
 
         Role = role;
         Leader = leader;
