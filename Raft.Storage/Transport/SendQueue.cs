@@ -215,7 +215,8 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
                     ReleaseLocked(buffer);
             }
 
-            (_filling, _sending) = ([], []);
+            _filling = [];
+            _sending = [];
         }
     }
 
@@ -306,7 +307,8 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
                 if (_sending.Length > 0)
                     ReleaseLocked(_sending);
 
-                (_sending, _toSend) = (block.Buffer, block.Length);
+                _sending = block.Buffer;
+                _toSend = block.Length;
             }
             else
             {
@@ -356,7 +358,8 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     private void SealBlockLocked()
     {
         _full.Enqueue(new Block(_filling, _filled));
-        (_filling, _filled) = ([], 0);
+        _filling = [];
+        _filled = 0;
     }
 
     private void ReleaseLargeSendBufferLocked()

@@ -63,7 +63,11 @@ public sealed class TransportReader
     private bool _readsIntoBuffer; // whether the latest read receives directly into _buffer
     private TimeSlice _slice;
 
-    internal TransportReader(Transport transport) => (_transport, _epoll) = (transport, transport as EpollTransport);
+    internal TransportReader(Transport transport)
+    {
+        _transport = transport;
+        _epoll = transport as EpollTransport;
+    }
 
     /// <summary>The bytes received and not consumed. Valid until a read is started or accepted.</summary>
     public ReadOnlyMemory<byte> Unread => _window.Slice(_start, _end - _start);
@@ -152,7 +156,10 @@ public sealed class TransportReader
         if (_readAhead is not null)
             return; // the pending read may still write to that memory, so it is left to the garbage collector
 
-        (_start, _end, _segmentEnd, _received) = (0, 0, null, default);
+        _start = 0;
+        _end = 0;
+        _segmentEnd = null;
+        _received = default;
         ReplaceBuffer([]);
         _transport.OnReaderCompleted();
     }
@@ -161,8 +168,12 @@ public sealed class TransportReader
     /// Tunes the buffer for a peer connection. There are few of those, they carry large batches, and each frame's
     /// header gives its exact length.
     /// </summary>
-    internal void ExpectFrames(int minCapacity, int maxReusedCapacity) =>
-        (_minCapacity, _maxReusedCapacity, _areLengthsExact) = (minCapacity, maxReusedCapacity, true);
+    internal void ExpectFrames(int minCapacity, int maxReusedCapacity)
+    {
+        _minCapacity = minCapacity;
+        _maxReusedCapacity = maxReusedCapacity;
+        _areLengthsExact = true;
+    }
 
     /// <summary>
     /// Stops reusing the current buffer, so that the caller may keep the bytes that it consumed last. Does nothing and
@@ -173,14 +184,16 @@ public sealed class TransportReader
         if (_segmentEnd is not null || _readAhead is not null)
             return false;
 
-        (_buffer, _needed) = ([], 0);
+        _buffer = [];
+        _needed = 0;
         MoveUnreadToBuffer();
         return true;
     }
 
     private ValueTask<int> StartRead(int needed, bool isAhead)
     {
-        (_needed, _readsIntoBuffer) = (needed, false);
+        _needed = needed;
+        _readsIntoBuffer = false;
         if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
             _minCapacity = (int)Math.Clamp(2L * _buffer.Length, _minCapacity, MaxAdaptiveCapacity);
 
@@ -257,7 +270,8 @@ public sealed class TransportReader
         if (_start == _end)
         {
             ReplaceBuffer(filled);
-            (_start, _end) = (0, length);
+            _start = 0;
+            _end = length;
             return;
         }
 
@@ -271,7 +285,10 @@ public sealed class TransportReader
     {
         if (_start == _end && _received.IsSingleSegment)
         {
-            (_window, _start, _end, _segmentEnd) = (_received.First, 0, _received.First.Length, _received.End);
+            _window = _received.First;
+            _start = 0;
+            _end = _received.First.Length;
+            _segmentEnd = _received.End;
             return;
         }
 
@@ -286,7 +303,9 @@ public sealed class TransportReader
     private void MoveUnreadToBuffer()
     {
         ReadOnlySpan<byte> unread = Unread.Span;
-        (_window, _start, _end) = (_buffer, 0, 0);
+        _window = _buffer;
+        _start = 0;
+        _end = 0;
         if (unread.IsEmpty)
             return;
 
@@ -324,7 +343,8 @@ public sealed class TransportReader
             ReplaceBuffer(larger);
         }
 
-        (_start, _end) = (0, (int)length);
+        _start = 0;
+        _end = (int)length;
     }
 
     private int GrownCapacity(long length, long wanted)

@@ -18,7 +18,8 @@ internal sealed class TimerClock : INodeClock
 
     public TimerClock(TimeProvider time, Func<TimeSpan> interval, Action tick)
     {
-        (_interval, _tick) = (interval, tick);
+        _interval = interval;
+        _tick = tick;
         _timer = time.CreateTimer(static clock => ((TimerClock)clock!).Tick(), this, Timeout.InfiniteTimeSpan,
             Timeout.InfiniteTimeSpan);
         Wake();
@@ -44,7 +45,8 @@ internal sealed class SharedClock : INodeClock
 
     public SharedClock(Func<TimeSpan> interval, Action tick)
     {
-        (_interval, _tick) = (interval, tick);
+        _interval = interval;
+        _tick = tick;
         _job = new SharedJob(SharedThreads.Clocks, Tick);
         Schedule();
     }

@@ -24,7 +24,8 @@ internal sealed class SharedJob : IDisposable
 
     public SharedJob(SharedThreads threads, Action work)
     {
-        (_threads, _work) = (threads, work);
+        _threads = threads;
+        _work = work;
         _run = Run;
         _timer = new SharedTimer(Signal);
         _simulatedTimer =

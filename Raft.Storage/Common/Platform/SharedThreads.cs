@@ -29,8 +29,10 @@ internal sealed class SharedThreads
     /// <param name="limit">How many threads start without delay.</param>
     public SharedThreads(string name, int limit)
     {
-        (_name, _limit) = (name, limit);
-        (_growTimer, _shrinkTimer) = (new SharedTimer(Grow), new SharedTimer(Shrink));
+        _name = name;
+        _limit = limit;
+        _growTimer = new SharedTimer(Grow);
+        _shrinkTimer = new SharedTimer(Shrink);
     }
 
     public static SharedThreads Clocks { get; } = new("raft clock", limit: 1);
@@ -176,7 +178,11 @@ internal sealed class SharedThreads
         /// <summary>When this worker got its job, or became idle. Used under the pool's lock.</summary>
         public long Since { get; private set; }
 
-        public void Assign(Action? job, long now) => (_job, Since) = (job, now);
+        public void Assign(Action? job, long now)
+        {
+            _job = job;
+            Since = now;
+        }
 
         public void Wake() => _wakeup.Signal();
 

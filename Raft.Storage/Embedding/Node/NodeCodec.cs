@@ -229,7 +229,8 @@ internal static class NodeCodec
     public static Greeting ReadGreeting(ref ByteReader reader, PeerLane lane)
     {
         CheckMagic(reader.Long());
-        (int from, int to) = (reader.Int(), reader.Int());
+        int from = reader.Int();
+        int to = reader.Int();
         return new Greeting(Text(ref reader), from, to, lane);
     }
 
@@ -257,7 +258,8 @@ internal static class NodeCodec
 
     public static NodeAnswer ReadAnswer(ref ByteReader reader)
     {
-        (NodeReply reply, int number) = ((NodeReply)reader.Byte(), reader.Int());
+        NodeReply reply = (NodeReply)reader.Byte();
+        int number = reader.Int();
         return new NodeAnswer(reply, Text(ref reader), number);
     }
 

@@ -123,7 +123,9 @@ internal sealed class DeterminismCheck<TResult>
         if (_hasDeploy && failure is null)
             ReportGaps();
 
-        (_failure, _cannotReplay, _hasDeploy) = (null, true, false);
+        _failure = null;
+        _cannotReplay = true;
+        _hasDeploy = false;
         if (failure is not null)
         {
             throw new InvalidOperationException(

@@ -12,7 +12,8 @@ internal sealed record MemoryTransport(PipeReader Input, PipeWriter Output) : ID
     /// <summary>Creates both ends of a connection.</summary>
     public static (MemoryTransport Near, MemoryTransport Far) CreatePair()
     {
-        (Pipe outgoing, Pipe incoming) = (new Pipe(Options), new Pipe(Options));
+        Pipe outgoing = new Pipe(Options);
+        Pipe incoming = new Pipe(Options);
         return (new MemoryTransport(incoming.Reader, outgoing.Writer), new(outgoing.Reader, incoming.Writer));
     }
 }

@@ -155,7 +155,8 @@ public static class LogTool
                 // A payload that exceeds the reader's buffer is truncated, so read it from the file instead.
                 if (bytes.Length < record.PayloadLength)
                 {
-                    payload = payload.Length < record.PayloadLength ? new byte[record.PayloadLength] : payload;
+                    if (payload.Length < record.PayloadLength)
+                        payload = new byte[record.PayloadLength];
                     bytes = payload.AsSpan(0, file.Read(payload.AsSpan(0, record.PayloadLength),
                         offset + LogRecord.HeadSize));
                 }

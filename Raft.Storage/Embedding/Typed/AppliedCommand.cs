@@ -7,8 +7,14 @@ namespace Raft.Storage;
 /// <typeparam name="TResult">The type of the results.</typeparam>
 public sealed class AppliedCommand<TCommand, TResult>
 {
-    internal AppliedCommand(TCommand command, TResult result, EntryId id, long time, string? timer) =>
-        (Command, Result, Id, Time, Timer) = (command, result, id, time, timer);
+    internal AppliedCommand(TCommand command, TResult result, EntryId id, long time, string? timer)
+    {
+        Command = command;
+        Result = result;
+        Id = id;
+        Time = time;
+        Timer = timer;
+    }
 
     /// <summary>A copy of the command.</summary>
     public TCommand Command { get; }

@@ -88,11 +88,10 @@ internal sealed record DictionaryState(
     public IEnumerable<DictionaryChange> StartingWith(string prefix)
     {
         int index = Items.IndexOf(new DictionaryChange(prefix, null, 0));
-        for (index = index < 0 ? ~index : index;
-            index < Items.Count && Items[index].Key.StartsWith(prefix, StringComparison.Ordinal); index++)
-        {
+        if (index < 0)
+            index = ~index;
+        for (; index < Items.Count && Items[index].Key.StartsWith(prefix, StringComparison.Ordinal); index++)
             yield return Items[index];
-        }
     }
 
     /// <summary>The changes after a version; null if the history no longer has that version, or never had.</summary>
@@ -146,7 +145,9 @@ internal sealed record DictionaryState(
     {
         for (int left = reader.ReadInt32(); left > 0; left--)
         {
-            (string key, long version, int length) = (reader.ReadString(), reader.ReadInt64(), reader.ReadInt32());
+            string key = reader.ReadString();
+            long version = reader.ReadInt64();
+            int length = reader.ReadInt32();
             yield return new DictionaryChange(key, length < 0 ? null : reader.ReadBytes(length), version);
         }
     }
@@ -161,7 +162,11 @@ internal sealed record DictionaryState(
 
         // Always keep the latest change, because restoring a snapshot takes the dictionary's version from it.
         while (history.Count > MaxHistoryCount || (bytes > MaxHistoryBytes && history.Count > 1))
-            (history, bytes, before) = (history.RemoveAt(0), bytes - SizeOf(history[0]), history[0].Version);
+        {
+            bytes -= SizeOf(history[0]);
+            before = history[0].Version;
+            history = history.RemoveAt(0);
+        }
 
         // The set compares only keys, so this removes the key's previous change.
         ImmutableSortedSet<DictionaryChange> others = Items.Remove(change);

@@ -265,7 +265,11 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         return _timers.Cancel(name);
     }
 
-    void INodeBound<TResult>.Bind(RaftNode<TResult> node) => (_node, _areTimersRunning) = (node, false);
+    void INodeBound<TResult>.Bind(RaftNode<TResult> node)
+    {
+        _node = node;
+        _areTimersRunning = false;
+    }
 
     void INodeBound<TResult>.Reset()
     {
@@ -277,7 +281,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         }
         else if (_isUsed)
         {
-            (State, _newestForm) = (_states.ReadInitial(), 0);
+            State = _states.ReadInitial();
+            _newestForm = 0;
             _timers.Clear();
         }
     }
@@ -312,7 +317,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     TResult IStateMachine<TResult>.Apply(in LogEntry entry)
     {
         TCommand command = Decode(entry, out string? timer);
-        (_entry, _isUsed) = (entry, true);
+        _entry = entry;
+        _isUsed = true;
         _newestForm = Math.Max(_newestForm, TypedEntry.ProtocolOf(entry.Payload.Span));
         try
         {
@@ -396,7 +402,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <summary>Reads an entry's command. For a tick, it removes the due timer and reads that timer's.</summary>
     private TCommand Decode(in LogEntry entry, out string? timer)
     {
-        (timer, _fired) = (null, null);
+        timer = null;
+        _fired = null;
         try
         {
             if (!TypedEntry.IsTick(entry.Payload.Span))
@@ -431,7 +438,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     private Action<Stream> CaptureSnapshot(bool isBackup = false)
     {
-        (TState state, bool hasOlderReaders) = (State, Protocol < NodeCodec.ImagesVersion);
+        TState state = State;
+        bool hasOlderReaders = Protocol < NodeCodec.ImagesVersion;
         Action<Stream> writeTimers = _timers.Capture();
         return snapshot => _states.Write(state, writeTimers, snapshot, hasOlderReaders, isBackup);
     }

@@ -65,7 +65,9 @@ internal sealed class StateCodec<TState>(
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
             // A custom serializer may fail only while the state is empty.
-            (_initial, InitialLoss) = (null, InitialLoss ?? (Image is null ? null : exception.Message));
+            _initial = null;
+            if (Image is not null)
+                InitialLoss ??= exception.Message;
         }
     }
 

@@ -39,7 +39,11 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     }
 
     /// <summary>Discards the window. Call it when the log is truncated, compacted or reset.</summary>
-    public void Invalidate() => (_slice, _background) = ([], null);
+    public void Invalidate()
+    {
+        _slice = [];
+        _background = null;
+    }
 
     /// <summary>
     /// Makes a large entry the window, once another thread has read it. One entry is read at a time. Also returns true

@@ -240,7 +240,10 @@ internal sealed class EntryTable
         while (low < high)
         {
             int middle = (low + high + 1) / 2;
-            (low, high) = _terms[middle].First <= index ? (middle, high) : (low, middle - 1);
+            if (_terms[middle].First <= index)
+                low = middle;
+            else
+                high = middle - 1;
         }
 
         return low;
@@ -278,7 +281,8 @@ internal sealed class EntryTable
             chunk.Entries = null;
             Volatile.Write(ref _cacheEntries, _cacheEntries - chunk.CacheEntries);
             Volatile.Write(ref _cacheBytes, _cacheBytes - chunk.CacheBytes);
-            (chunk.CacheEntries, chunk.CacheBytes) = (0, 0);
+            chunk.CacheEntries = 0;
+            chunk.CacheBytes = 0;
         }
     }
 

@@ -246,7 +246,8 @@ internal sealed class SegmentSet : IDisposable
             string spare = old.File.Path + SegmentFile.SpareSuffix;
             _directory.Disk.Rename(old.File.Path, spare);
             _spares.Enqueue(spare);
-            (_spareCount, _hasUnsyncedSpares) = (_spares.Count, true);
+            _spareCount = _spares.Count;
+            _hasUnsyncedSpares = true;
         }
         else
         {

@@ -98,7 +98,11 @@ public sealed class SyncStatistics
     private void CountRecent(TimeSpan elapsed)
     {
         if (Platform.ElapsedSince(_windowBegan) is var age && age >= Window)
-            (_previous, _current, _windowBegan) = (age < 2 * Window ? _current : default, default, Platform.Timestamp);
+        {
+            _previous = age < 2 * Window ? _current : default;
+            _current = default;
+            _windowBegan = Platform.Timestamp;
+        }
 
         _current = (_current.Time + elapsed, _current.Count + 1);
         TimeSpan total = _previous.Time + _current.Time, average = total / (_previous.Count + _current.Count);

@@ -22,7 +22,8 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
     public static SnapshotChecksum Compute(IDiskFile file)
     {
         byte[] buffer = new byte[64 * 1024];
-        (long length, uint crc) = (0, 0);
+        long length = 0;
+        uint crc = 0;
         for (int count; (count = file.Read(buffer, length)) > 0; length += count)
             crc = Crc32C.Append(crc, buffer.AsSpan(0, count));
 
@@ -50,14 +51,20 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
         // Chunks may be repeated, or go to several followers. Only the bytes after the checked prefix count.
         long end = offset + count;
         if (offset <= _sentBytes && _sentBytes < end)
-            (_sentCrc, _sentBytes) = (Crc32C.Append(_sentCrc, buffer[(int)(_sentBytes - offset)..count]), end);
+        {
+            _sentCrc = Crc32C.Append(_sentCrc, buffer[(int)(_sentBytes - offset)..count]);
+            _sentBytes = end;
+        }
 
         // The file is damaged if it is too long, ends too early, or has been read in full and has the wrong CRC.
         if (end > length || end < Math.Min(offset + buffer.Length, length) || (_sentBytes == length && _sentCrc != crc))
             Damage ??= new FileDamage(path, Mismatch);
 
         if (_sentBytes >= length)
-            (_sentCrc, _sentBytes) = (0, 0);
+        {
+            _sentCrc = 0;
+            _sentBytes = 0;
+        }
 
         return count;
     }
@@ -72,7 +79,8 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
         // byte range, because the cache holds pages in groups, and drops only the groups that lie entirely within that
         // range.
         const long evictionBytes = 16 * FileDamage.SliceBytes;
-        (long offset, uint actualCrc) = (0, 0);
+        long offset = 0;
+        uint actualCrc = 0;
         while (offset < length && Damage is null && store.Checksum == this)
         {
             long start = offset;

@@ -349,7 +349,9 @@ public sealed class SnapshotStore : IDisposable
                 lock (_gate)
                 {
                     Invariant.Check(id.Last.Index >= _id.Last.Index, "The snapshot must never move back.");
-                    (former, _latest, _id) = (_latest, replaced, id);
+                    former = _latest;
+                    _latest = replaced;
+                    _id = id;
                     _checksum = new SnapshotChecksum(Path, id.Size, crc);
                 }
 

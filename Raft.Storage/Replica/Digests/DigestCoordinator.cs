@@ -89,7 +89,8 @@ internal sealed class DigestCoordinator(
     /// </summary>
     public void OnVerdict(DigestVerdict verdict)
     {
-        (_endedAt, _pause) = (Now, (long)(verdict.Cost.TotalMilliseconds * PauseFactor));
+        _endedAt = Now;
+        _pause = (long)(verdict.Cost.TotalMilliseconds * PauseFactor);
 
         // After a difference was found, compare again even if the log has not grown, to find out whether the difference
         // has been repaired.
@@ -136,7 +137,8 @@ internal sealed class DigestCoordinator(
 
     public void OnLeaderChanged()
     {
-        (_round, _isComparisonRequested) = (null, false);
+        _round = null;
+        _isComparisonRequested = false;
         _reloads.Clear();
         _diverged.Clear();
     }

@@ -80,5 +80,9 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
     }
 
     /// <summary>Verifies only the first repair, so that a faulty snapshot format causes no endless reloading.</summary>
-    public void OnRepaired() => (_attemptsLeft, _wasRepaired) = (_wasRepaired || IsConfirmed ? 0 : MaxAttempts, true);
+    public void OnRepaired()
+    {
+        _attemptsLeft = _wasRepaired || IsConfirmed ? 0 : MaxAttempts;
+        _wasRepaired = true;
+    }
 }

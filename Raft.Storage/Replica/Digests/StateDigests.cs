@@ -59,7 +59,10 @@ public sealed class StateDigests
 
     internal StateDigests(RaftReplica replica, IPeerLinks links, ReplicaOptions options)
     {
-        (_replica, _links, _source, _logger) = (replica, links, options.DigestSource, options.Logger);
+        _replica = replica;
+        _links = links;
+        _source = options.DigestSource;
+        _logger = options.Logger;
         _coordinator = _source is null ? null : new DigestCoordinator(replica, this, _source, links);
         _files = new DivergenceFiles(replica);
         _confirmation = new StateConfirmation(replica, _logger);
@@ -174,7 +177,8 @@ public sealed class StateDigests
         switch (kind)
         {
             case PeerFrame.DigestRequest:
-                (long term, long index) = (reader.Long(), reader.Long());
+                long term = reader.Long();
+                long index = reader.Long();
                 if (term >= server.Term)
                     OnRequest(server, from, index);
 
@@ -207,7 +211,10 @@ public sealed class StateDigests
 
         // A comparison has begun, so the pending CompareAsync calls now wait for its verdict.
         foreach (Call call in _calls)
-            (call.Index, call.Deadline) = (index, Now + MaxRoundMilliseconds);
+        {
+            call.Index = index;
+            call.Deadline = Now + MaxRoundMilliseconds;
+        }
 
         // If this member is still computing an earlier digest, it declines the new request. It finishes the earlier
         // digest and compares it with the verdict of that earlier comparison.
@@ -217,7 +224,8 @@ public sealed class StateDigests
             return;
         }
 
-        (_own, _awaitedIndex) = (new OwnDigest(index, leader), index);
+        _own = new OwnDigest(index, leader);
+        _awaitedIndex = index;
         EnqueueCapture(); // the entry may have been delivered already
     }
 
@@ -234,7 +242,8 @@ public sealed class StateDigests
                     ? "no majority agrees, so nothing is overwritten" : "they reload the state of the majority");
         }
 
-        Latest = comparison.Outcome == ComparisonOutcome.Inconclusive ? Latest : comparison;
+        if (comparison.Outcome != ComparisonOutcome.Inconclusive)
+            Latest = comparison;
         if (comparison.Outcome != ComparisonOutcome.Inconclusive
             || OpenDifference?.Outcome != ComparisonOutcome.NoMajority)
         {
@@ -276,7 +285,8 @@ public sealed class StateDigests
 
         void Complete(ComputedDigest? digest) => _replica.Step(server =>
         {
-            (own.IsComplete, own.Digest) = (true, digest);
+            own.IsComplete = true;
+            own.Digest = digest;
             Reply(server, own.Leader, own.Index, digest);
             CompareOwn(server, own);
         });
@@ -314,7 +324,8 @@ public sealed class StateDigests
     private void Diverge(RaftServer server, bool copiesFiles)
     {
         _isCopyingFiles = copiesFiles;
-        (_own, DivergedAt) = (null, _replica.Time.GetUtcNow());
+        _own = null;
+        DivergedAt = _replica.Time.GetUtcNow();
         server.RequireSnapshot("its state differs from the majority's");
         SetDiverged(true);
         if (copiesFiles)
@@ -416,7 +427,10 @@ public sealed class StateDigests
         // The pending CompareAsync calls start over: the new leader must begin a comparison for them.
         long deadline = Now + (StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds);
         foreach (Call call in _calls)
-            (call.Index, call.Deadline) = (0, Math.Min(call.Deadline, deadline));
+        {
+            call.Index = 0;
+            call.Deadline = Math.Min(call.Deadline, deadline);
+        }
     }
 
     private void CompleteCalls(Predicate<Call> isAnswered, StateComparison result)

@@ -78,7 +78,9 @@ internal sealed class ApplyGate
 
             Watch(index);
             Interlocked.MemoryBarrierProcessWide();
-            (_promised, _confirmedBeforePromise) = (index, Volatile.Read(ref _confirmed));
+            long confirmed = Volatile.Read(ref _confirmed);
+            _promised = index;
+            _confirmedBeforePromise = confirmed;
             Monitor.PulseAll(_lock);
         }
     }

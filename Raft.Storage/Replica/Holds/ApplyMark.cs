@@ -93,7 +93,8 @@ internal sealed class ApplyMark
         if (mark._page is { IsOpen: not 0, Suspect: 0 })
             mark._page.MayHavePassed = mark._recovered;
 
-        (mark._page.IsOpen, mark._isStored) = (1, true);
+        mark._page.IsOpen = 1;
+        mark._isStored = true;
         return mark;
     }
 
@@ -189,10 +190,18 @@ internal sealed class ApplyMark
     public void AllowRetry()
     {
         if (IsHeld)
-            (_page.Deaths, _page.Evidence) = (DeathsToHold - 1, Evidence | Evidence.Retried);
+        {
+            _page.Deaths = DeathsToHold - 1;
+            _page.Evidence = Evidence | Evidence.Retried;
+        }
     }
 
-    public void ClearSuspect() => (_page.Deaths, _page.Suspect, _page.Evidence) = (0, 0, Evidence.None);
+    public void ClearSuspect()
+    {
+        _page.Deaths = 0;
+        _page.Suspect = 0;
+        _page.Evidence = Evidence.None;
+    }
 
     /// <summary>The file's next content. A quick command is left out, because it would stay there too long.</summary>
     private Page Capture()
@@ -255,7 +264,9 @@ internal sealed class ApplyMark
             | (_page.SlowAt == position ? Evidence.Slow : Evidence.None);
 
         // A command that has been applied before is known to end, so the process was merely killed.
-        (_page.Running, _page.FailedAt, _page.SlowAt) = (0, 0, 0);
+        _page.Running = 0;
+        _page.FailedAt = 0;
+        _page.SlowAt = 0;
         if (position <= Passed && !evidence.HasFlag(Evidence.Failed))
             return;
 
@@ -271,7 +282,9 @@ internal sealed class ApplyMark
         if (evidence == Evidence.None && position < Suspect)
             position = Suspect;
 
-        (_page.Suspect, _page.Deaths, _page.Evidence) = (position, _page.Deaths + 1, Evidence | evidence);
+        _page.Suspect = position;
+        _page.Deaths++;
+        _page.Evidence = Evidence | evidence;
     }
 
     /// <summary>The layout of the file. The words after these are zero.</summary>

@@ -69,8 +69,12 @@ public sealed class EntryHolds
 
     internal EntryHolds(RaftReplica replica, IHoldHost host, IPeerLinks links, ReplicaOptions options)
     {
-        (_replica, _host, _links, _options) = (replica, host, links, options);
-        (_gate, _skipKind) = (replica.Loop.Gate, host.SkipEntryKind);
+        _replica = replica;
+        _host = host;
+        _links = links;
+        _options = options;
+        _gate = replica.Loop.Gate;
+        _skipKind = host.SkipEntryKind;
         _coordinator = new HoldCoordinator(replica, this, host, links);
         if (!host.IsOffline)
             replica.Housekeeping += OnTick;
@@ -206,7 +210,8 @@ public sealed class EntryHolds
             RetryBecause("its build or its memory has changed");
 
         Mark.Save();
-        (_skips, _startedAt) = ([.. _file.Skips], Now);
+        _skips = [.. _file.Skips];
+        _startedAt = Now;
         _polled = (_file.Promise.Term, _file.Promise.Round);
         _gate.Promise(_file.Promise.Index);
         Update(server);
@@ -266,7 +271,8 @@ public sealed class EntryHolds
             return;
         }
 
-        (_polled, _leaderApplied) = ((poll.Term, poll.Round), poll.Applied);
+        _polled = (poll.Term, poll.Round);
+        _leaderApplied = poll.Applied;
         Promise promise = poll.Promise > Applied ? new Promise(poll.Promise, poll.Term, poll.Round) : default;
         if (promise != _file.Promise)
         {
@@ -307,7 +313,10 @@ public sealed class EntryHolds
     private void OnTick(RaftServer server)
     {
         if (_snapshotsReceived != _replica.Snapshots.ReceivedCount && !_replica.Loop.IsInstallingSnapshot)
-            (_snapshotsReceived, _seen) = (_replica.Snapshots.ReceivedCount, 0); // the host has dropped what it saw
+        {
+            _snapshotsReceived = _replica.Snapshots.ReceivedCount;
+            _seen = 0; // the host has dropped what it saw
+        }
 
         WatchRunningCommand(server);
         Mark.OnTick(Now);

@@ -72,7 +72,9 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
         foreach (FileDamage damage in current.Except(_known))
         {
             FoundCount++;
-            (_foundAt, _nextAttemptAt, _hasTransferred) = (now, now, false);
+            _foundAt = now;
+            _nextAttemptAt = now;
+            _hasTransferred = false;
             logger.LogWarning(
                 "'{File}' is damaged: {Damage}. The node replaces it from memory; do not restart it until then. "
                 + "Check the disk", damage.Path, damage.Description);

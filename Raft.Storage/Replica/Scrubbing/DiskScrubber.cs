@@ -37,8 +37,12 @@ public sealed class DiskScrubber
     private long _passBytes;
     private volatile bool _isBusy;
 
-    internal DiskScrubber(RaftReplica replica, ILogger logger) =>
-        (_replica, _repair, _logger) = (replica, new DamageRepair(replica, logger), logger);
+    internal DiskScrubber(RaftReplica replica, ILogger logger)
+    {
+        _replica = replica;
+        _repair = new DamageRepair(replica, logger);
+        _logger = logger;
+    }
 
     /// <summary>The default of <see cref="Interval"/>: 15 s.</summary>
     public static TimeSpan DefaultInterval => TimeSpan.FromSeconds(15);
@@ -134,13 +138,16 @@ public sealed class DiskScrubber
     {
         PauseFor(RestFactor * _passBytes);
         _pass?.Dispose();
-        (_pass, _idleSince, _passBytes) = (null, null, 0);
+        _pass = null;
+        _idleSince = null;
+        _passBytes = 0;
     }
 
     /// <summary>Yields the bytes read after each slice. No file stays open in between.</summary>
     private static IEnumerable<long> Pass(ReplicaFiles files, byte[] buffer)
     {
-        (IDisk disk, RaftLog log) = (files.Directory.Disk, files.Log!);
+        IDisk disk = files.Directory.Disk;
+        RaftLog log = files.Log!;
         files.MetadataFile.Scrub();
         foreach (SegmentFile segment in log.Segments.All)
         {

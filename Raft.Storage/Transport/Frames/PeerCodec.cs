@@ -243,14 +243,18 @@ internal static class PeerCodec
 
     public static VoteRequest ReadVoteRequest(ref ByteReader reader)
     {
-        (long term, int candidate, EntryId last, byte flags) =
-            (reader.Long(), reader.Int(), reader.Id(), reader.Byte());
+        long term = reader.Long();
+        int candidate = reader.Int();
+        EntryId last = reader.Id();
+        byte flags = reader.Byte();
         return new VoteRequest(term, candidate, last, (flags & 1) != 0, (flags & 2) != 0);
     }
 
     public static VoteReply ReadVoteReply(ref ByteReader reader)
     {
-        (long term, byte flags, long storeId) = (reader.Long(), reader.Byte(), reader.Long());
+        long term = reader.Long();
+        byte flags = reader.Byte();
+        long storeId = reader.Long();
         return new VoteReply(term, (flags & 1) != 0, (flags & 2) != 0, storeId);
     }
 
@@ -260,15 +264,20 @@ internal static class PeerCodec
     /// </summary>
     public static AppendRequest ReadAppendRequest(ref ByteReader reader, ref LogEntry[] entries)
     {
-        (long term, int leader, EntryId previous, long committed, long round) =
-            (reader.Long(), reader.Int(), reader.Id(), reader.Long(), reader.Long());
+        long term = reader.Long();
+        int leader = reader.Int();
+        EntryId previous = reader.Id();
+        long committed = reader.Long();
+        long round = reader.Long();
         int count = reader.Count(EntryHeaderSize);
         if (entries.Length < count)
             entries = new LogEntry[Math.Max(count, 64)];
 
         for (int i = 0; i < count; i++)
         {
-            (long entryTerm, long time, byte type) = (reader.Long(), reader.Long(), reader.Byte());
+            long entryTerm = reader.Long();
+            long time = reader.Long();
+            byte type = reader.Byte();
             ReadOnlyMemory<byte> payload = reader.Bytes(reader.Int());
             entries[i] = new LogEntry(new EntryId(entryTerm, previous.Index + 1 + i), (EntryType)type, time, payload);
         }
@@ -286,7 +295,8 @@ internal static class PeerCodec
 
     public static AppendReply ReadAppendReply(ref ByteReader reader)
     {
-        (long term, byte flags) = (reader.Long(), reader.Byte());
+        long term = reader.Long();
+        byte flags = reader.Byte();
         return new AppendReply(term, flags != 0, reader.Long(), reader.Id(), reader.Long(), reader.Long())
         {
             IsQuiet = (flags & 2) != 0,
@@ -326,7 +336,8 @@ internal static class PeerCodec
         {
             ref readonly LogEntry entry = ref entries[i];
             writer = writer.Put(entry.Term).Put(entry.Time).Put((byte)entry.Type).Put(entry.Payload.Length);
-            writer = i < entries.Length - 1 ? writer.Put(entry.Payload.Span) : writer;
+            if (i < entries.Length - 1)
+                writer = writer.Put(entry.Payload.Span);
         }
 
         writer.End();
@@ -343,7 +354,8 @@ internal static class PeerCodec
     private static void WriteTail(Span<byte> tail, in AppendRequest m, long snapshotPermit)
     {
         ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(snapshotPermit);
-        writer = tail.Length > AppendTailSize ? writer.Put(m.QuietFor.Ticks) : writer;
+        if (tail.Length > AppendTailSize)
+            writer = writer.Put(m.QuietFor.Ticks);
         (m.Announced > 0 ? writer.Put(m.Announced) : writer).End();
     }
 

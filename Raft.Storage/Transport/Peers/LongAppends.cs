@@ -69,7 +69,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         {
             _wasLastLaneRefused = _lane is { HasEnded: true, WasAccepted: false };
             _lane?.Dispose(); // its queued frames are obsolete
-            (_lane, _largeAppendEnd) = (open(), EntryId.None);
+            _lane = open();
+            _largeAppendEnd = EntryId.None;
         }
 
         if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))

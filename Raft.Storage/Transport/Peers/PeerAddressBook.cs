@@ -65,7 +65,8 @@ internal sealed class PeerAddressBook(IReadOnlyList<Raft.Core.Member> members, i
         if (FormerOwnAddress is not { } former)
             return null;
 
-        ((string before, _), (string now, _)) = (HostPort.Parse(former), HostPort.Parse(ownAddress));
+        (string before, _) = HostPort.Parse(former);
+        (string now, _) = HostPort.Parse(ownAddress);
         (string host, int port) = HostPort.Parse(member.Address);
         return host == before && now != before ? string.Create(CultureInfo.InvariantCulture, $"{now}:{port}") : null;
     }

@@ -36,7 +36,10 @@ internal sealed partial class EpollTransport : SocketTransport
     public EpollTransport(SocketLoop loop, long key, Socket socket, Action<Transport>? onAccepted)
         : base(socket)
     {
-        (_loop, Key, _handle, _onAccepted) = (loop, key, socket.SafeHandle, onAccepted);
+        _loop = loop;
+        Key = key;
+        _handle = socket.SafeHandle;
+        _onAccepted = onAccepted;
     }
 
     public long Key { get; }

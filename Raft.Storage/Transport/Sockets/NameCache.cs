@@ -131,7 +131,8 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
             when (exception.SocketErrorCode is SocketError.HostNotFound or SocketError.NoData)
         {
             // The name is gone. Its address may now belong to another machine, which must not be sent a password.
-            (name.Addresses, name.Hint) = (null, null);
+            name.Addresses = null;
+            name.Hint = null;
             throw;
         }
     }

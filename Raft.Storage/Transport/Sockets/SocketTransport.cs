@@ -18,7 +18,8 @@ internal class SocketTransport : Transport
     /// <param name="loop">The loop on which reads continue, in batches; null to continue where they complete.</param>
     public SocketTransport(Socket socket, SocketLoop? loop = null)
     {
-        (_socket, _loop) = (socket, loop);
+        _socket = socket;
+        _loop = loop;
         (Remote, Local) = EndPointsOf(socket);
         Handle = socket.SafeHandle.DangerousGetHandle();
     }

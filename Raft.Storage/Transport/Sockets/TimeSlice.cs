@@ -31,7 +31,8 @@ internal struct TimeSlice
     /// </summary>
     public ValueTask<int> Track(ValueTask<int> read)
     {
-        _startedAt = read.IsCompleted ? _startedAt : 0;
+        if (!read.IsCompleted)
+            _startedAt = 0;
         return read;
     }
 
@@ -40,7 +41,8 @@ internal struct TimeSlice
     {
         if (unread < MaxBytes && (_startedAt == 0 || now - _startedAt < Milliseconds))
         {
-            _startedAt = _startedAt == 0 ? now : _startedAt;
+            if (_startedAt == 0)
+                _startedAt = now;
             return ValueTask.CompletedTask;
         }
 

@@ -33,7 +33,8 @@ internal sealed class RefusalRecord
     /// <summary>Reads the record. One that is damaged or belongs to other files is ignored.</summary>
     public RefusalRecord(ReplicaFiles files, ILogger logger)
     {
-        (_files, _logger) = (files, logger);
+        _files = files;
+        _logger = logger;
         if (!files.IsMember || !files.Directory.Disk.Exists(Path))
             return;
 
@@ -53,7 +54,8 @@ internal sealed class RefusalRecord
             return;
         }
 
-        (_through, _length) = (LongAt(bytes[12..]), file.Length);
+        _through = LongAt(bytes[12..]);
+        _length = file.Length;
         _refused.UnionWith(appended);
         for (bytes = bytes[HeaderSize..]; bytes.Length >= sizeof(long); bytes = bytes[sizeof(long)..])
             _refused.Add(LongAt(bytes));
@@ -106,7 +108,8 @@ internal sealed class RefusalRecord
         Affinity.Require(ThreadRole.Apply);
         if (WasApplied(index))
         {
-            (_through, _length) = (index, 0);
+            _through = index;
+            _length = 0;
             _refused.RemoveWhere(later => later > index);
         }
 

@@ -40,9 +40,14 @@ internal sealed class StateMachineDigests<TResult>(
     public void Compute(Action<ComputedDigest?> done)
     {
         long began = Platform.Timestamp;
-        (Action<Stream>? write, long version) = (null, 0);
-        Try(() => (write, version) = (
-            getBlockedReason() is null ? machine.CaptureDigest() : null, machine.DigestVersion ^ options.DigestSalt));
+        Action<Stream>? write = null;
+        long version = 0;
+        Try(() =>
+        {
+            Action<Stream>? captured = getBlockedReason() is null ? machine.CaptureDigest() : null;
+            version = machine.DigestVersion ^ options.DigestSalt;
+            write = captured;
+        });
         if (write is null)
         {
             done(null);

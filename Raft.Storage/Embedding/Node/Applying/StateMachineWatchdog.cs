@@ -68,7 +68,9 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
         long steps = Volatile.Read(ref _steps);
         if (steps != _sampledSteps || Description is not { } description)
         {
-            (_sampledSteps, _since, _nextWarning) = (steps, now, now + _limit);
+            _sampledSteps = steps;
+            _since = now;
+            _nextWarning = now + _limit;
             return;
         }
 

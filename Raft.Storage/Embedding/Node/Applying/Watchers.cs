@@ -117,7 +117,8 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
 
         public Subscription(Watchers<TResult> owner, CancellationToken cancellation)
         {
-            (_owner, _cancellation) = (owner, cancellation);
+            _owner = owner;
+            _cancellation = cancellation;
             Weak = new WeakReference<Subscription>(this);
         }
 
@@ -129,7 +130,8 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         /// </summary>
         public void ObserveCancellation()
         {
-            (Watchers<TResult> owner, WeakReference<Subscription> weak) = (_owner, Weak);
+            Watchers<TResult> owner = _owner;
+            WeakReference<Subscription> weak = Weak;
             _registration = _cancellation.Register(() => owner.Remove(weak));
         }
 

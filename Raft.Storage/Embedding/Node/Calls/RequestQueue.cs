@@ -111,7 +111,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         lock (_lock)
         {
             Request<TResult> request = TakeIdle<Request<TResult>>(_idleProposals) ?? new() { Pool = _idleProposals };
-            (request.Entry, request.Buffer, request.MayBeApplied) = (entry, buffer, false);
+            request.Entry = entry;
+            request.Buffer = buffer;
+            request.MayBeApplied = false;
             request.HasToken = token is { } given && given != TokenEntry.NoToken;
             task = request.Task;
 
@@ -179,7 +181,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         byte[]? buffer = request.Buffer;
         lock (_lock)
         {
-            (request.Entry, request.Buffer) = (default, null);
+            request.Entry = default;
+            request.Buffer = null;
             if (Unlink(request))
                 AddIdle(request);
         }
@@ -236,7 +239,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     {
         lock (_lock)
         {
-            (_isClosed, _isStopped) = (true, true);
+            _isClosed = true;
+            _isStopped = true;
             RefuseUnsubmitted();
             _deadlineTimer.Dispose();
             _retryTimer.Dispose();
@@ -263,7 +267,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         Invariant.Check(request.Verdict == Verdict.Done, "Raft may still refer to a request that has not succeeded");
         if (_idleCount < MaxPooled)
         {
-            (request.Cancellation, request.Registration) = (default, default);
+            request.Cancellation = default;
+            request.Registration = default;
             request.Pool!.Push(request);
             _idleCount++;
         }
@@ -272,7 +277,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     /// <returns>Whether the caller must call <see cref="Submit"/> after releasing the lock.</returns>
     private bool Add(Request request, CancellationToken cancellation)
     {
-        (request.Queue, request.Cancellation) = (this, cancellation);
+        request.Queue = this;
+        request.Cancellation = cancellation;
         if (_isClosed)
         {
             request.Refuse(ProposeResult.NotLeader);
@@ -320,7 +326,10 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         lock (_lock)
         {
             if (_batchLength > 0)
-                (_wasConcurrent, _batchLength) = (_batchLength > 1, 0);
+            {
+                _wasConcurrent = _batchLength > 1;
+                _batchLength = 0;
+            }
 
             if (_reads.Count > 0)
                 _member.Read(server, _reads);
@@ -370,7 +379,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
 
             DropAnswered(_proposals);
             DropAnswered(_reads);
-            _blockedBy = _proposals.Count > 0 ? _blockedBy : null;
+            if (_proposals.Count == 0)
+                _blockedBy = null;
         }
 
         localReads.ForEach(ReadLocally);

@@ -102,7 +102,9 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
         }
 
         directory.Replace(FileName, _unwritten.WrittenSpan, closeOld: Dispose);
-        (_file, _length, _compactedThrough) = (directory.Disk.Open(_path, DiskOpen.ReadWrite), 0, snapshotIndex);
+        _file = directory.Disk.Open(_path, DiskOpen.ReadWrite);
+        _length = 0;
+        _compactedThrough = snapshotIndex;
     }
 
     private void Encode(long index, byte[]? result)

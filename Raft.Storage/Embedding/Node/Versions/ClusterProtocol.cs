@@ -55,7 +55,8 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
                 + $"{NodeCodec.Version}. Start the newer release.");
         }
 
-        (_files, _required) = (files, required);
+        _files = files;
+        _required = required;
     }
 
     /// <summary>Whether this node, or a member that it is connected to, is known to prevent the upgrade.</summary>

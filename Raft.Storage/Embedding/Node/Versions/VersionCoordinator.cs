@@ -97,7 +97,11 @@ internal sealed class VersionCoordinator(
     /// <summary>Ends <see cref="HoldsCalls"/> for good, because this node will not raise the version soon.</summary>
     public void ReleaseCalls() => _hasReleasedCalls = true;
 
-    public void OnProposed(RaftServer server, int version) => (_proposed, _obstacle) = ((server.Term, version), null);
+    public void OnProposed(RaftServer server, int version)
+    {
+        _proposed = (server.Term, version);
+        _obstacle = null;
+    }
 
     private int ProposedIn(RaftServer server) =>
         server.Role == RaftRole.Leader && server.Term == _proposed.Term ? _proposed.Version : 0;
@@ -143,7 +147,8 @@ internal sealed class VersionCoordinator(
 
     private void LogWait(int member, int? offer, string reason)
     {
-        (_obstacle, _waitReason) = ((member, offer), reason);
+        _obstacle = (member, offer);
+        _waitReason = reason;
         logger.LogInformation("Application version {Version} waits until {Reason}", options.ApplicationVersion, reason);
     }
 }

@@ -53,7 +53,8 @@ internal sealed class VersionState(RaftNodeOptions options, Action<int> onChange
         if (files == _files)
             return;
 
-        (_files, _required) = (files, 0);
+        _files = files;
+        _required = 0;
         try
         {
             _required = files.IsMember ? (int)FileOf(files).Read() : 0;

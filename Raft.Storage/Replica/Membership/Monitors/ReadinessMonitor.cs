@@ -51,7 +51,8 @@ internal sealed class ReadinessMonitor
 
     public ReadinessMonitor(MembershipContext context, ClusterFormation formation)
     {
-        (_context, _formation) = (context, formation);
+        _context = context;
+        _formation = formation;
         context.Replica.StateChanged += _ => OnStateChanged();
         context.Replica.Housekeeping += DetectStall;
     }
@@ -190,7 +191,10 @@ internal sealed class ReadinessMonitor
         {
             long now = Platform.TickCount;
             if (position is null || position != _position)
-                (_position, _since) = (position, now);
+            {
+                _position = position;
+                _since = now;
+            }
 
             return now - _since;
         }
