@@ -71,7 +71,8 @@ internal sealed class CallerCache(CommandContext context)
                 _known.Add(key, caller);
             }
 
-            (_lastText, _last) = (text.ToArray(), caller);
+            _lastText = text.ToArray();
+            _last = caller;
         }
 
         return _last;

@@ -55,11 +55,14 @@ internal static class CommandRules
                 continue;
 
             (int on, int off) = Count(remaining, table.Commands, category);
-            (int wanted, int unwanted) = adds ? (on, off) : (off, on);
+            int wanted = adds ? on : off;
+            int unwanted = adds ? off : on;
             if (wanted > unwanted
                 && (unwanted < bestUnwanted || (unwanted == bestUnwanted && wanted > bestWanted)))
             {
-                (best, bestUnwanted, bestWanted) = (category, unwanted, wanted);
+                best = category;
+                bestUnwanted = unwanted;
+                bestWanted = wanted;
             }
         }
 
@@ -74,10 +77,16 @@ internal static class CommandRules
         foreach (Command command in candidates)
         {
             if ((command.Categories & category) != 0)
-                (on, off) = commands.Has(command) ? (on + 1, off) : (on, off + 1);
+            {
+                if (commands.Has(command))
+                    on++;
+                else
+                    off++;
+            }
 
             (int subOn, int subOff) = Count(commands, command.Subcommands, category);
-            (on, off) = (on + subOn, off + subOff);
+            on += subOn;
+            off += subOff;
         }
 
         return (on, off);

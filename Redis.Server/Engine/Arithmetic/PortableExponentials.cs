@@ -160,7 +160,10 @@ internal static class PortableExponentials
         int exponent = Math.ILogB(x);
         double m = Math.ScaleB(x, -exponent);
         if (m >= 1.5)
-            (m, exponent) = (m / 2, exponent + 1);
+        {
+            m /= 2;
+            exponent++;
+        }
 
         int index = (int)Math.Round((m - 0.75) * LogSteps);
         double c = 0.75 + ((double)index / LogSteps);

@@ -72,9 +72,13 @@ internal static class PortableTrigonometry
         if (double.IsNaN(x) || double.IsNaN(y))
             return double.NaN;
 
-        (double rise, double run) = (Math.Abs(y), Math.Abs(x));
+        double rise = Math.Abs(y);
+        double run = Math.Abs(x);
         if (double.IsInfinity(rise) && double.IsInfinity(run))
-            (rise, run) = (1, 1);
+        {
+            rise = 1;
+            run = 1;
+        }
 
         double slope = rise == 0 ? 0 : rise / run;
 

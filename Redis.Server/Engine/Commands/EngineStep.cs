@@ -107,9 +107,11 @@ internal sealed class EngineStep(CommandContext context)
         Entry = entry;
         EntriesBegun += ordinal == 0 ? 1 : 0;
         _seed = entry.Index + ((long)ordinal << OrdinalShift);
-        (IsApplying, IsAbandoned) = (true, false);
+        IsApplying = true;
+        IsAbandoned = false;
         _databases.Now = time;
-        (_isSeeded, _microseconds) = (false, 0);
+        _isSeeded = false;
+        _microseconds = 0;
         _databases.RecentChanges.BeginEntry(entry.Index, time);
         _databases.ShrinksValues = context.Version >= GroupVersion.MemoryBudget;
         _databases.StoredReplies.Uncount(time);
@@ -156,7 +158,8 @@ internal sealed class EngineStep(CommandContext context)
         IsApplying = IsAbandoned = false;
         _databases.Now = time;
         _seed = long.MinValue + _reads++;
-        (_isSeeded, _microseconds) = (false, 0);
+        _isSeeded = false;
+        _microseconds = 0;
     }
 
     /// <summary>

@@ -42,7 +42,8 @@ internal sealed class ScriptClock : ISnapshotPart
     /// <summary>Takes the value for a request of an entry with this timestamp.</summary>
     public long Next(long now, int version = GroupVersion.Newest)
     {
-        (long latest, long start) = (LatestAt(now), now * 1000);
+        long latest = LatestAt(now);
+        long start = now * 1000;
         if (version < GroupVersion.SpacedScriptTime)
             return _latest = Math.Max(latest + 1, start + LegacyFirstMicrosecond);
 

@@ -12,7 +12,8 @@ internal static class AskingPayload
     public static bool Take(ref ReadOnlySpan<byte> payload)
     {
         bool isAsking = payload[0] == EntryPayload.Asking;
-        payload = isAsking ? payload[1..] : payload;
+        if (isAsking)
+            payload = payload[1..];
         return isAsking;
     }
 }

@@ -33,7 +33,8 @@ internal static class ClaimPayload
         bool isCurrent = reader.Long() == context.Step.Entry.Term;
         while (!reader.IsAtEnd)
         {
-            (EntryPosition waiter, bool isClaimed) = (reader.Position(), reader.Byte() != 0);
+            EntryPosition waiter = reader.Position();
+            bool isClaimed = reader.Byte() != 0;
             if (context.Databases.Blocked.Reservations.Find(waiter) is not { } reservation)
                 continue;
 

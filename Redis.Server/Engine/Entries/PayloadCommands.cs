@@ -105,7 +105,10 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
         T result = default;
         payload = FramesIn(payload);
         while (TryTake(ref payload, out Command? command, out CommandArgs args))
-            result = command is null ? result : add(result, command, args);
+        {
+            if (command is not null)
+                result = add(result, command, args);
+        }
 
         return result;
     }

@@ -24,7 +24,8 @@ internal static class PipelinePayload
     /// <summary>Writes the header, and returns the space after it.</summary>
     public static Span<byte> WriteHeader(Span<byte> payload, int count)
     {
-        (payload[0], payload[1]) = (EntryPayload.Pipeline, checked((byte)count));
+        payload[0] = EntryPayload.Pipeline;
+        payload[1] = checked((byte)count);
         return payload[HeaderSize..];
     }
 

@@ -30,7 +30,8 @@ internal static class ResumedPayload
             payload = FrameRewriting.Build(
                 [OnceCommand.Row.TopLevelName, once.Token], RequestParser.ArgsOf(waiter.Frame), 0);
             // RESP2 is the default, and needs no header.
-            payload = once.Version == 2 ? payload : OncePayload.Wrap(once.Version, [], payload.Span);
+            if (once.Version != 2)
+                payload = OncePayload.Wrap(once.Version, [], payload.Span);
         }
 
         payload = DatabasePayload.Wrap(waiter.Database, payload);

@@ -101,7 +101,9 @@ internal static class UserPayload
             return false;
 
         ByteReader reader = new(payload, 1);
-        (long revision, bool isShared, int length) = (reader.Long(), reader.Byte() != 0, reader.Int());
+        long revision = reader.Long();
+        bool isShared = reader.Byte() != 0;
+        int length = reader.Int();
         user = new RequestUser(revision, isShared, payload.Slice(NameAt, length));
         payload = payload[(NameAt + length)..];
         return true;

@@ -80,6 +80,8 @@ internal sealed class KeyPrefetcher(CommandContext context)
             context.Databases.StoredReplies.Prefetch(token);
 
         _keyspace?.PrefetchKeys(_keys.AsSpan(0, _keyCount));
-        (_keyspace, _keyCount, _tokenCount) = (null, 0, 0);
+        _keyspace = null;
+        _keyCount = 0;
+        _tokenCount = 0;
     }
 }

@@ -138,7 +138,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
 
         ICaller? caller = envelope.HasCaller ? _callers.Parse(envelope.Caller) : null;
         request.User = envelope.HasUser ? rights.Prepare(envelope.User, ref caller) : null;
-        request.UserName = envelope.HasUser ? envelope.User.Name : request.UserName;
+        if (envelope.HasUser)
+            request.UserName = envelope.User.Name;
         request.Database = database;
         request.ResumedFingerprint = envelope.ResumedFingerprint;
         request.Watched = Envelope.AsMemory(envelope.Watched, payload);

@@ -21,7 +21,8 @@ internal static class KeySlot
         {
             ReadOnlySpan<byte> afterBrace = key[(open + 1)..];
             int close = afterBrace.IndexOf((byte)'}');
-            key = close > 0 ? afterBrace[..close] : key;
+            if (close > 0)
+                key = afterBrace[..close];
         }
 
         ushort crc = 0;

@@ -264,9 +264,8 @@ internal sealed class RdbInput
         }
         else if (compressedLength <= BufferSize)
         {
-            _compressed = _compressed.Length >= compressedLength
-                ? _compressed
-                : new byte[(int)BitOperations.RoundUpToPowerOf2((uint)compressedLength)];
+            if (_compressed.Length < compressedLength)
+                _compressed = new byte[(int)BitOperations.RoundUpToPowerOf2((uint)compressedLength)];
             ReadExactly(_compressed.AsSpan(0, compressedLength));
             compressed = _compressed.AsSpan(0, compressedLength);
         }

@@ -132,7 +132,8 @@ internal static class SortCommands
     {
         int length = source.Object?.Count ?? 0;
         (int first, int count) = range.GetOffsetAndLength(length);
-        first = isReversed ? length - first - count : first;
+        if (isReversed)
+            first = length - first - count;
         context.Budget.ChargeTemporary((long)count * Unsafe.SizeOf<SortItem>());
         SortItem[] items = new SortItem[count];
         int next = 0;
@@ -235,7 +236,8 @@ internal static class SortCommands
         if (context.UsesRedis88Replies && !context.Request.IsFromSource)
             return Numbers.TryParseDouble(text, out score);
         int end = text.IndexOf((byte)0);
-        text = end < 0 ? text : text[..end];
+        if (end >= 0)
+            text = text[..end];
         score = 0;
         return text.IsEmpty || Numbers.TryParseDouble(text.TrimStart(" \t\n\v\f\r"u8), out score);
     }

@@ -65,7 +65,8 @@ internal sealed class SortOptions
         {
             if (!context.TryInteger(args[at + 1], out long start) || !context.TryInteger(args[at + 2], out long count))
                 return 0;
-            (LimitStart, LimitCount) = (start, count);
+            LimitStart = start;
+            LimitCount = count;
             return 3;
         }
 

@@ -180,7 +180,8 @@ internal sealed class MemoryBudget(CommandContext context)
         (long heap, long data) = MeasureSpace(addsData);
         if (addsData && admittedBytes > 0)
         {
-            (heap, data) = (Math.Max(heap, BytesPerWrite) + requestBytes, data + admittedBytes);
+            heap = Math.Max(heap, BytesPerWrite) + requestBytes;
+            data += admittedBytes;
 
             // Only the heap stops a plain write in a transaction. A large result must still fit under the hard limit.
             if (FreeHeap(UsedBytes) >= admittedBytes / 2)
@@ -193,7 +194,9 @@ internal sealed class MemoryBudget(CommandContext context)
             return;
         }
 
-        (_heapLeft, _dataLeft, _resultBytes) = (heap, data, 0);
+        _heapLeft = heap;
+        _dataLeft = data;
+        _resultBytes = 0;
         int replyAt = context.Reply.Length;
         try
         {

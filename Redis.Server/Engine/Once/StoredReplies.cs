@@ -130,18 +130,23 @@ internal sealed class StoredReplies
         StoredReplyBlock block = _blocks[0];
         _blocks.RemoveAt(0);
         _first = _blocks.Count == 0 ? null : _blocks[0];
-        _latest = _latest == block ? null : _latest;
+        if (_latest == block)
+            _latest = null;
         Count -= block.Count;
         AddMemoryBytes(-block.MemoryBytes);
 
         // The remaining blocks have moved down by one, so adjust the position of the filter rebuild.
         if (--_nextBlocks < 0)
-            (_nextBlocks, _nextSlot) = (0, 0);
+        {
+            _nextBlocks = 0;
+            _nextSlot = 0;
+        }
 
         if (_first is null)
         {
             AddMemoryBytes(-(_filter?.MemoryBytes ?? 0) - (_nextFilter?.MemoryBytes ?? 0));
-            (_filter, _nextFilter) = (null, null);
+            _filter = null;
+            _nextFilter = null;
         }
     }
 
@@ -264,17 +269,22 @@ internal sealed class StoredReplies
         if (_nextFilter is null)
         {
             _nextFilter = new TokenFilter((int)Math.Clamp(3L * Count, MinFilterTokens, MaxFilterTokens));
-            (_nextBlocks, _nextSlot) = (0, 0);
+            _nextBlocks = 0;
+            _nextSlot = 0;
             AddMemoryBytes(_nextFilter.MemoryBytes);
         }
 
         if (!_blocks[_nextBlocks].AddToFilter(ref _nextSlot, SlotsPerStep, _nextFilter))
-            (_nextBlocks, _nextSlot) = (_nextBlocks + 1, 0);
+        {
+            _nextBlocks++;
+            _nextSlot = 0;
+        }
 
         if (_nextBlocks == _blocks.Count)
         {
             AddMemoryBytes(-_filter!.MemoryBytes);
-            (_filter, _nextFilter) = (_nextFilter, null);
+            _filter = _nextFilter;
+            _nextFilter = null;
         }
     }
 

@@ -59,7 +59,8 @@ internal static class SubscribersPayload
     /// <summary>Reads the next topic's <see cref="SubscriptionKind"/> and count, and returns its name.</summary>
     public static ReadOnlySpan<byte> ReadCount(scoped ref ByteReader reader, out int kind, out int count)
     {
-        (kind, count) = (reader.Byte(), reader.Int());
+        kind = reader.Byte();
+        count = reader.Int();
         return kind <= (int)SubscriptionKind.ShardChannel && count >= 0
             ? reader.Take(reader.Int()) : throw new FormatException("A report of subscribers has an invalid count.");
     }

@@ -79,8 +79,11 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
         {
             for (int left = main.Int(); left > 0; left--)
             {
-                (EntryPosition id, long deadline, byte type) = (main.Position(), main.Long(), main.Byte());
-                (List<byte[]> keys, byte[] frame) = (main.Words(), main.Word());
+                EntryPosition id = main.Position();
+                long deadline = main.Long();
+                byte type = main.Byte();
+                List<byte[]> keys = main.Words();
+                byte[] frame = main.Word();
                 clients.Add(new BlockedClient(id, deadline, (RedisType)type, [.. keys], frame)
                 {
                     Database = hasDatabases ? databases.Int() : 0,
@@ -105,7 +108,9 @@ internal sealed class BlockedClientsPart(BlockedClients clients) : ISnapshotPart
             return;
         foreach (BlockedClient client in clients.InArrivalOrder)
         {
-            (byte version, short slot, ulong fingerprint) = (reader.Byte(), reader.Short(), (ulong)reader.Long());
+            byte version = reader.Byte();
+            short slot = reader.Short();
+            ulong fingerprint = (ulong)reader.Long();
             byte[] token = reader.Word();
             if (version > 0)
                 clients.AttachToken(client.Id, new OnceWaiter(token, fingerprint, slot, version));

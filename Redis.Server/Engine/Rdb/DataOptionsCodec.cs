@@ -77,7 +77,8 @@ internal static class DataOptionsCodec
     private static ChangeStreamOptions DecodeChangeStream(ReadOnlySpan<byte> bytes)
     {
         ByteReader reader = new(bytes, ChangeStreamOffset);
-        (EventClass events, long maxLength) = ((EventClass)reader.Long(), reader.Long());
+        EventClass events = (EventClass)reader.Long();
+        long maxLength = reader.Long();
         string key = ByteText.Decode(reader.Word());
         return new ChangeStreamOptions(key, events, ByteText.Decode(reader.Word()), maxLength);
     }

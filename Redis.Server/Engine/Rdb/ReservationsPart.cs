@@ -95,7 +95,9 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
 
     private static BlockedClient ReadWaiter(ref ByteReader reader)
     {
-        (EntryPosition id, long deadline, byte type) = (reader.Position(), reader.Long(), reader.Byte());
+        EntryPosition id = reader.Position();
+        long deadline = reader.Long();
+        byte type = reader.Byte();
         byte[][] keys = [.. reader.Words()];
         return new BlockedClient(id, deadline, (RedisType)type, keys, reader.Word(), reader.Int())
         {

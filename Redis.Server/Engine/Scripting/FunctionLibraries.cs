@@ -107,7 +107,8 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         foreach (FunctionLibrary library in _libraries.Values)
         {
             library.Parts.Clear();
-            (library.Compiled, library.PartBytes) = (null, 0);
+            library.Compiled = null;
+            library.PartBytes = 0;
         }
     }
 

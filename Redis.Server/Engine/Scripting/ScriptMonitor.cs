@@ -98,7 +98,10 @@ internal sealed class ScriptMonitor(CommandContext context)
         _startedAt = _servedAt = Milliseconds;
         _entryIndex = context.Step.Entry.Index;
         if (_entriesBegun != context.Step.EntriesBegun)
-            (_entriesBegun, _decisionCount) = (context.Step.EntriesBegun, 0);
+        {
+            _entriesBegun = context.Step.EntriesBegun;
+            _decisionCount = 0;
+        }
     }
 
     public void End()
@@ -142,7 +145,11 @@ internal sealed class ScriptMonitor(CommandContext context)
             return localReply;
         byte[]? agreed = Host!.WaitForLeaderReply(_entryIndex, ++_decisionCount, localReply);
         if (agreed is null)
-            (LastVerdict, context.Step.IsAbandoned) = (ScriptVerdict.Abandoned, true);
+        {
+            LastVerdict = ScriptVerdict.Abandoned;
+            context.Step.IsAbandoned = true;
+        }
+
         return agreed;
     }
 

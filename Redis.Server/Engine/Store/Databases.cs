@@ -435,11 +435,15 @@ internal sealed class Databases
     private int IndexOf(int number)
     {
         Keyspace[] used = _keyspaces;
-        (int low, int high) = (0, used.Length);
+        int low = 0;
+        int high = used.Length;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            (low, high) = used[middle].Number < number ? (middle + 1, high) : (low, middle);
+            if (used[middle].Number < number)
+                low = middle + 1;
+            else
+                high = middle;
         }
 
         return low;

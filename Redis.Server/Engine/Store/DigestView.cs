@@ -37,7 +37,8 @@ internal sealed class DigestView
     /// <param name="now">The time of the last applied entry.</param>
     public DigestView(Databases databases, IEnumerable<ISnapshotPart> parts, long now)
     {
-        (_databases, _now) = (databases, now);
+        _databases = databases;
+        _now = now;
         AddSnapshotParts(parts);
         _pendingWork.Enqueue(AddStoredReplies(databases.StoredReplies.Blocks()));
         databases.FrozenDigestStrings = _strings;

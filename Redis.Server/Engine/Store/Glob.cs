@@ -95,8 +95,8 @@ internal static class Glob
     /// </summary>
     private static bool InRange(byte first, byte last, byte c, bool ignoreCase)
     {
-        (sbyte low, sbyte high) = (sbyte)first <= (sbyte)last
-            ? ((sbyte)first, (sbyte)last) : ((sbyte)last, (sbyte)first);
+        sbyte low = Math.Min((sbyte)first, (sbyte)last);
+        sbyte high = Math.Max((sbyte)first, (sbyte)last);
         sbyte folded = (sbyte)Fold(c, ignoreCase);
         return folded >= (sbyte)Fold((byte)low, ignoreCase) && folded <= (sbyte)Fold((byte)high, ignoreCase);
     }

@@ -70,7 +70,10 @@ internal sealed class RecentChanges : ISnapshotPart
             return;
 
         Reset(CapacityOf(capacityBits));
-        (_entry, _forgotten, _periodStart, _recordsEntry) = (index, index, (index, time), false);
+        _entry = index;
+        _forgotten = index;
+        _periodStart = (index, time);
+        _recordsEntry = false;
     }
 
     public void BeginEntry(long index, long time)
@@ -84,7 +87,8 @@ internal sealed class RecentChanges : ISnapshotPart
             return;
         }
 
-        (_entry, _recordsEntry) = (index, true);
+        _entry = index;
+        _recordsEntry = true;
         if (time - _periodStart.Time >= PeriodMilliseconds || index - _periodStart.Index >= PeriodEntries)
         {
             ForgetThrough(_periodStart.Index);
@@ -181,7 +185,9 @@ internal sealed class RecentChanges : ISnapshotPart
             throw new FormatException($"{Field} has an unknown format");
 
         Reset(CapacityOf(reader.Byte()));
-        (_entry, _forgotten, _periodStart) = (reader.Long(), reader.Long(), (reader.Long(), reader.Long()));
+        _entry = reader.Long();
+        _forgotten = reader.Long();
+        _periodStart = (reader.Long(), reader.Long());
         int count = reader.Count(2 * sizeof(int));
         if (count > _hashes.Length)
             throw new FormatException($"{Field} has more changes than its capacity");
@@ -200,7 +206,12 @@ internal sealed class RecentChanges : ISnapshotPart
         .Put((byte)BitOperations.Log2((uint)_hashes.Length)).Put(_entry).Put(_forgotten).Put(_periodStart.Index)
         .Put(_periodStart.Time).Put(_count);
 
-    private void Reset(int capacity) => (_hashes, _indexes, _count) = (new int[capacity], new long[capacity], 0);
+    private void Reset(int capacity)
+    {
+        _hashes = new int[capacity];
+        _indexes = new long[capacity];
+        _count = 0;
+    }
 
     private void Add(int database, ReadOnlySpan<byte> key)
     {
@@ -226,11 +237,15 @@ internal sealed class RecentChanges : ISnapshotPart
     /// <summary>The number of recorded changes by the entries up to an index.</summary>
     private int CountThrough(long index)
     {
-        (int low, int high) = (0, _count);
+        int low = 0;
+        int high = _count;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            (low, high) = _indexes[middle] <= index ? (middle + 1, high) : (low, middle);
+            if (_indexes[middle] <= index)
+                low = middle + 1;
+            else
+                high = middle;
         }
 
         return low;

@@ -49,7 +49,10 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
     private void Sample(int count, long candidates, EvictionScope scope, EvictionOrder order)
     {
         if (_samples.Length < count)
-            (_samples, _worths) = (new Victim[count], new long[count]);
+        {
+            _samples = new Victim[count];
+            _worths = new long[count];
+        }
 
         ReadOnlySpan<Keyspace> keyspaces = databases.Used;
         long first = 0;

@@ -139,7 +139,8 @@ internal sealed class WatchSet(Action? onChange = null)
     public void Clear()
     {
         _databases.Clear();
-        (Count, Bytes) = (0, 0);
+        Count = 0;
+        Bytes = 0;
         _isDirty = false;
         _unconfirmed = 0;
         EarliestExpiry = long.MaxValue;

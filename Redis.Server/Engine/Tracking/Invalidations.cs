@@ -164,7 +164,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// </summary>
     public void SetLimits(long maxKeys, long ownBytes)
     {
-        (_maxKeys, _ownBytes) = (maxKeys > 0 ? maxKeys : long.MaxValue, ownBytes);
+        _maxKeys = maxKeys > 0 ? maxKeys : long.MaxValue;
+        _ownBytes = ownBytes;
         EvictExcess(keptBytes: _table.Bytes);
     }
 

@@ -46,9 +46,14 @@ internal sealed class TrackingTable
         Reader reader = session.Reader ??= new Reader(session, ++_lastReaderId);
         ref object readers = ref _keys.GetOrAdd(key, out bool existed);
         if (!existed)
-            (readers, Bytes) = (reader, Bytes + BytesOf(key.Length));
+        {
+            readers = reader;
+            Bytes += BytesOf(key.Length);
+        }
         else if (!TryInsert(ref readers, reader))
+        {
             return;
+        }
 
         reader.Items++;
         ItemCount++;
@@ -64,7 +69,8 @@ internal sealed class TrackingTable
     /// <summary>Removes an old key, and passes each of its readers to a callback.</summary>
     public void Evict(Action<TrackingSession, byte[]> onRemoved)
     {
-        _hand = _hand < _keys.Count - 1 ? _hand : 0; // the last key is the newest
+        if (_hand >= _keys.Count - 1)
+            _hand = 0; // the last key is the newest
         RemoveAt(_hand++, onRemoved);
     }
 
@@ -74,7 +80,8 @@ internal sealed class TrackingTable
         if (session.Reader is not { } reader)
             return;
 
-        (session.Reader, reader.Session) = (null, null);
+        session.Reader = null;
+        reader.Session = null;
         ItemCount -= reader.Items;
         _staleItems += reader.Items;
         Sweep(SweptPerItem * reader.Items);
@@ -103,7 +110,11 @@ internal sealed class TrackingTable
             session.Reader = null;
 
         _keys.Clear();
-        (ItemCount, Bytes, _staleItems, _hand, _swept) = (0, 0, 0, 0, 0);
+        ItemCount = 0;
+        Bytes = 0;
+        _staleItems = 0;
+        _hand = 0;
+        _swept = 0;
     }
 
     private static long ArrayBytesOf(object readers) =>
@@ -159,7 +170,8 @@ internal sealed class TrackingTable
 
     private void RemoveAt(int index, Action<TrackingSession, byte[]> onRemoved)
     {
-        (byte[] key, object readers) = (_keys.KeyArrayAt(index), _keys.ValueAt(index));
+        byte[] key = _keys.KeyArrayAt(index);
+        object readers = _keys.ValueAt(index);
         _keys.RemoveAt(index);
         Bytes -= BytesOf(key.Length) + ArrayBytesOf(readers);
         foreach (Reader? reader in AsSpan(ref readers))

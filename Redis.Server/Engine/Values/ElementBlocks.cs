@@ -217,16 +217,25 @@ internal sealed class ElementBlocks
     {
         ref Block block = ref _blocks[index];
         if (block.FreedBytes == block.Length)
-            (block.Next, _emptied) = (_emptied, index);
+        {
+            block.Next = _emptied;
+            _emptied = index;
+        }
     }
 
     private int AddBlock(int capacity)
     {
         int index = _unused;
         if (index != None)
-            (_unused, _unusedCount) = (_blocks[index].Next, _unusedCount - 1);
+        {
+            _unused = _blocks[index].Next;
+            _unusedCount--;
+        }
         else
+        {
             index = _count++;
+        }
+
         if (index == _blocks.Length)
             Array.Resize(ref _blocks, index + (index / 2) + 2);
         _blocks[index] = new Block { Bytes = GC.AllocateUninitializedArray<byte>(capacity) };

@@ -31,8 +31,12 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
 
     public ElementTable() => Blocks = new ElementBlocks();
 
-    private ElementTable(ElementTable<TValue> source, FrozenEntries frozen) =>
-        (Blocks, Count, _frozen) = (source.Blocks.Freeze(), source.Count, frozen);
+    private ElementTable(ElementTable<TValue> source, FrozenEntries frozen)
+    {
+        Blocks = source.Blocks.Freeze();
+        Count = source.Count;
+        _frozen = frozen;
+    }
 
     public ElementBlocks Blocks { get; }
 

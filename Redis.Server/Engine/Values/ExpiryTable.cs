@@ -18,7 +18,11 @@ internal sealed class ExpiryTable
     {
     }
 
-    private ExpiryTable(ElementTable<long> times) => (_times, _order) = (times, new ScoreTree(times.Blocks));
+    private ExpiryTable(ElementTable<long> times)
+    {
+        _times = times;
+        _order = new ScoreTree(times.Blocks);
+    }
 
     public int Count => _times.Count;
 

@@ -73,7 +73,8 @@ internal sealed class NextStringBuffer
     {
         try
         {
-            (_touched, _idleTicks) = (0, 0);
+            _touched = 0;
+            _idleTicks = 0;
             return _buffer = GC.AllocateUninitializedArray<byte>(length);
         }
         catch (OutOfMemoryException)

@@ -26,8 +26,10 @@ internal readonly ref struct ExpiryArgument
         bool valid = at > 0 && (!IsSeconds || at <= long.MaxValue / 1000);
         if (valid)
         {
-            at = IsSeconds ? at * 1000 : at;
-            at = IsAbsolute ? at : unchecked(at + context.Now);
+            if (IsSeconds)
+                at *= 1000;
+            if (!IsAbsolute)
+                at = unchecked(at + context.Now);
             valid = at > 0;
         }
 

@@ -15,7 +15,8 @@ internal static class ElementReturn
     /// </summary>
     public static void PutBack(this TakenElements taken, CommandContext context)
     {
-        (int selected, RespWriter reply) = (context.Keyspace.Number, context.Reply);
+        int selected = context.Keyspace.Number;
+        RespWriter reply = context.Reply;
         using RespWriter ignored = context.Reply = new RespWriter();
         context.Select(taken.Database);
         if (taken.Source == ElementSource.ConsumerGroup)

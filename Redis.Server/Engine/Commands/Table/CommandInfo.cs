@@ -185,7 +185,8 @@ internal static class CommandInfo
                 continue;
             first = Math.Min(first, spec.Position);
             int end = spec.LastKey >= 0 ? spec.Position + spec.LastKey : spec.LastKey;
-            last = (uint)end > (uint)last ? end : last; // as unsigned, a negative end is later than any other
+            if ((uint)end > (uint)last)
+                last = end; // as unsigned, a negative end is later than any other
         }
 
         return first == int.MaxValue ? (0, 0, 0) : (first, last, 1);

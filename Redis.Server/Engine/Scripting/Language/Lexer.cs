@@ -68,7 +68,8 @@ internal sealed class Lexer(string source, string chunk)
     public LuaSyntaxException Error(string message, string? near)
     {
         // As in Lua, a control character is shown by its code.
-        near = near is [< (char)32 or (char)127] ? $"char({(int)near[0]})" : near;
+        if (near is [< (char)32 or (char)127])
+            near = $"char({(int)near[0]})";
         return new LuaSyntaxException(
             near == null ? $"{chunk}:{Line}: {message}" : $"{chunk}:{Line}: {message} near '{near}'");
     }

@@ -53,7 +53,11 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     public double Canonical(double value) => IsPortable && double.IsNaN(value) ? double.NaN : value;
 
     /// <summary>Discards the previous script's math.randomseed.</summary>
-    public void Begin() => (_random, _rand48) = (null, null);
+    public void Begin()
+    {
+        _random = null;
+        _rand48 = null;
+    }
 
     /// <summary>
     /// Implements tonumber for strings, like strtod or, if a base is given, like strtoul (negative values wrap and
@@ -63,7 +67,8 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     {
         ReadOnlySpan<byte> text = lua.Bytes(1);
         machine.Spend(text.Length);
-        text = text.IndexOf((byte)0) is >= 0 and int end ? text[..end] : text;
+        if (text.IndexOf((byte)0) is >= 0 and int end)
+            text = text[..end];
         text = text.Trim(" \t\n\v\f\r"u8);
         double value;
         bool isNumber = lua.IsNoneOrNil(2)

@@ -28,7 +28,8 @@ internal sealed class ResultBuffer(LuaMachine machine)
         if (_buffer.Length > MaxRetainedSize)
         {
             BufferPool.Return(_buffer);
-            (_buffer, _capacity) = ([], 0);
+            _buffer = [];
+            _capacity = 0;
         }
     }
 

@@ -240,7 +240,8 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         if (key.IsLongString && header->HasHash == 0)
         {
             // Lua is about to do the same. A constant may have its hash from an earlier run, so it is always free.
-            (header->Hash, header->HasHash) = (HashSeed.Hash(key.Text, 0), 1);
+            header->Hash = HashSeed.Hash(key.Text, 0);
+            header->HasHash = 1;
             _cost += isOwnString(key) ? key.Text.Length / HashedBytes : 0;
         }
 

@@ -24,7 +24,9 @@ internal sealed unsafe class LuaInternals
         if (!LuaObjects.MatchLibrary(lua))
             throw HashSeed.Unexpected();
         int top = lua.Top;
-        (IndexName, NewIndexName, CallName) = (Push("__index"u8), Push("__newindex"u8), Push("__call"u8));
+        IndexName = Push("__index"u8);
+        NewIndexName = Push("__newindex"u8);
+        CallName = Push("__call"u8);
         long* fields = (long*)lua.State->Global;
         _names = fields + new ReadOnlySpan<long>(fields, SearchedFields).IndexOf([IndexName.Bits, NewIndexName.Bits]);
         if (_names < fields || _names[Mode] != Push("__mode"u8).Bits || _names[Call] != CallName.Bits)
@@ -39,7 +41,9 @@ internal sealed unsafe class LuaInternals
         _names[Mode] = _noName;
 
         lua.PushReference(LuaApi.Globals);
-        (Next, RawGet, RawSet) = (Function("next"u8), Function("rawget"u8), Function("rawset"u8));
+        Next = Function("next"u8);
+        RawGet = Function("rawget"u8);
+        RawSet = Function("rawset"u8);
         RawEqual = Function("rawequal"u8);
         lua.GetField(-1, "coroutine"u8);
         _resume = Function("resume"u8);

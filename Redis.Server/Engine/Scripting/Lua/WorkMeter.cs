@@ -105,7 +105,9 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// <param name="pause">Called at the same points on all nodes. Returns false to stop the script.</param>
     public WorkMeter(LuaHeap heap, Func<bool> poll, Func<bool> pause)
     {
-        (_heap, _poll, _pause) = (heap, poll, pause);
+        _heap = heap;
+        _poll = poll;
+        _pause = pause;
         _self = new GCHandle<WorkMeter>(this);
     }
 
@@ -156,11 +158,20 @@ internal sealed unsafe class WorkMeter : IDisposable
     public void Start(long instructions, long memory)
     {
         _owner = _owner == OfState ? OfState : ++_scripts;
-        (Used, _limit, _nextCheck) = (0, instructions, CheckInterval);
-        (_heldBytes, _heldBlocks, _memoryLimit, _refusedSize) = (0, 0, Math.Min(memory, long.MaxValue / 2), 0);
+        Used = 0;
+        _limit = instructions;
+        _nextCheck = CheckInterval;
+        _heldBytes = 0;
+        _heldBlocks = 0;
+        _memoryLimit = Math.Min(memory, long.MaxValue / 2);
+        _refusedSize = 0;
         _pauseInterval = _nextPause = Math.Min(MaxPauseInterval, memory / 50);
-        (_random, _interval, _closeFor) = (0, SampleInterval, 0);
-        (IsStopping, IsOutOfMemory, IsCompiling) = (false, false, false);
+        _random = 0;
+        _interval = SampleInterval;
+        _closeFor = 0;
+        IsStopping = false;
+        IsOutOfMemory = false;
+        IsCompiling = false;
         _heapAtStart = _heap.Used;
         OnCollected();
     }

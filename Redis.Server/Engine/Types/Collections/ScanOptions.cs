@@ -55,7 +55,8 @@ internal readonly ref struct ScanOptions
         bool isRedis70 = context.Reply.UsesRedis70Format; // Redis 7.0's strtoul accepts a sign or an empty text
         ReadOnlySpan<byte> digits = isRedis70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
         bool isNegative = digits.Length > 0 && digits[0] == '-';
-        digits = digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+' ? digits[1..] : digits;
+        if (digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+')
+            digits = digits[1..];
         // string2ull rejects a well-formed negative integer. Other texts with a minus sign, such as " -1", reach its
         // strtoull fallback, which negates them modulo 2^64.
         bool isValid = isRedis70 ? text.IsEmpty || digits.Length > 0

@@ -247,7 +247,8 @@ internal ref struct GeoQuery
                 return 0;
         }
 
-        (_polygon, Unit) = (new GeoPolygon(vertices), 1);
+        _polygon = new GeoPolygon(vertices);
+        Unit = 1;
         return 2 + (2 * vertices.Length);
     }
 

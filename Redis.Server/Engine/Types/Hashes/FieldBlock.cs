@@ -40,7 +40,8 @@ internal static class FieldBlock
     /// </summary>
     public static bool TryFind(CommandArgs args, int wordsPerField, out int start, out int end)
     {
-        (start, end) = (2, 0);
+        start = 2;
+        end = 0;
         while (start < args.Count && !args.Is(start, "fields"u8))
             start++;
 

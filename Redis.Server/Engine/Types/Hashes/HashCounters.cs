@@ -25,7 +25,8 @@ internal static class HashCounters
                 context.Reply.Error("ERR hash value is not an integer"u8);
                 return;
             }
-            value = old.IsInteger ? old.Integer : value;
+            if (old.IsInteger)
+                value = old.Integer;
         }
         long sum = unchecked(value + increment);
         // The addition overflowed if the sum's sign differs from the signs of both operands.
@@ -61,7 +62,8 @@ internal static class HashCounters
                 context.Reply.Error("ERR hash value is not a float"u8);
                 return;
             }
-            value = old.IsInteger ? LongDouble.FromInteger(old.Integer) : value;
+            if (old.IsInteger)
+                value = LongDouble.FromInteger(old.Integer);
         }
         if (!LongDouble.TryAdd(value, increment, out LongDouble sum))
         {

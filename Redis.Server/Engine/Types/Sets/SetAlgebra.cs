@@ -219,7 +219,8 @@ internal static class SetAlgebra
 
         public IntersectionCursor(CommandContext context, SetValue?[] sets)
         {
-            (_context, _sets) = (context, sets);
+            _context = context;
+            _sets = sets;
             int smallest = 0;
             for (int index = 1; index < sets.Length; index++)
             {

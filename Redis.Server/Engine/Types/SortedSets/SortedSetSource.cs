@@ -22,7 +22,8 @@ internal readonly record struct SortedSetSource(RedisObject? Value, double Weigh
             SetValue set => set.Contains(member),
             _ => false,
         };
-        score = IgnoresScores ? 1 : score;
+        if (IgnoresScores)
+            score = 1;
         return exists;
     }
 

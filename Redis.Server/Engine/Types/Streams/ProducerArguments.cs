@@ -52,7 +52,8 @@ internal ref struct ProducerArguments
             return false;
         }
 
-        (IsSpecified, _isAutomatic) = (true, isAutomatic);
+        IsSpecified = true;
+        _isAutomatic = isAutomatic;
         Name = args[index + 1];
         Id = isAutomatic ? default : args[index + 2];
         if (Name.IsEmpty || (Id.IsEmpty && !isAutomatic))
@@ -95,8 +96,12 @@ internal ref struct ProducerArguments
             hash.Append(length);
             hash.Append(pairs[i + 1]);
             UInt128 pair = hash.GetCurrentHashAsUInt128();
-            (ulong low, ulong high) = ((ulong)pair, (ulong)(pair >> 64));
-            (sumLow, sumHigh, xorLow, xorHigh) = (sumLow + low, sumHigh + high, xorLow ^ low, xorHigh ^ high);
+            ulong low = (ulong)pair;
+            ulong high = (ulong)(pair >> 64);
+            sumLow += low;
+            sumHigh += high;
+            xorLow ^= low;
+            xorHigh ^= high;
         }
 
         byte[] id = new byte[AutomaticIdLength];

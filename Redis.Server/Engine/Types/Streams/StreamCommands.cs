@@ -148,8 +148,10 @@ internal static class StreamCommands
         else
         {
             stream.LastId = last;
-            stream.EntriesAdded = added >= 0 ? added : stream.EntriesAdded;
-            stream.MaxDeletedId = maxDeleted != StreamId.Min ? maxDeleted : stream.MaxDeletedId;
+            if (added >= 0)
+                stream.EntriesAdded = added;
+            if (maxDeleted != StreamId.Min)
+                stream.MaxDeletedId = maxDeleted;
             context.Keyspace.Notify(EventClass.Stream, "xsetid"u8, args[1]);
             context.Reply.Ok();
         }

@@ -90,7 +90,9 @@ internal static class StreamDeleteCommands
     private static bool TryParse(CommandContext context, CommandArgs args, int from, out int first, out int count,
         out StreamReferences references)
     {
-        (first, count, references) = (0, 0, StreamReferences.Keep);
+        first = 0;
+        count = 0;
+        references = StreamReferences.Keep;
         bool hasReferences = false;
         for (int i = from; i < args.Count; i++)
         {
@@ -118,7 +120,8 @@ internal static class StreamDeleteCommands
                 return false;
             }
 
-            (first, count) = (i + 2, (int)ids);
+            first = i + 2;
+            count = (int)ids;
             i += 1 + count;
         }
 

@@ -163,10 +163,12 @@ internal static class StreamGroupCommands
     private static bool TryGroup(CommandContext context, CommandArgs args, out StreamValue stream,
         out StreamGroup group)
     {
-        (stream, group) = (null!, null!);
+        stream = null!;
+        group = null!;
         if (!context.TryWrite(args[2], out StreamValue? found) || (found is null && !FailMissingKey(context)))
             return false;
-        (stream, group) = (found!, found!.FindGroup(args[3])!);
+        stream = found!;
+        group = found!.FindGroup(args[3])!;
         if (group is not null)
             return true;
         context.Reply.NoGroupFor(args[2], args[3]);

@@ -77,12 +77,14 @@ internal static class StreamReadCommands
                 if (stream is not null)
                 {
                     StreamCursor last = stream.ReverseRange(StreamId.Min, StreamId.Max);
-                    after = last.MoveNext() ? last.Id : after; // the last live entry
+                    if (last.MoveNext())
+                        after = last.Id; // the last live entry
                 }
 
                 // "+" asks for the last entry itself, so start after the id just before it.
                 _ = after.TryPrevious(out StreamId previous);
-                after = after == StreamId.Min ? after : previous;
+                if (after != StreamId.Min)
+                    after = previous;
                 return true;
             case [(byte)'>']:
                 context.Reply.Error(

@@ -122,7 +122,8 @@ internal static class StreamReleaseCommand
             return false;
         }
 
-        (options.First, options.Count) = (at + 2, (int)count);
+        options.First = at + 2;
+        options.Count = (int)count;
         return true;
     }
 

@@ -62,7 +62,8 @@ internal ref struct IncrementOptions
     /// <summary>Parses LBOUND and UBOUND as integers. Returns false after replying with an error.</summary>
     public readonly bool TryBounds(CommandContext context, out long lowest, out long highest)
     {
-        (lowest, highest) = (long.MinValue, long.MaxValue);
+        lowest = long.MinValue;
+        highest = long.MaxValue;
         return (!_hasLowest || context.TryInteger(_lowest, long.MinValue, long.MaxValue, out lowest,
                 "ERR LBOUND is not an integer or out of range"u8))
             && (!_hasHighest || context.TryInteger(_highest, long.MinValue, long.MaxValue, out highest,
@@ -73,7 +74,8 @@ internal ref struct IncrementOptions
     /// <summary>Parses LBOUND and UBOUND as floats. Returns false after replying with an error.</summary>
     public readonly bool TryBounds(CommandContext context, out LongDouble lowest, out LongDouble highest)
     {
-        (lowest, highest) = (LongDouble.MaxValue.Negated, LongDouble.MaxValue);
+        lowest = LongDouble.MaxValue.Negated;
+        highest = LongDouble.MaxValue;
         return (!_hasLowest || TryFloat(context, _lowest, out lowest, "ERR LBOUND is not a valid float"u8))
             && (!_hasHighest || TryFloat(context, _highest, out highest, "ERR UBOUND is not a valid float"u8))
             && AreInOrder(context, lowest.CompareTo(highest) <= 0);

@@ -140,7 +140,8 @@ internal static class LongestCommonSubsequence
             if (isMatch)
             {
                 length++;
-                (startA, startB) = (i, j);
+                startA = i;
+                startB = j;
             }
 
             // A mismatch or the start of either string ends the current range.

@@ -64,7 +64,8 @@ internal static class SubstringCommands
         // both offsets are negative and start is greater than end.
         bool isBackwards = start < 0 && end < 0 && start > end;
         start = Math.Max(0, start < 0 ? text.Length + start : start);
-        end = end < 0 ? text.Length + end : end;
+        if (end < 0)
+            end = text.Length + end;
         if (!isBackwards)
             end = Math.Max(0, end);
         end = Math.Min(text.Length - 1, end);

@@ -244,7 +244,11 @@ internal sealed class HashValue : RedisObject
     public void Unflatten()
     {
         if (IsFlat)
-            (_table, _pack, _shape) = (ToTable(), default, default);
+        {
+            _table = ToTable();
+            _pack = default;
+            _shape = default;
+        }
     }
 
     /// <inheritdoc cref="ElementTable{TValue}.MarkRead"/>
@@ -428,7 +432,8 @@ internal sealed class HashValue : RedisObject
         Span<byte> value = stackalloc byte[Numbers.MaxIntegerLength];
         HashCursor cursor = new(_pack, null, 0);
         long size = (long)_pack.Size + addedBytes + spareBytes;
-        (_pack, _shape) = (ListPack.Create((int)Math.Min(size, RecordHeader.MaxLongBytes)), TableShape.Empty);
+        _pack = ListPack.Create((int)Math.Min(size, RecordHeader.MaxLongBytes));
+        _shape = TableShape.Empty;
         if (_expiry != null)
             Unflatten();
         while (cursor.MoveNext())

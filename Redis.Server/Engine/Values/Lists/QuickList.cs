@@ -313,7 +313,8 @@ internal sealed class QuickList : RedisObject
     {
         QuickListNode twin = new(node.Pack.Clone(), node.Count);
         Link(twin, node, isAfter: keepsFront);
-        (QuickListNode front, QuickListNode back) = keepsFront ? (node, twin) : (twin, node);
+        QuickListNode front = keepsFront ? node : twin;
+        QuickListNode back = keepsFront ? twin : node;
         front.Pack.RemoveRange(front.Pack.Seek(index), int.MaxValue);
         OnNodeResized(front, index - front.Count);
         back.Pack.RemoveRange(back.Pack.First, index);

@@ -125,7 +125,9 @@ internal sealed class SetValue : RedisObject
             return;
         }
 
-        (_table, _memberBytes, _isPacked) = (null, 0, true);
+        _table = null;
+        _memberBytes = 0;
+        _isPacked = true;
         _members = new MemberPack(ListPack.Create());
         for (int index = 0; index < table.Count; index++)
             _members.Append(table.KeyAt(index));
@@ -333,6 +335,9 @@ internal sealed class SetValue : RedisObject
             _memberBytes += HeapSize.Array(member.Length);
         }
 
-        (_table, _members, _integers, _isPacked) = (table, default, default, false);
+        _table = table;
+        _members = default;
+        _integers = default;
+        _isPacked = false;
     }
 }

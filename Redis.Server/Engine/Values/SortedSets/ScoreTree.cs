@@ -90,7 +90,10 @@ internal sealed class ScoreTree(ElementBlocks members)
         {
             int middle = (low + high) >>> 1;
             ScoreTreeCursor entry = Seek(middle);
-            (low, high) = bound.IsAbove(entry.Score, entry.Member) ? (middle + 1, high) : (low, middle);
+            if (bound.IsAbove(entry.Score, entry.Member))
+                low = middle + 1;
+            else
+                high = middle;
         }
 
         return low;

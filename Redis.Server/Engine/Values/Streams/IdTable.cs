@@ -152,7 +152,11 @@ internal sealed class IdTable<T>
     public void TrimExcess()
     {
         if (_pages.Length > 2 * (_end - _first))
-            (_pages, _first, _end) = (_pages[_first.._end], 0, _end - _first);
+        {
+            _pages = _pages[_first.._end];
+            _end -= _first;
+            _first = 0;
+        }
 
         foreach (ref Page page in _pages.AsSpan(_first.._end))
         {
@@ -243,7 +247,9 @@ internal sealed class IdTable<T>
             Page[] larger = new Page[Math.Max(1, count + count / 4 + count / 8 + 1)];
             Array.Copy(_pages, _first, larger, 0, count);
             at -= _first;
-            (_pages, _first, _end) = (larger, 0, count);
+            _pages = larger;
+            _first = 0;
+            _end = count;
         }
 
         Array.Copy(_pages, at, _pages, at + 1, _end - at);
@@ -390,7 +396,9 @@ internal sealed class IdTable<T>
             Values.CopyTo(values);
             if (!grows)
                 values.AsSpan(Count, _first).Clear();
-            (_ids, _values, _first) = (ids, values, 0);
+            _ids = ids;
+            _values = values;
+            _first = 0;
         }
     }
 }

@@ -53,7 +53,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     {
         if (ReusesNodes && entryBytes <= DefaultNodeSize)
         {
-            (byte[]? spare, _spareNode) = (_spareNode, null);
+            byte[]? spare = _spareNode;
+            _spareNode = null;
             return spare is null ? ListPack.Create(DefaultNodeSize) : ListPack.CreateIn(spare, 0, spare.Length);
         }
 

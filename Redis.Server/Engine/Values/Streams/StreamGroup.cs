@@ -48,8 +48,10 @@ internal sealed class StreamGroup : INamed
         _consumersByNumber =
             [.. other._consumersByNumber.Select(consumer => consumer is null ? null : _consumers.Find(consumer.Name))];
         _freeNumbers = new Stack<int>(other._freeNumbers);
-        (LastDeliveredId, EntriesRead) = (other.LastDeliveredId, other.EntriesRead);
-        (ReleasedCount, _lastReleaseSequence) = (other.ReleasedCount, other._lastReleaseSequence);
+        LastDeliveredId = other.LastDeliveredId;
+        EntriesRead = other.EntriesRead;
+        ReleasedCount = other.ReleasedCount;
+        _lastReleaseSequence = other._lastReleaseSequence;
         CountPending(_pending.Count);
         memory.AddOwner(MemoryBytes);
     }

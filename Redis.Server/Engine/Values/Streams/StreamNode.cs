@@ -189,7 +189,10 @@ internal struct StreamNode
             long expected = FixedElements + elements + ((flags & SameFields) == 0 ? 1 : 0);
             if (!TrySkip(pack, ref at, elements) || !TryNumber(pack, ref at, out long count) || count != expected)
                 return false;
-            (entries, deleted) = (flags & Deleted) == 0 ? (entries - 1, deleted) : (entries, deleted - 1);
+            if ((flags & Deleted) == 0)
+                entries--;
+            else
+                deleted--;
         }
 
         return entries == 0 && deleted == 0;

@@ -33,7 +33,10 @@ internal sealed class StreamProducers
     {
         _memory = memory;
         _records = other._records.Share(memory);
-        (Duration, MaxSize, Added, Duplicates) = (other.Duration, other.MaxSize, other.Added, other.Duplicates);
+        Duration = other.Duration;
+        MaxSize = other.MaxSize;
+        Added = other.Added;
+        Duplicates = other.Duplicates;
         AddMemory(other._bytes, other._countedBytes);
     }
 
@@ -68,7 +71,8 @@ internal sealed class StreamProducers
     {
         if (duration == Duration && maxSize == MaxSize)
             return;
-        (Duration, MaxSize) = (duration, maxSize);
+        Duration = duration;
+        MaxSize = maxSize;
         while (_records.Count > 0)
             Evict(_records.First);
     }
@@ -129,8 +133,13 @@ internal sealed class StreamProducers
     }
 
     /// <summary>Loads the settings and counters from a file.</summary>
-    public void Load(long duration, long maxSize, long added, long duplicates) =>
-        (Duration, MaxSize, Added, Duplicates) = (duration, maxSize, added, duplicates);
+    public void Load(long duration, long maxSize, long added, long duplicates)
+    {
+        Duration = duration;
+        MaxSize = maxSize;
+        Added = added;
+        Duplicates = duplicates;
+    }
 
     /// <summary>
     /// Stores an idempotency id without incrementing <see cref="Added"/>. Returns false if the entry already has one.

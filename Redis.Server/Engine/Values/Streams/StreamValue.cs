@@ -51,10 +51,13 @@ internal sealed class StreamValue : RedisObject
         _blocks = other._blocks.Share(_nodes);
         _groups = new NameTable<StreamGroup>(other._groups.Select(group => group.Share(_memory)));
         _count = other._count;
-        (_nodeBytes, _countedNodeBytes) = (other._nodeBytes, other._countedNodeBytes);
+        _nodeBytes = other._nodeBytes;
+        _countedNodeBytes = other._countedNodeBytes;
         Producers = other.Producers?.Share(_memory);
-        (FirstId, LastId, MaxDeletedId, EntriesAdded) =
-            (other.FirstId, other.LastId, other.MaxDeletedId, other.EntriesAdded);
+        FirstId = other.FirstId;
+        LastId = other.LastId;
+        MaxDeletedId = other.MaxDeletedId;
+        EntriesAdded = other.EntriesAdded;
     }
 
     public override RedisType Type => RedisType.Stream;
@@ -133,7 +136,11 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>Discards the producer state if it holds only defaults.</summary>
-    public void DropDefaultProducers() => Producers = Producers is { IsDefault: true } ? null : Producers;
+    public void DropDefaultProducers()
+    {
+        if (Producers is { IsDefault: true })
+            Producers = null;
+    }
 
     /// <summary>Deletes an entry; false when there is none.</summary>
     public bool Delete(StreamId id)
