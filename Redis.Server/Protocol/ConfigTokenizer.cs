@@ -36,7 +36,8 @@ internal static class ConfigTokenizer
                 int end = 0;
                 if (!InlineCommand.ReadQuoted(quoted, ref end, bytes))
                     return null;
-                (word, rest) = (ByteText.Decode([.. bytes]), ByteText.Decode(quoted.AsSpan(end)));
+                word = ByteText.Decode([.. bytes]);
+                rest = ByteText.Decode(quoted.AsSpan(end));
                 if (rest.Length > 0 && !char.IsWhiteSpace(rest[0]))
                     return null;
             }

@@ -58,9 +58,19 @@ internal static class Grisu
         if (digits > tooSmall)
         {
             for (; digits / 1000 > tooSmall / 1000; exponent += 3)
-                (digits, tooSmall, unit) = (digits / 1000, tooSmall / 1000, unit * 1000);
+            {
+                digits /= 1000;
+                tooSmall /= 1000;
+                unit *= 1000;
+            }
+
             for (; digits / 10 > tooSmall / 10; exponent++)
-                (digits, tooSmall, unit) = (digits / 10, tooSmall / 10, unit * 10);
+            {
+                digits /= 10;
+                tooSmall /= 10;
+                unit *= 10;
+            }
+
             return (digits - interval.StepsToCentre(interval.High - (digits * unit), unit), exponent);
         }
 

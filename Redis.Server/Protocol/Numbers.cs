@@ -116,7 +116,8 @@ internal static class Numbers
     {
         value = 0;
         bool negative = text.StartsWith((byte)'-');
-        text = negative ? text[1..] : text;
+        if (negative)
+            text = text[1..];
         if (text.Length is 0 or > 15)
             return false;
         long sum = 0;

@@ -82,7 +82,9 @@ internal sealed class Refusal
 
     private Refusal(string prefix, RefusalTraits traits, string rest = "")
     {
-        (_prefix, _traits, Text) = (prefix, traits, prefix.TrimEnd('\r') + rest);
+        _prefix = prefix;
+        _traits = traits;
+        Text = prefix.TrimEnd('\r') + rest;
         Reply = Encoding.Latin1.GetBytes($"-{Text}\r\n");
     }
 

@@ -114,7 +114,8 @@ internal sealed class RespWriter : IDisposable
                 _buffer.AsSpan(0, _length).CopyTo(whole.AsSpan(blocks.Length));
                 int length = Length;
                 Dispose();
-                (_buffer, _length) = (whole, length);
+                _buffer = whole;
+                _length = length;
             }
 
             return _buffer.AsMemory(0, _length);
@@ -226,7 +227,8 @@ internal sealed class RespWriter : IDisposable
     public void Error(ReadOnlySpan<byte> before, ReadOnlySpan<byte> quoted, ReadOnlySpan<byte> after)
     {
         int end = quoted.IndexOf((byte)0);
-        quoted = end < 0 ? quoted : quoted[..end];
+        if (end >= 0)
+            quoted = quoted[..end];
         byte[] text = new byte[before.Length + quoted.Length + after.Length];
         before.CopyTo(text);
         quoted.CopyTo(text.AsSpan(before.Length));

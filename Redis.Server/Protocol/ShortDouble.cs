@@ -32,7 +32,8 @@ internal static class ShortDouble
         int mark = text.IndexOf((byte)'E');
         int exponent = mark < 0
             ? 0 : int.Parse(text[(mark + 1)..], NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture);
-        text = mark < 0 ? text : text[..mark];
+        if (mark >= 0)
+            text = text[..mark];
         int point = text.IndexOf((byte)'.');
         exponent -= point < 0 ? 0 : text.Length - point - 1;
         ulong digits = 0;

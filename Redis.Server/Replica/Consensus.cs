@@ -37,8 +37,13 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     public Consensus(CommandRunner engine, PeerMesh mesh, NodeStatus nodeStatus, NodeCapacity capacity,
         CommandMeter meter, UserDirectory users, ModuleHooks hooks, ServerOptions options)
     {
-        (_context, Mesh, _nodeStatus, _capacity) = (engine.Context, mesh, nodeStatus, capacity);
-        (_counters, _hooks, _options) = (meter.Proxy, hooks, options.Raft);
+        _context = engine.Context;
+        Mesh = mesh;
+        _nodeStatus = nodeStatus;
+        _capacity = capacity;
+        _counters = meter.Proxy;
+        _hooks = hooks;
+        _options = options.Raft;
         Self = new NodeIdentity(options, () => Replica.Files, () => Group!.Version);
         Group = new GroupView(this, _context, nodeStatus, _options);
         ElectionPause = new ElectionPause(_options);
@@ -269,7 +274,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
                 if (server.Propose(EntryPayload.TickBytes, out EntryId id) != ProposeResult.Accepted)
                     break;
 
-                (last, result) = (id, ProposeResult.Accepted);
+                last = id;
+                result = ProposeResult.Accepted;
             }
 
             return result;

@@ -65,7 +65,8 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     public void Apply(ReadOnlySpan<byte> payload)
     {
         ByteReader reader = new(payload, 1);
-        (int node, bool isInitial) = (reader.Int(), reader.Byte() != 0);
+        int node = reader.Int();
+        bool isInitial = reader.Byte() != 0;
         OptionValues configuration = ReadValues(ref reader), added = ReadValues(ref reader);
 
         // A member may restart before it has announced the file with which it joined. That is no edit.
@@ -91,7 +92,8 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     public void ApplyLegacy(ReadOnlySpan<byte> payload)
     {
         ByteReader reader = new(payload, 1);
-        (int node, bool isInitial) = (reader.Int(), reader.Byte() != 0);
+        int node = reader.Int();
+        bool isInitial = reader.Byte() != 0;
         OptionValues configuration = ReadValues(ref reader), previous = ConfigurationOf(node) ?? configuration;
         OptionValues added = ReadValues(ref reader), defaults = ReadValues(ref reader);
         foreach ((string name, string value) in Overrides)

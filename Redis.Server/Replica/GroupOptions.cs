@@ -34,8 +34,14 @@ internal sealed class GroupOptions
         ServerOptions options, CommandContext context, Consensus consensus, DataOptionsProposer dataOptions,
         NodeIdentity self, NodeStatus status, ILogger logger)
     {
-        (_table, _context, _consensus, _dataOptions) = (options.Table, context, consensus, dataOptions);
-        (_options, _self, _status, _logger) = (options, self, status, logger);
+        _table = options.Table;
+        _context = context;
+        _consensus = consensus;
+        _dataOptions = dataOptions;
+        _options = options;
+        _self = self;
+        _status = status;
+        _logger = logger;
         _state = GroupOptionState.Of(context);
         OptionValues started = ValuesOf(Options.Where(option => !option.IsDefault));
         _own = new OwnOptions(started, started, GroupOptionState.NoValues);
@@ -149,7 +155,8 @@ internal sealed class GroupOptions
         bool keepsEarly = Leads && Origin != MemberOrigin.Joined;
         Update(keepsEarly ? _own : _own with { Pending = _own.Pending.RemoveRange(_early) });
         _early.Clear();
-        (OptionAnnouncement next, OptionValues proposed) = (_next, _own.Pending);
+        OptionAnnouncement next = _next;
+        OptionValues proposed = _own.Pending;
         if (Leads && next.AwaitsDefaults)
         {
             OptionValues none = GroupOptionState.NoValues;

@@ -71,6 +71,7 @@ internal sealed class MemoryAnnouncer(
         foreach (string warning in small.Except(status.SmallMembers))
             logger.LogWarning("A member is too small: {Warning}", warning);
 
-        (status.MaxMemoryWarning, status.SmallMembers) = (lowered, small);
+        status.MaxMemoryWarning = lowered;
+        status.SmallMembers = small;
     }
 }

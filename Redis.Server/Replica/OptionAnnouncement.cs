@@ -48,7 +48,8 @@ internal sealed class OptionAnnouncement
     /// <summary>A pure function of its arguments.</summary>
     public OptionAnnouncement(OwnOptions own, MemberOrigin origin, RecordedOptions group, int version)
     {
-        (Group, Version) = (group, version);
+        Group = group;
+        Version = version;
         bool hasDatabases = GroupDatabases.IsAnnouncedIn(version);
         OptionValues saved = hasDatabases ? own.Saved : own.Saved.Remove(GroupDatabases.Name);
         Configuration = own.Start switch

@@ -246,7 +246,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
     private ProposeResult Append(in WriteRun run)
     {
-        (RequestQueue queue, ClientRequest write) = (run.Queue, run.First);
+        RequestQueue queue = run.Queue;
+        ClientRequest write = run.First;
 
         // A proposal id names the proposing node. A blocking command carries one, so that every node knows where the
         // blocked client is connected.

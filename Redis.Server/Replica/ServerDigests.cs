@@ -98,6 +98,7 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
     private void End()
     {
         _view?.End();
-        (_view, _isAbandoned) = (null, false);
+        _view = null;
+        _isAbandoned = false;
     }
 }

@@ -98,7 +98,10 @@ internal sealed class RdbSnapshots(
             _pace = MeasurePace(context.Databases.UsedMemory);
 
         if (_pace > 0 && !applyLoop.IsSlowed)
-            (applyLoop.IsSlowed, allocated) = (true, 0); // this may be a network thread, so the next batch catches up
+        {
+            applyLoop.IsSlowed = true;
+            allocated = 0; // this may be a network thread, so the next batch catches up
+        }
 
         _pacedAllocation += allocated;
         backpressure.OnApplied(allocated, _pace);
@@ -119,7 +122,8 @@ internal sealed class RdbSnapshots(
         bool isForOldVersions = context.Version == GroupVersion.Oldest;
         RdbExtras extras = Extras(new SnapshotFields(last, time, self.ClusterId, members));
         _view = SnapshotView.Begin(context.Databases, extras, sink, compress: true, isForOldVersions);
-        (_pacedAllocation, _pace) = (applyLoop.AllocatedBytes, MeasurePace(context.Databases.UsedMemory));
+        _pacedAllocation = applyLoop.AllocatedBytes;
+        _pace = MeasurePace(context.Databases.UsedMemory);
         applyLoop.IsSlowed = _pace > 0;
         backpressure.OnApplied(allocated: 0, _pace);
         applyLoop.OnSnapshotCaptured();

@@ -156,7 +156,8 @@ internal sealed class SnapshotSink : ISnapshotSink
             while (!IsReadable())
                 Platform.Wait(_gate, IsReadable);
             bool isTaken = _queue.TryDequeue(out (byte[] Bytes, int Length) chunk);
-            (bytes, length) = isTaken ? chunk : ([], 0);
+            bytes = isTaken ? chunk.Bytes : [];
+            length = isTaken ? chunk.Length : 0;
             _queued -= length;
             return isTaken;
         }

@@ -114,7 +114,8 @@ internal static class ClusterMap
 
             // Try the other nodes too: this one may be partitioned. One that has just joined knows no members yet.
             IReadOnlyList<MappedGroup> all = MappedGroup.Parse(reply.Text, out bool isFromLeader);
-            link.Addresses = all.Count > 0 ? all[0].Addresses : link.Addresses;
+            if (all.Count > 0)
+                link.Addresses = all[0].Addresses;
             return (isFromLeader ? all : null, $"{link.Address} knows no leader of its group",
                 all.Count > 0 ? link.Addresses[0] : null);
         });

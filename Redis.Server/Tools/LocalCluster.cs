@@ -19,7 +19,9 @@ internal sealed class LocalCluster : IDisposable
 
     private LocalCluster(LocalClusterPlan plan, TextWriter output, CancellationToken stop)
     {
-        (_plan, _output, _stop) = (plan, output, stop);
+        _plan = plan;
+        _output = output;
+        _stop = stop;
         _groups =
         [
             .. plan.EachGroup.Select(one =>

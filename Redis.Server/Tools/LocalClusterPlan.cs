@@ -105,8 +105,9 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
 
         string ca = tls.CaCertFile.Length > 0 ? parsed.ResolvePath(tls.CaCertFile) : "";
         string caDirectory = tls.CaCertDir.Length > 0 ? parsed.ResolvePath(tls.CaCertDir) : "";
-        (string cert, string key) = tls.ClientCertFile.Length > 0
-            ? (tls.ClientCertFile, tls.ClientKeyFile) : (tls.CertFile, tls.KeyFile);
+        bool hasClientPair = tls.ClientCertFile.Length > 0;
+        string cert = hasClientPair ? tls.ClientCertFile : tls.CertFile;
+        string key = hasClientPair ? tls.ClientKeyFile : tls.KeyFile;
         tool.AddRange(["--tls", .. ca.Length > 0 ? (string[])["--cacert", ca] : ["--cacertdir", caDirectory]]);
         tool.AddRange(["--cert", parsed.ResolvePath(cert), "--key", parsed.ResolvePath(key)]);
         try

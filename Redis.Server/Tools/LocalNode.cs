@@ -17,8 +17,11 @@ internal sealed class LocalNode : IDisposable
 
     private LocalNode(LocalClusterPlan plan, int number, Process process)
     {
-        (Number, Port, Directory) = (number, plan.PortOf(number), plan.DirectoryOf(number));
-        (_process, _access) = (process, plan.Access);
+        Number = number;
+        Port = plan.PortOf(number);
+        Directory = plan.DirectoryOf(number);
+        _process = process;
+        _access = plan.Access;
         process.OutputDataReceived += (_, line) => RecordOutput(line.Data);
         process.ErrorDataReceived += (_, line) => RecordOutput(line.Data);
         process.BeginOutputReadLine();

@@ -97,7 +97,8 @@ internal sealed class AccessComparison(
     {
         RespReply?[] replies = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
         int[] missed = [.. members.Select(one => one.Id).Where((id, i) => replies[i] is null && group.IsConnected(id))];
-        (nodeStatus.SilentMembers, _missedLastPoll) = ([.. missed.Intersect(_missedLastPoll)], missed);
+        nodeStatus.SilentMembers = [.. missed.Intersect(_missedLastPoll)];
+        _missedLastPoll = missed;
 
         AuthConfigSummary?[] summaries = Array.ConvertAll(replies,
             reply => reply is null ? null : AuthConfigSummary.Parse([.. reply.Items.Select(item => item.Text)]));
@@ -131,7 +132,8 @@ internal sealed class AccessComparison(
         if (_reportedDifferences.Count > 0 && found.Count == 0)
             logger.LogInformation("All nodes have the same users and passwords for clients again");
 
-        (_lastDifferences, _reportedDifferences) = (found, lasting);
+        _lastDifferences = found;
+        _reportedDifferences = lasting;
         nodeStatus.AccessWarning = lasting.Count == 0 ? "" : $"{string.Join("; ", lasting.Values)}. {Advice}";
     }
 

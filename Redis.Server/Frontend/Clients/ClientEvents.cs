@@ -230,6 +230,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         if (_knewLeader && change.Leader == 0)
             applyLoop.Add(Work.Run(invalidations.InvalidateAll));
 
-        (_wasLeader, _knewLeader) = (leads, change.Leader != 0);
+        _wasLeader = leads;
+        _knewLeader = change.Leader != 0;
     }
 }

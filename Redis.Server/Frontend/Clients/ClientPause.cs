@@ -41,7 +41,8 @@ internal sealed class ClientPause : IDisposable
         {
             long until = Platform.TickCount + Math.Min(milliseconds, int.MaxValue);
             _until = _kind == PauseKind.None ? until : Math.Max(until, _until);
-            _kind = kind > _kind ? kind : _kind;
+            if (kind > _kind)
+                _kind = kind;
             _timer.Change(
                 TimeSpan.FromMilliseconds(Math.Max(0, _until - Platform.TickCount)), Timeout.InfiniteTimeSpan);
         }

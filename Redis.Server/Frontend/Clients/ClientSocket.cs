@@ -36,7 +36,10 @@ internal sealed class ClientSocket : ISendTarget
         Action onOutOfMemory)
     {
         _readsAfterEnd = readsAfterEnd;
-        (Transport, _input, _session, _options) = (transport, transport.Reader, session, options);
+        Transport = transport;
+        _input = transport.Reader;
+        _session = session;
+        _options = options;
         Output = new SendQueue(this, exception =>
         {
             if (exception is OutOfMemoryException)

@@ -103,7 +103,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     /// </summary>
     public async Task RunAsync(InboundPeer peer, Transport transport)
     {
-        (int from, AclUser user) = (peer.NodeId, peer.User);
+        int from = peer.NodeId;
+        AclUser user = peer.User;
 
         void CloseIfRevoked(AclUser changed)
         {

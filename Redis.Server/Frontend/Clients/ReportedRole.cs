@@ -89,7 +89,8 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         if (current == _announced && !(current.Serves && _hasReportedOutage))
             return;
 
-        (_announced, _hasReportedOutage) = (current, false);
+        _announced = current;
+        _hasReportedOutage = false;
         applyLoop.Post(DisconnectMisinformed);
     }
 

@@ -64,8 +64,14 @@ internal sealed class SubscriptionBarrier
         ServerApplyLoop applyLoop, NodeStatus nodeStatus, CommandContext context, Channels channels,
         ClientRegistry clients, ElectionPause pause, RaftSection options)
     {
-        (_group, _readBarrier, _applyLoop, _nodeStatus) = (group, readBarrier, applyLoop, nodeStatus);
-        (_channels, _clients, _pause, _options) = (channels, clients, pause, options);
+        _group = group;
+        _readBarrier = readBarrier;
+        _applyLoop = applyLoop;
+        _nodeStatus = nodeStatus;
+        _channels = channels;
+        _clients = clients;
+        _pause = pause;
+        _options = options;
         Reporter = new SubscriberReporter(group, proposer, nodeStatus, _channels, SubscriberCounts.Of(context),
             options);
         context.State.VersionRaised += _ => SubmitSoon();

@@ -18,7 +18,9 @@ internal sealed class TrackingLimit
 
     public TrackingLimit(ServerOptions options, CommandContext context, ServerApplyLoop applyLoop, HeapPressure heap)
     {
-        (_invalidations, _applyLoop, _trim) = (applyLoop.Observers.Invalidations, applyLoop, Trim);
+        _invalidations = applyLoop.Observers.Invalidations;
+        _applyLoop = applyLoop;
+        _trim = Trim;
         long maxData = HeapBudget.MaxMemoryFor(options.Heap.Bytes);
         DataReplacement replacement = DataReplacement.Of(context);
         _invalidations.SpareBytes = () =>

@@ -62,8 +62,8 @@ internal sealed class SlotPlan
                     };
                     // Two groups import the same slot only if the reversal of a migration was interrupted. Treat the
                     // first of them as the source.
-                    migrating[slot] = range.Role == SlotRole.Importing && importing[slot] != NoGroup
-                        ? importing[slot] : migrating[slot];
+                    if (range.Role == SlotRole.Importing && importing[slot] != NoGroup)
+                        migrating[slot] = importing[slot];
                     owners[slot] = group;
                 }
             }
@@ -78,9 +78,13 @@ internal sealed class SlotPlan
 
             // If the slot has no stable owner, the migration's source owns it. If there is no source either, the
             // importing group owns it.
-            _owners[slot] = _owners[slot] != NoGroup ? _owners[slot] : migrating[slot];
             if (_owners[slot] == NoGroup)
-                (_owners[slot], _targets[slot]) = (importing[slot], NoGroup);
+                _owners[slot] = migrating[slot];
+            if (_owners[slot] == NoGroup)
+            {
+                _owners[slot] = importing[slot];
+                _targets[slot] = NoGroup;
+            }
         }
     }
 
@@ -208,6 +212,9 @@ internal sealed class SlotPlan
     private void Set(SlotBatch batch, int owner, int target)
     {
         foreach (int slot in batch.Slots)
-            (_owners[slot], _targets[slot]) = (owner, target);
+        {
+            _owners[slot] = owner;
+            _targets[slot] = target;
+        }
     }
 }

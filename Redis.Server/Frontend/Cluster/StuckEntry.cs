@@ -57,7 +57,8 @@ internal sealed record StuckEntry(long Index, string Command, string User)
     {
         ReadOnlySpan<byte> name = envelope.HasUser ? envelope.User.Name
             : envelope.Caller.StartsWith("user "u8) ? envelope.Caller["user ".Length..] : default;
-        name = name.IndexOf((byte)' ') is >= 0 and int end ? name[..end] : name; // a caller's rules follow
+        if (name.IndexOf((byte)' ') is >= 0 and int end)
+            name = name[..end]; // a caller's rules follow
         return name.IsEmpty ? Unknown : string.Concat(name[..Math.Min(name.Length, MaxUserLength)].ToArray()
             .Select(one => one is > 32 and < 127 ? (char)one : '?'));
     }

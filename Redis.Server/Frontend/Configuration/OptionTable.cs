@@ -30,7 +30,8 @@ internal sealed class OptionTable
     /// <summary>Starts a section. Options added after this call belong to it.</summary>
     public OptionTable BeginSection(OptionSection section)
     {
-        (_section, _position) = (section, _options.Count);
+        _section = section;
+        _position = _options.Count;
         return this;
     }
 
@@ -40,7 +41,8 @@ internal sealed class OptionTable
     /// </summary>
     public OptionTable BeginBefore(string name, OptionSection section)
     {
-        (_section, _position) = (section, _options.IndexOf(_byName[name]));
+        _section = section;
+        _position = _options.IndexOf(_byName[name]);
         return this;
     }
 

@@ -33,8 +33,15 @@ internal sealed class Evictor
     public Evictor(CommandContext context, IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
         ClientPause pause, EvictionSection options, NodeCapacity capacity, TlsMemory? connections)
     {
-        (_context, _group, _proposer, _applyLoop) = (context, group, proposer, applyLoop);
-        (_pause, _options, _capacity, _connections, _propose) = (pause, options, capacity, connections, Propose);
+        _context = context;
+        _group = group;
+        _proposer = proposer;
+        _applyLoop = applyLoop;
+        _pause = pause;
+        _options = options;
+        _capacity = capacity;
+        _connections = connections;
+        _propose = Propose;
         _sampler = new VictimSampler(context.Databases, (keyspace, key) =>
             context.State.Slots?.IsSettled(key) != false && !context.State.Changes.IsPinned(keyspace, key));
         applyLoop.Observers.EvictionDue = OnDue;

@@ -29,7 +29,11 @@ internal sealed class UsageExchange
     public UsageExchange(CommandContext context, GroupClients group, ServerApplyLoop applyLoop, NodeClient nodeClient,
         ServerOptions options)
     {
-        (_context, _group, _applyLoop, _nodeClient, _options) = (context, group, applyLoop, nodeClient, options);
+        _context = context;
+        _group = group;
+        _applyLoop = applyLoop;
+        _nodeClient = nodeClient;
+        _options = options;
         Configure();
         options.Table.Changed += _ => Configure();
     }
@@ -54,7 +58,8 @@ internal sealed class UsageExchange
 
     private void Configure()
     {
-        (EvictionSection options, Databases databases) = (_options.Data.Eviction, _context.Databases);
+        EvictionSection options = _options.Data.Eviction;
+        Databases databases = _context.Databases;
         bool shares =
             _options.Data.Evicts != EvictionScope.None && options.Order is EvictionOrder.Lru or EvictionOrder.Lfu;
         bool tracks = shares || options.Order is EvictionOrder.Lfu or EvictionOrder.Lrm;
@@ -63,7 +68,8 @@ internal sealed class UsageExchange
 
         if (databases.Usage is { } usage)
         {
-            (usage.LogFactor, usage.DecayMinutes) = (options.LogFactor, options.DecayMinutes);
+            usage.LogFactor = options.LogFactor;
+            usage.DecayMinutes = options.DecayMinutes;
             usage.Reported = shares ? OnReported : null;
         }
 

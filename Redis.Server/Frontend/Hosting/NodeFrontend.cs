@@ -44,10 +44,13 @@ internal sealed class NodeFrontend : IDisposable
             NodeStatus nodeStatus, NodeCapacity capacity, ClusterMembership membership, INodeControl control,
             NodeClient nodeClient, TlsEndpoint tls, UserDirectory users, ClientRegistry clients, CommandMeter meter,
             ModuleHooks hooks, ILoggerFactory loggers) = node;
-        (Databases databases, Scripts scripts) = (context.Databases, Scripts.Of(context));
-        (Channels channels, Invalidations invalidations) =
-            (applyLoop.Observers.Channels, applyLoop.Observers.Invalidations);
-        (_options, _logger, _metrics) = (options, loggers.CreateLogger<NodeFrontend>(), hooks.Metrics);
+        Databases databases = context.Databases;
+        Scripts scripts = Scripts.Of(context);
+        Channels channels = applyLoop.Observers.Channels;
+        Invalidations invalidations = applyLoop.Observers.Invalidations;
+        _options = options;
+        _logger = loggers.CreateLogger<NodeFrontend>();
+        _metrics = hooks.Metrics;
         if (users is { UsesFile: true, AllowsAnonymous: true } && options.Security.RequirePass.Length > 0)
         {
             _logger.LogWarning(

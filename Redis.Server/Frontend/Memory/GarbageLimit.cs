@@ -31,7 +31,8 @@ internal sealed class GarbageLimit(IManagedHeap heap, ResidentLimit? resident = 
         resident?.MakeSpaceFor(0);
         long used = heap.UsedBytes;
         bool isIdle = Math.Abs(used - _lastUsed) < IdleBytes;
-        (_lastUsed, _floor) = (used, Math.Min(_floor, used));
+        _lastUsed = used;
+        _floor = Math.Min(_floor, used);
         if (used - _floor > Math.Max(MinGrowthBytes, _floor / GrowthDivisor))
         {
             _floor = used;

@@ -47,8 +47,10 @@ internal sealed class IdleCompaction : IDisposable
     {
         _heap = heap;
         _maxPause = maxPause;
-        (_processorTime, _checkedAt, _allocatedAtCompaction, _allocatedAtCollection) =
-            (heap.ProcessorTime, heap.Clock, heap.Allocated, heap.Allocated);
+        _processorTime = heap.ProcessorTime;
+        _checkedAt = heap.Clock;
+        _allocatedAtCompaction = heap.Allocated;
+        _allocatedAtCollection = heap.Allocated;
     }
 
     /// <summary>Starts the periodic checks.</summary>

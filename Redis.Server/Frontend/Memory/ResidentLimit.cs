@@ -69,8 +69,10 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
                 return true;
 
             long resident = measure();
-            (_unchecked, _next) = (0, Math.Min(_next, NextAfter(resident)));
-            (_resident, _floor) = (resident, Math.Min(_floor, resident));
+            _unchecked = 0;
+            _next = Math.Min(_next, NextAfter(resident));
+            _resident = resident;
+            _floor = Math.Min(_floor, resident);
             return bytes <= Math.Max(_next, Threshold) - resident || ReleaseFor(bytes);
         }
     }
@@ -82,7 +84,9 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
         {
             release();
             long resident = measure();
-            (_next, _resident, _floor) = (NextAfter(resident), resident, resident);
+            _next = NextAfter(resident);
+            _resident = resident;
+            _floor = resident;
             return bytes <= _ceiling - resident || resident > container;
         }
     }

@@ -90,7 +90,8 @@ internal sealed class TlsMemory(
         _checks = Math.Min(_checks + 1, MaxChecks);
         if (excess < 0 || resident.IsOutgrown)
         {
-            (_measuredClients, _fittingData) = (clients, MemoryBudget.Unlimited);
+            _measuredClients = clients;
+            _fittingData = MemoryBudget.Unlimited;
             Volatile.Write(ref _dataLimit, MemoryBudget.Unlimited);
             return;
         }
@@ -104,7 +105,9 @@ internal sealed class TlsMemory(
         {
             resident.ReleaseFor(0);
             long free = resident.FreeBytes;
-            (_checks, _measuredClients, _fittingData) = (0, clients, data + free - _wantedFree);
+            _checks = 0;
+            _measuredClients = clients;
+            _fittingData = data + free - _wantedFree;
             int tooMany = (int)Math.Clamp(((_minFree * 3 / 4) - free) / ConnectionBytes, 0, excess);
             _areClientsExempt = MustClose(clients) && closeClients(tooMany) < tooMany;
         }

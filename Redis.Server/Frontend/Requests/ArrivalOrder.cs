@@ -53,7 +53,8 @@ internal sealed class ArrivalOrder
         lock (_lock)
         {
             SetParked(place, false);
-            (place.Ordering, place.HeldSince) = (ordering, null);
+            place.Ordering = ordering;
+            place.HeldSince = null;
             if (place.IsQueued)
                 CoverInput(place, received);
 
@@ -199,7 +200,9 @@ internal sealed class ArrivalOrder
         while (place.Tickets.TryDequeue(out LinkedListNode<Ticket>? ticket))
             _queue.Remove(ticket);
 
-        (place.Last, place.Turn, place.HeldSince) = (null, null, null);
+        place.Last = null;
+        place.Turn = null;
+        place.HeldSince = null;
         ResumeSoon();
     }
 
@@ -243,7 +246,8 @@ internal sealed class ArrivalOrder
                     return;
                 }
 
-                (turn, next.Turn) = (next.Turn!, null);
+                turn = next.Turn!;
+                next.Turn = null;
             }
 
             turn.SetResult();

@@ -291,7 +291,8 @@ internal sealed class ClientConnection
     {
         Affinity.Require(ThreadRole.Apply);
         Lifecycle.TryBecome(ConnectionState.Closing); // first, or a request could begin as the default user
-        (Session.Login, Session.IsAuthenticated) = (_node.Users.Anonymous, false);
+        Session.Login = _node.Users.Anonymous;
+        Session.IsAuthenticated = false;
         _ = KillAfterGraceAsync(Task.CompletedTask);
         Lifecycle.EndStream(ConnectionState.Closing);
     }

@@ -48,7 +48,10 @@ internal sealed class DeferredWrites(CommandContext context)
         while (_unapplied.TryPeek(out (long Index, long Bytes) write) && write.Index <= appliedIndex)
             _unappliedBytes -= _unapplied.Dequeue().Bytes;
         if (_last.Index <= appliedIndex)
-            (_unappliedBytes, _last) = (_unappliedBytes - _last.Bytes, default);
+        {
+            _unappliedBytes -= _last.Bytes;
+            _last = default;
+        }
 
         if (_deferred.RemoveAll(static write => Platform.TickCount - write.RetriedAt > RetryTimeout) > 0)
             UpdateTarget();
@@ -71,7 +74,11 @@ internal sealed class DeferredWrites(CommandContext context)
         _last = default;
         bool fits = context.Budget.UsedBytes + _unappliedBytes <= maxUsed;
         if (fits || _evictedKeys != context.Databases.EvictedKeys)
-            (_stalledSince, _evictedKeys) = (null, context.Databases.EvictedKeys);
+        {
+            _stalledSince = null;
+            _evictedKeys = context.Databases.EvictedKeys;
+        }
+
         if ((!fits || isHeld || _deferred.Count > 0) && MustWait(fits, isHeld, maxUsed, queued))
             return false;
 
@@ -116,7 +123,8 @@ internal sealed class DeferredWrites(CommandContext context)
         }
         else if (position >= 0)
         {
-            _releasedAt = _deferred[position].WasHeld ? now : _releasedAt;
+            if (_deferred[position].WasHeld)
+                _releasedAt = now;
             _deferred.RemoveAt(position);
         }
         else if (waits && !queued.IsEmpty)

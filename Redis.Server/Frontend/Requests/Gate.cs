@@ -110,7 +110,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return false;
 
         if (!_hasVerdict)
-            (_plainRights, _hasVerdict) = (IsOrdinary ? client.Session.User.Rights : null, true);
+        {
+            _plainRights = IsOrdinary ? client.Session.User.Rights : null;
+            _hasVerdict = true;
+        }
 
         if (_plainRights is not { } rights || (!rights.IsUnrestricted && rights.Check(command, args).IsDenied))
             return false;

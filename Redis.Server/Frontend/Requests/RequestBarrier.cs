@@ -78,7 +78,8 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
             return false;
         }
 
-        (_awaitedClient, _awaitedThrough) = (other, _requestEnd);
+        _awaitedClient = other;
+        _awaitedThrough = _requestEnd;
         return true;
     }
 

@@ -79,7 +79,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         else if (role == LocalRole.Unblock && !client.Transaction.IsOpen
             && UnblockEntry.Rewrite(node.Clients, node.Group, args) is { } unblock)
         {
-            (command, frame) = (UnblockEntry.RowIn(node.Engine.Table), unblock);
+            command = UnblockEntry.RowIn(node.Engine.Table);
+            frame = unblock;
         }
         else if (!token.IsInFrame)
         {
@@ -103,8 +104,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         }
 
         // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
-        frame = command.NeedsCallerRights
-            ? AccessCheck.WithCallerRights(client, node.Group.Version, frame) : frame;
+        if (command.NeedsCallerRights)
+            frame = AccessCheck.WithCallerRights(client, node.Group.Version, frame);
         Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(node.Capacity, command, frame) : frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
         staged.HasToken = token.IsInFrame;

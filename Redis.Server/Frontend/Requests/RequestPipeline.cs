@@ -60,7 +60,10 @@ internal sealed class RequestPipeline
 
     public RequestPipeline(PipelineContext node, ClientConnection client)
     {
-        (_node, _client, _socket, _requests) = (node, client, client.Socket, client.Requests);
+        _node = node;
+        _client = client;
+        _socket = client.Socket;
+        _requests = client.Requests;
         Transactions = new TransactionControl(node, client, this);
         _gate = new Gate(node, client, this);
         _userHeaders = new UserHeaders(node.Group, node.ApplyLoop, node.Status, node.Users);
@@ -102,7 +105,8 @@ internal sealed class RequestPipeline
     public bool SubmitBatch()
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Network);
-        (_batchHasWrite, _waitingEnd) = (false, 0);
+        _batchHasWrite = false;
+        _waitingEnd = 0;
         bool needsInput = StageBatch();
         if (_requests.StagedCount > 0)
             Submit();
@@ -134,7 +138,8 @@ internal sealed class RequestPipeline
         if (_client.IsAsking)
         {
             _client.IsAsking = false; // ASKING counts for one request or transaction
-            bytes = _node.Hooks.Topology is null ? bytes : AskingPayload.Wrap(bytes.Span);
+            if (_node.Hooks.Topology is not null)
+                bytes = AskingPayload.Wrap(bytes.Span);
         }
 
         return _requests.Stage(kind, command, bytes, _client.NextDatabase);
@@ -158,7 +163,8 @@ internal sealed class RequestPipeline
     public ClientRequest StageEndOfWatch(RequestKind kind, Command? command, ReadOnlyMemory<byte> bytes)
     {
         ClientRequest request = Stage(kind, command, bytes);
-        (request.Watches, _requests.Watches) = (_requests.Watches, null);
+        request.Watches = _requests.Watches;
+        _requests.Watches = null;
         return request;
     }
 
@@ -184,7 +190,8 @@ internal sealed class RequestPipeline
     public void OnDrained()
     {
         _client.NextDatabase = _requests.Database; // SELECT in a transaction, or RESET, may have changed it
-        (_bytesAnswered, _mayWaitLong) = (_bytesParsed, false);
+        _bytesAnswered = _bytesParsed;
+        _mayWaitLong = false;
         _window.OnDrained(_requests.LastAnswered, _requests.RunningNanoseconds, _socket.Output.BytesAppended);
     }
 
@@ -206,7 +213,8 @@ internal sealed class RequestPipeline
     /// <summary>Keeps or gives up the place in the order of arrival, once a batch is submitted.</summary>
     private void UpdatePlace()
     {
-        (ArrivalOrder order, ArrivalOrder.Place place) = (_node.Clients.Order, _client.Place);
+        ArrivalOrder order = _node.Clients.Order;
+        ArrivalOrder.Place place = _client.Place;
         if (_waitingEnd > 0 && !IsWindowFull)
         {
             order.Advance(place, _waitingEnd);
@@ -220,7 +228,8 @@ internal sealed class RequestPipeline
 
         order.Leave(place);
         _keepsPlaceThrough = 0;
-        _client.WaitsFor = _client.WaitsFor == WaitReason.Turn ? WaitReason.Replies : _client.WaitsFor;
+        if (_client.WaitsFor == WaitReason.Turn)
+            _client.WaitsFor = WaitReason.Replies;
         TryHoldPlace();
     }
 
@@ -342,7 +351,8 @@ internal sealed class RequestPipeline
     /// </summary>
     private bool TryStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
     {
-        (ArrivalOrder order, ArrivalOrder.Place place) = (_node.Clients.Order, _client.Place);
+        ArrivalOrder order = _node.Clients.Order;
+        ArrivalOrder.Place place = _client.Place;
         CommandArgs innerArgs = args;
         Command? inner = Gate.Unwrap(_client, command, ref innerArgs);
         Ordering ordering = _gate.OrderingOf(inner);
@@ -353,7 +363,8 @@ internal sealed class RequestPipeline
         else if (reason == WaitReason.None && mayBeOvertaking && !order.TryPass(place, ordering, endInInput, Received))
             reason = WaitReason.Turn;
 
-        (_client.WaitsFor, _waitingEnd) = (reason, reason is WaitReason.Pause or WaitReason.Turn ? endInInput : 0);
+        _client.WaitsFor = reason;
+        _waitingEnd = reason is WaitReason.Pause or WaitReason.Turn ? endInInput : 0;
         if (reason != WaitReason.None)
             return false;
 
@@ -404,6 +415,9 @@ internal sealed class RequestPipeline
         _requests.UserHeader = session.PeerUser is not null ? null
             : _userHeaders.ForClient(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
         if (_node.Users.Replicated.LocksOut(session.AdmittedAt))
-            (session.IsAuthenticated, session.AdmittedAt) = (false, 0);
+        {
+            session.IsAuthenticated = false;
+            session.AdmittedAt = 0;
+        }
     }
 }

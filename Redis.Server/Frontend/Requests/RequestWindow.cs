@@ -44,7 +44,9 @@ internal struct RequestWindow()
         double scale = Math.Min(TargetNanoseconds / Math.Max(1, nanoseconds - _nanoseconds),
             TargetBytes / Math.Max(1, bytes - _bytes));
         double target = (requests - _requests) * scale;
-        (_requests, _nanoseconds, _bytes) = (requests, nanoseconds, bytes);
+        _requests = requests;
+        _nanoseconds = nanoseconds;
+        _bytes = bytes;
         Size = (int)Math.Clamp(target, MinSize, Math.Min(4 * Size, MaxSize));
     }
 }

@@ -41,7 +41,8 @@ internal sealed class SnapshotBackpressure(long windowBytes)
                 if (now - since <= MaxHoldTime && now - Math.Max(since, _writtenAt) <= MaxStallTime)
                     return true;
 
-                (_debt, _admitted) = (0, 0);
+                _debt = 0;
+                _admitted = 0;
             }
 
             _heldSince = null;
@@ -62,7 +63,11 @@ internal sealed class SnapshotBackpressure(long windowBytes)
     public void OnApplied(long allocated, long pace)
     {
         lock (_gate)
-            (_isActive, _debt, _admitted) = (pace > 0, pace > 0 ? _debt + (allocated * pace) : 0, 0);
+        {
+            _isActive = pace > 0;
+            _debt = pace > 0 ? _debt + (allocated * pace) : 0;
+            _admitted = 0;
+        }
     }
 
     /// <summary>Called when a part of the snapshot has reached its file.</summary>
@@ -70,7 +75,8 @@ internal sealed class SnapshotBackpressure(long windowBytes)
     {
         lock (_gate)
         {
-            (_debt, _writtenAt) = (Math.Max(_debt - bytes, 0), Platform.TickCount);
+            _debt = Math.Max(_debt - bytes, 0);
+            _writtenAt = Platform.TickCount;
             if (_heldSince is null || IsLagging)
                 return;
 

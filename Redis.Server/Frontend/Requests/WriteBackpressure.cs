@@ -44,7 +44,8 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     /// <param name="backlog">The bytes that wait to be committed.</param>
     public void Update(long backlog)
     {
-        _largestWrite = backlog > LowWatermark ? _largestWrite : 0;
+        if (backlog <= LowWatermark)
+            _largestWrite = 0;
         if (_resumed is null && !IsOverdue)
         {
             if (backlog > _highWatermark + _largestWrite)

@@ -18,7 +18,8 @@ internal static class RenamedCommands
 
         foreach (Directive rename in renames)
         {
-            (string name, string newName) = (rename.Arguments[0], rename.Arguments[1]);
+            string name = rename.Arguments[0];
+            string newName = rename.Arguments[1];
             if (!byName.Remove(name, out Command? command))
                 throw rename.ToException("No such command in rename-command");
             if (newName.Length > 0 && !byName.TryAdd(newName, command))

@@ -87,8 +87,8 @@ internal static class TlsCiphers
         string rest = text[cipher..];
         // OpenSSL's names without a mode mean CBC.
         string[] parts = rest.Split('_');
-        rest = parts is ["AES" or "CAMELLIA", _, var hash] && hash.StartsWith("SHA", StringComparison.Ordinal)
-            ? $"{parts[0]}_{parts[1]}_CBC_{hash}" : rest;
+        if (parts is ["AES" or "CAMELLIA", _, var hash] && hash.StartsWith("SHA", StringComparison.Ordinal))
+            rest = $"{parts[0]}_{parts[1]}_CBC_{hash}";
         return $"TLS_{exchange}_WITH_{rest}";
     }
 }

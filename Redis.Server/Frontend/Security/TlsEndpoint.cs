@@ -25,7 +25,8 @@ internal sealed class TlsEndpoint : IDisposable
     /// <exception cref="ConfigurationException">TLS is enabled, but its options or files are invalid.</exception>
     public TlsEndpoint(ServerOptions options, ILogger logger)
     {
-        (_options, _logger) = (options, logger);
+        _options = options;
+        _logger = logger;
         if (IsEnabled)
         {
             try
@@ -121,7 +122,8 @@ internal sealed class TlsEndpoint : IDisposable
     /// </summary>
     private string? Reconfigure(IReadOnlyList<Option> changed)
     {
-        (bool isRollback, _hasRefused) = (_hasRefused, false);
+        bool isRollback = _hasRefused;
+        _hasRefused = false;
         if (!IsEnabled)
             return null;
 

@@ -191,7 +191,8 @@ internal sealed class UserDirectory
             }
             else if (user.Rights != rights)
             {
-                (changed, before) = (user, user.Rights);
+                changed = user;
+                before = user.Rights;
                 user.Rights = rights;
             }
         }

@@ -74,7 +74,8 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         if (command == NextCommand && !failed && args.Frame.Length + replyBytes <= MaxUntimedBytes
             && MayTimeTogether(command))
         {
-            (_untimedCommand, _lastEnd) = (command, started);
+            _untimedCommand = command;
+            _lastEnd = started;
             _untimedCalls++;
             Statistics.OnExecuted(command, 0, failed: false, tracksLatency: false);
             return;

@@ -42,7 +42,10 @@ internal sealed class ServerSampler
         LoopIterations.Sample(iterations, elapsed);
         BusyTime.Sample((long)busy.TotalMicroseconds, elapsed);
         if (used > PeakMemory)
-            (PeakMemory, PeakMemoryAt) = (used, Platform.UnixMilliseconds);
+        {
+            PeakMemory = used;
+            PeakMemoryAt = Platform.UnixMilliseconds;
+        }
 
         Sampled?.Invoke();
     }

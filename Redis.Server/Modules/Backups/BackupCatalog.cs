@@ -129,7 +129,8 @@ internal sealed class BackupCatalog
             bool isOwn = own.Backups.Contains(backup);
             if (isOwn && complete < keep && backup.IsComplete)
             {
-                (complete, oldestKept) = (complete + 1, backup);
+                complete++;
+                oldestKept = backup;
             }
             else if ((isOwn && complete == keep) || (backup.IsDamaged && newer + 1 >= keep))
             {

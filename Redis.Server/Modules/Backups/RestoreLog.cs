@@ -62,7 +62,9 @@ internal sealed class RestoreLog(CommandContext context, Func<long> now, ILogger
     public void WarnIfStalled()
     {
         // During a replay the entries are old, although they keep coming.
-        (long time, RestoreProgress? progress, RestoreProgress? previous) = (now(), _restoring.Progress, _seen);
+        long time = now();
+        RestoreProgress? progress = _restoring.Progress;
+        RestoreProgress? previous = _seen;
         _seen = progress;
         if (progress is null || progress != previous || progress.IdleSeconds(time) < StalledSeconds
             || time - _warnedAt < RepeatMilliseconds)

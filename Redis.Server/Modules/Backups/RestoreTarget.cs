@@ -25,8 +25,11 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     /// <summary>Starts the restore, or starts it over. The group refuses writes until it ends.</summary>
     /// <param name="replaces">Whether the group's existing keys may be deleted.</param>
     /// <exception cref="IOException">The group refuses, for example because it has keys.</exception>
-    public void Begin(bool replaces) =>
-        (_restoreId, _offset) = (Execute(["RAFT.RESTORE", "BEGIN", .. replaces ? (string[])["REPLACE"] : []]), 0);
+    public void Begin(bool replaces)
+    {
+        _restoreId = Execute(["RAFT.RESTORE", "BEGIN", .. replaces ? (string[])["REPLACE"] : []]);
+        _offset = 0;
+    }
 
     /// <exception cref="IOException">Sharding is not enabled in the group.</exception>
     public void EnsureSharding() => Execute(["RAFT.SHARDGROUP", "STATE"]);

@@ -123,7 +123,8 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private (IBackupStore Store, string Name) FindBackup(
         RestorePreflight preflight, ToolContext context, CancellationToken stop)
     {
-        (string from, string cluster) = (_from.Value[^1], _cluster.Value ?? "");
+        string from = _from.Value[^1];
+        string cluster = _cluster.Value ?? "";
         (IBackupStore store, string? file) = BackupStores.Find(from, _downloads.Value.Timeout, stop);
         store = _downloads.Value.Wrap(store, context.Error, stop);
 

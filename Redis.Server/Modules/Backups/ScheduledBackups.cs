@@ -83,7 +83,8 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
         lock (_lock)
         {
             bool isEnabled = Interval > TimeSpan.Zero && !_stop.IsCancellationRequested;
-            _thread = isEnabled || _stop.IsCancellationRequested ? _thread : null;
+            if (!isEnabled && !_stop.IsCancellationRequested)
+                _thread = null;
             return isEnabled;
         }
     }
@@ -105,7 +106,8 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
                 if (failure.Length > 0 && failure != lastFailure)
                     logger.LogWarning("The cluster could not be backed up: {Reason}", failure);
 
-                delay = failure.Length > 0 ? Min(MaxRetryDelay, Interval / 4) : delay;
+                if (failure.Length > 0)
+                    delay = Min(MaxRetryDelay, Interval / 4);
                 lastFailure = failure;
             }
 

@@ -118,7 +118,8 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
 
         // Release 0.1.0 cannot pause, but reports its slots in the same form.
         bool isPaused = !reply.IsError;
-        reply = isPaused ? reply : leader.Call("RAFT.SHARDGROUP", "STATE");
+        if (!isPaused)
+            reply = leader.Call("RAFT.SHARDGROUP", "STATE");
         if (reply.IsError || reply.Items is not [var token, var state, ..] || ShardGroup.Parse(state) is not { } group)
             throw new NodeRefusalException(leader.Address, reply.IsError ? reply.Text : $"{reply}");
 

@@ -20,7 +20,8 @@ internal sealed class DebugPopulate
 
     private DebugPopulate(IProposer proposer, ClientConnection client, long count, string prefix, int size)
     {
-        (_proposer, _client) = (proposer, client);
+        _proposer = proposer;
+        _client = client;
         _count = count;
         _prefix = prefix;
         _size = size;

@@ -20,7 +20,8 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
     public ReplicationService(ModuleContext node)
     {
         ServerOptions options = node.Options;
-        (_group, _options) = (node.Group, options.Replication);
+        _group = node.Group;
+        _options = options.Replication;
         _state = SourceState.Of(node.Engine);
         _replicas = new Replicas(node);
         node.Hooks.CommandFamilies.Add(new ReplicaCommands(node.Engine, node.Group, node.Status, _replicas));

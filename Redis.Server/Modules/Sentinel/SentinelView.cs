@@ -75,7 +75,8 @@ internal sealed class SentinelView(
     {
         Affinity.Require(ThreadRole.Apply);
         Raft.Core.Member? previous = PreviousMaster;
-        _lastLeader = leaderId != 0 ? leaderId : _lastLeader;
+        if (leaderId != 0)
+            _lastLeader = leaderId;
         if (Group.Leader is not { } leader)
         {
             if (previous is not null && !_isDown)

@@ -173,7 +173,8 @@ internal sealed class EntryText(string command, byte[] text)
         for (int i = 0; i < args.Count && !contains; i++)
         {
             ReadOnlySpan<byte> word = args[i];
-            _lowered = _lowered.Length < word.Length ? new byte[word.Length] : _lowered;
+            if (_lowered.Length < word.Length)
+                _lowered = new byte[word.Length];
             for (int at = 0; at < word.Length; at++)
                 _lowered[at] = Lower(word[at]);
 

@@ -15,8 +15,11 @@ internal sealed class SubcommandSyntax
     private readonly Cli.Command _command;
     private readonly Invocation _invocation;
 
-    private SubcommandSyntax(Cli.Command command, Invocation invocation) =>
-        (_command, _invocation) = (command, invocation);
+    private SubcommandSyntax(Cli.Command command, Invocation invocation)
+    {
+        _command = command;
+        _invocation = invocation;
+    }
 
     private Cli.ParseResult Result => _invocation.Result!;
 

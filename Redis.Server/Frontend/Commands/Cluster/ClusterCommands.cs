@@ -345,8 +345,9 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
         foreach (SlotRange range in topology is null ? [] : shard.Ranges.Where(range => range.Role != SlotRole.Stable))
         {
-            (SlotRole other, string arrow) = range.Role == SlotRole.Migrating
-                ? (SlotRole.Importing, "->-") : (SlotRole.Migrating, "-<-");
+            bool isMigrating = range.Role == SlotRole.Migrating;
+            SlotRole other = isMigrating ? SlotRole.Importing : SlotRole.Migrating;
+            string arrow = isMigrating ? "->-" : "-<-";
             for (int slot = range.First; slot <= range.Last; slot++)
             {
                 if (topology!.Owner(slot, other) is { Nodes: [{ Id: var node }, ..] })

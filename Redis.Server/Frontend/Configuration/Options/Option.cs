@@ -85,7 +85,8 @@ internal abstract class Option<T>(string name, T initial, OptionFlags flags, str
     public void SetDefault(T value)
     {
         Default = value;
-        Value = IsConfigured ? Value : value;
+        if (!IsConfigured)
+            Value = value;
     }
 
     public override string Text => Format(Value);

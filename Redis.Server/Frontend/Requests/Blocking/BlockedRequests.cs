@@ -36,7 +36,9 @@ internal sealed class BlockedRequests : IWaiterReplies
         _loop = loop;
         _context = context;
         _responder = responder;
-        (_group, _readBarrier, _submitter) = (group, readBarrier, submitter);
+        _group = group;
+        _readBarrier = readBarrier;
+        _submitter = submitter;
         Reconciler = new WaiterReconciler(loop, group, proposer, context, options);
         _rights = new WaiterRights(context, users, this, proposer);
         users.Changed += _rights.OnUserChanged;

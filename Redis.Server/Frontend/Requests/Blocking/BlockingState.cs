@@ -47,6 +47,9 @@ internal sealed class BlockingState
     public void ForgetEntry(long number)
     {
         lock (_lock)
-            _proposed = _proposed.Number == number ? default : _proposed;
+        {
+            if (_proposed.Number == number)
+                _proposed = default;
+        }
     }
 }

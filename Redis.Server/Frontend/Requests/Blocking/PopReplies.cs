@@ -59,9 +59,11 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         if (!pops)
             return false;
 
-        (_reply.Version, _reply.ErrorWritten) = (new Envelope(payload).IsResp3 ? 3 : 2, context.Reply.ErrorWritten);
+        _reply.Version = new Envelope(payload).IsResp3 ? 3 : 2;
+        _reply.ErrorWritten = context.Reply.ErrorWritten;
         _reply.IsMuted = !mayBeMissed && request.Command is ScriptCommand; // it writes its reply at its end
-        (_replaced, context.Reply) = (context.Reply, _reply);
+        _replaced = context.Reply;
+        context.Reply = _reply;
         return true;
     }
 
@@ -83,7 +85,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         }
 
         _reply.Clear();
-        (context.Reply, _replaced) = (_replaced!, null);
+        context.Reply = _replaced!;
+        _replaced = null;
     }
 
     /// <summary>Records that a waiter's node has claimed its elements. That node holds the reply.</summary>
@@ -164,7 +167,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         new ByteWriter(kept.Newer.GetSpan(size))
             .Put(id.Number).Put(id.Ordinal).Put(id.Version).Put(reply.Length).Put(reply);
         kept.Newer.Advance(size);
-        (kept.Time, _index) = (context.Now, null);
+        kept.Time = context.Now;
+        _index = null;
     }
 
     private Dictionary<RecordId, ReadOnlyMemory<byte>> BuildIndex()

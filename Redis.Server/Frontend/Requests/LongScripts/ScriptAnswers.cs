@@ -94,7 +94,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
             if (now - proposedAt >= (wasRefused ? WaitInterval : ProposeInterval) || ledTerm > proposedInTerm)
             {
-                (proposedAt, proposedInTerm) = (now, ledTerm);
+                proposedAt = now;
+                proposedInTerm = ledTerm;
                 // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
                 bool isProposed = proposer.ProposeAsLeader(
                     ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
@@ -153,7 +154,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
         lock (_lock)
         {
-            (_isAbandoned, _hasUnapplied) = (false, false);
+            _isAbandoned = false;
+            _hasUnapplied = false;
             _answers.Clear();
         }
 

@@ -134,10 +134,14 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
         Databases databases = context.Databases;
         int database = context.Keyspace.Number;
         context.Select(envelope.Database);
-        (RespWriter reply, CurrentRequest script, long leaderClock, bool sawExpiredKey) =
-            (context.Reply, context.Request, databases.LeaderClock, databases.SawExpiredKey);
-        (context.Reply, context.Request, databases.LeaderClock, databases.SawExpiredKey) =
-            (_reply, new CurrentRequest { Watches = watches }, 0, false);
+        RespWriter reply = context.Reply;
+        CurrentRequest script = context.Request;
+        long leaderClock = databases.LeaderClock;
+        bool sawExpiredKey = databases.SawExpiredKey;
+        context.Reply = _reply;
+        context.Request = new CurrentRequest { Watches = watches };
+        databases.LeaderClock = 0;
+        databases.SawExpiredKey = false;
         try
         {
             request.Command!.Handler!(context, RequestParser.ArgsOf(envelope.Request));
@@ -145,8 +149,10 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
         finally
         {
             context.Select(database);
-            (context.Reply, context.Request, databases.LeaderClock, databases.SawExpiredKey) =
-                (reply, script, leaderClock, sawExpiredKey);
+            context.Reply = reply;
+            context.Request = script;
+            databases.LeaderClock = leaderClock;
+            databases.SawExpiredKey = sawExpiredKey;
         }
     }
 }

@@ -48,7 +48,8 @@ internal sealed class AccessCheck(AclLog log, ClientConnection client)
 
         for (int i = 0; i < queue.Frames.Count; i++)
         {
-            (Command command, byte[] frame) = (queue.Frames[i].Command.Called, queue.Frames[i].Frame);
+            Command command = queue.Frames[i].Command.Called;
+            byte[] frame = queue.Frames[i].Frame;
             CommandArgs args = RequestParser.ArgsOf(frame);
             AclDenial denial = rights.Check(command, args);
             if (denial.IsDenied)

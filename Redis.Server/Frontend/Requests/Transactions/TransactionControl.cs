@@ -105,7 +105,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     {
         // Strip the leading '-' and the trailing CR LF.
         string reason = Encoding.Latin1.GetString(error[1..^2]);
-        reason = reason.StartsWith("ERR ", StringComparison.Ordinal) ? reason[4..] : reason;
+        if (reason.StartsWith("ERR ", StringComparison.Ordinal))
+            reason = reason[4..];
         pipeline.StageEndOfWatch(RequestKind.Reply, Exec,
             Encoding.Latin1.GetBytes($"-EXECABORT Transaction discarded because of: {reason}\r\n"));
         End();
@@ -170,12 +171,12 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
                 conditions.Span);
             // Wrap the payload in the headers that it needs: the idempotency token (RAFT.ONCE), the caller's ACL rules,
             // and this node's script and memory limits.
-            payload = queue.Token is { } token
-                ? OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span) : payload;
-            payload = queue.NeedsCallerRights
-                ? AccessCheck.WithCallerRights(client, node.Group.Version, payload) : payload;
-            payload = queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData)
-                ? LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload) : payload;
+            if (queue.Token is { } token)
+                payload = OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span);
+            if (queue.NeedsCallerRights)
+                payload = AccessCheck.WithCallerRights(client, node.Group.Version, payload);
+            if (queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData))
+                payload = LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload);
             client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
             queue.InFlight = (queue.Frames.Count, queue.Bytes);
             ClientRequest exec =

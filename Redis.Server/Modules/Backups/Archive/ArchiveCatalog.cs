@@ -25,7 +25,8 @@ internal static class ArchiveCatalog
 
                 yield return part.IsBase ? $"  snapshot at entry {part.Last}, {LogPoint.Format(part.To)}"
                     : $"  entries {part.First} to {part.Last}, {LogPoint.Format(part.From)} to {LogPoint.Format(part.To)}";
-                previous = previous?.Last > part.Last ? previous : part;
+                if (previous is null || previous.Last <= part.Last)
+                    previous = part;
             }
         }
     }
@@ -37,8 +38,10 @@ internal static class ArchiveCatalog
         ArchiveName? previous = null;
         foreach (ArchiveName file in files)
         {
-            gap = previous is not null && file.First > previous.Last + 1 ? (previous.To, file.From) : gap;
-            previous = previous?.Last > file.Last ? previous : file;
+            if (previous is not null && file.First > previous.Last + 1)
+                gap = (previous.To, file.From);
+            if (previous is null || previous.Last <= file.Last)
+                previous = file;
         }
 
         return gap;

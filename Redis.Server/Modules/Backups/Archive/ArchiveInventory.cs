@@ -46,7 +46,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     public void Refresh()
     {
         StoreListing listing = StoreListing.Read(store, group);
-        (Files, Names) = (ArchiveListing.FromSorted(WithKnownSizes(listing.Archive)), listing.Names);
+        Files = ArchiveListing.FromSorted(WithKnownSizes(listing.Archive));
+        Names = listing.Names;
         _storedSizes.Clear();
         foreach (ArchiveName gone in _isIntact.Keys.Where(file => !Files.Containing(group, file.First).Contains(file)))
             _isIntact.Remove(gone);
@@ -94,7 +95,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
             }
             catch (IOException exception)
             {
-                (failure, isComplete) = (ExceptionDispatchInfo.Capture(exception), false);
+                failure = ExceptionDispatchInfo.Capture(exception);
+                isComplete = false;
                 return file;
             }
         }

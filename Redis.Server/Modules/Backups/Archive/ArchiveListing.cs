@@ -110,7 +110,9 @@ internal sealed class ArchiveListing : IEnumerable<ArchiveName>
     {
         using MemoryStream bytes = new();
         using BinaryWriter writer = new(bytes);
-        (long last, long to, long term) = (0, 0, 0);
+        long last = 0;
+        long to = 0;
+        long term = 0;
         foreach ((ArchiveName file, long? size) in files)
         {
             Write(file.First - last);
@@ -119,7 +121,9 @@ internal sealed class ArchiveListing : IEnumerable<ArchiveName>
             Write(file.To - file.From);
             Write(file.Term - term);
             writer.Write7BitEncodedInt64((2 * (size + 1 ?? 0)) + (file.IsBase ? 1 : 0));
-            (last, to, term) = (file.Last, file.To, file.Term);
+            last = file.Last;
+            to = file.To;
+            term = file.Term;
         }
 
         return new Block(files[0].Name.Group, files[0].Name.First, files.Max(file => file.Name.Last), bytes.ToArray());
@@ -131,7 +135,9 @@ internal sealed class ArchiveListing : IEnumerable<ArchiveName>
     private static IEnumerable<SizedFile> Decode(Block block)
     {
         using BinaryReader reader = new(new MemoryStream(block.Bytes));
-        (long last, long to, long term) = (0, 0, 0);
+        long last = 0;
+        long to = 0;
+        long term = 0;
         while (reader.BaseStream.Position < block.Bytes.Length)
         {
             long first = last + Read();

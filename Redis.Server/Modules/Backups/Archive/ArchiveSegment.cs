@@ -25,7 +25,9 @@ internal sealed class ArchiveSegment : IDisposable
     /// <summary>Begins an empty segment that continues after an entry.</summary>
     public ArchiveSegment(string groupId, LogPoint previous)
     {
-        (GroupId, Previous, Last) = (groupId, previous, previous);
+        GroupId = groupId;
+        Previous = previous;
+        Last = previous;
         _writer = new BinaryWriter(_bytes);
         _writer.Write(Magic);
         _writer.Write(Format);
@@ -88,7 +90,8 @@ internal sealed class ArchiveSegment : IDisposable
     public void Add(in LogEntry entry)
     {
         Trace.Assert(entry.Index == Last.Index + 1, "a segment has no holes");
-        _firstTime = Last == Previous ? entry.Time : _firstTime;
+        if (Last == Previous)
+            _firstTime = entry.Time;
         _writer.Write((byte)entry.Type);
         _writer.Write7BitEncodedInt64(entry.Term - Last.Id.Term);
         _writer.Write7BitEncodedInt64(entry.Time - Last.Time);

@@ -61,7 +61,10 @@ internal sealed class ArchiveTerm : IDisposable
     public ArchiveTerm(ModuleContext node, ILogger logger, IBackupStore store, long term, Func<bool> isCurrent,
         CancellationToken stop)
     {
-        (_node, _logger, _store, _isCurrent) = (node, logger, store, isCurrent);
+        _node = node;
+        _logger = logger;
+        _store = store;
+        _isCurrent = isCurrent;
         string groupId = node.Group.Self.ClusterId;
         _inventory = new ArchiveInventory(store, BackupName.ShortId(groupId), stop);
         _skips = new ArchivedSkips(store, BackupName.ShortId(groupId), term);
@@ -130,7 +133,8 @@ internal sealed class ArchiveTerm : IDisposable
             }
         }
 
-        (_uploadedAt, _isStoreFull) = (startedAt, false);
+        _uploadedAt = startedAt;
+        _isStoreFull = false;
     }
 
     /// <summary>
@@ -147,7 +151,8 @@ internal sealed class ArchiveTerm : IDisposable
         if (budget == long.MaxValue && _store.FreeBytes is null)
             return;
 
-        (_isBudgetDue, _bytesUntilBudgetCheck) = (false, budget / 8);
+        _isBudgetDue = false;
+        _bytesUntilBudgetCheck = budget / 8;
         _inventory.Refresh();
         _isBudgetDue = !_inventory.Measure(Interval / 2);
         if (_isBudgetDue)
@@ -232,7 +237,8 @@ internal sealed class ArchiveTerm : IDisposable
             return; // a store need not permit listing, and the upload reports an outage
         }
 
-        (_isBudgetDue, _isImportCheckDue) = (true, !_isImportCovered);
+        _isBudgetDue = true;
+        _isImportCheckDue = !_isImportCovered;
         _lacksBackup = scheduledAt > 0 && !_inventory.HasBackupSince(scheduledAt);
         if (index >= Position.Index)
         {

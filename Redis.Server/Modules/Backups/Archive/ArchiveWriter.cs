@@ -84,7 +84,8 @@ internal sealed class ArchiveWriter(
     private void BeginSegment()
     {
         _segment.Dispose();
-        (_segment, _superseded) = (new ArchiveSegment(groupId, Position), null);
+        _segment = new ArchiveSegment(groupId, Position);
+        _superseded = null;
     }
 
     private void DeleteSuperseded()

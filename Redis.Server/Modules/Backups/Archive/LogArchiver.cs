@@ -141,7 +141,8 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     private void ArchiveWhileLeading()
     {
-        (RaftChange leadership, string destination) = (node.Group.State, Destination);
+        RaftChange leadership = node.Group.State;
+        string destination = Destination;
         IBackupStore store = node.Options.Backups.OpenStore(
             node.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
         using ArchiveTerm term = _term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);

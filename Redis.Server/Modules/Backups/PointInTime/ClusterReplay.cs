@@ -199,7 +199,8 @@ internal sealed class ClusterReplay(
             if (ids.Add(id) && member.Ranges.Count > 0)
             {
                 (bool HasKeys, string[] Origins) other = TryReplay(id, MomentOf(id))?.ReadSummary() ?? (true, []);
-                (hasKeys, origins) = (hasKeys || other.HasKeys, [.. origins, .. other.Origins]);
+                hasKeys = hasKeys || other.HasKeys;
+                origins = [.. origins, .. other.Origins];
             }
         }
 

@@ -23,7 +23,8 @@ internal sealed class DirectoryHistory : IHistorySource
     /// <exception cref="StorageException">The files are damaged.</exception>
     public DirectoryHistory(string path, string scratch, CancellationToken stop)
     {
-        (_path, _stop) = (path, stop);
+        _path = path;
+        _stop = stop;
         try
         {
             // Open the snapshot before copying the log. In the opposite order, a running node could replace the
@@ -50,7 +51,8 @@ internal sealed class DirectoryHistory : IHistorySource
 
     public RangeListing ListRanges()
     {
-        (long first, long last) = (_log.Base.Index + 1, _log.Last.Index);
+        long first = _log.Base.Index + 1;
+        long last = _log.Last.Index;
 
         // An empty log is listed too: it shows that nothing happened after the snapshot.
         long from = first <= last ? _log.TimeAt(first) : ReadSnapshotPosition()?.Time ?? 0;

@@ -82,7 +82,10 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             // A node's log counts even if it ends exactly at the index, because it shows that nothing happened after
             // that entry.
             if (range.First <= index + 1 && (range.Last > index || (range.Last == index && range.IsNodeLog)))
-                (end, index) = (range, range.Last);
+            {
+                end = range;
+                index = range.Last;
+            }
         }
 
         return end;
@@ -184,7 +187,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         List<LogRange> tried = [];
         while (Open(group, index + 1, tried, files, problems) is var (range, excerpt))
         {
-            (EntryId previous, long? previousTime) = (excerpt.Previous, excerpt.PreviousTime);
+            EntryId previous = excerpt.Previous;
+            long? previousTime = excerpt.PreviousTime;
             foreach (LogEntry entry in excerpt.Entries)
             {
                 if (entry.Index > index)
@@ -198,11 +202,13 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
                         break;
                     }
 
-                    (index, expected) = (entry.Index, LogPoint.Of(entry));
+                    index = entry.Index;
+                    expected = LogPoint.Of(entry);
                     yield return entry;
                 }
 
-                (previous, previousTime) = (entry.Id, entry.Time);
+                previous = entry.Id;
+                previousTime = entry.Time;
             }
         }
     }

@@ -57,8 +57,11 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
         if (isTaken || context.Now < due)
             return false;
 
-        _beganAt = IsRunningAt(context.Now) ? _beganAt : context.Now;
-        (_node, _isRunning, _renewedAt) = (node, true, context.Now);
+        if (!IsRunningAt(context.Now))
+            _beganAt = context.Now;
+        _node = node;
+        _isRunning = true;
+        _renewedAt = context.Now;
         return true;
     }
 
@@ -87,7 +90,9 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
         if (text.Split(' ') is not [var last, var renewed, var running, var node])
             throw new FormatException($"'{text}' is not a valid value of {Field}");
 
-        (_node, _isRunning, _renewedAt) = (node, running == "1", Parse(renewed));
+        _node = node;
+        _isRunning = running == "1";
+        _renewedAt = Parse(renewed);
         Volatile.Write(ref _lastAt, Parse(last));
 
         static long Parse(string number) => long.Parse(number, NumberStyles.None, CultureInfo.InvariantCulture);

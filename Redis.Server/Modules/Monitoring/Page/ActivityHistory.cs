@@ -48,7 +48,8 @@ internal sealed class ActivityHistory(ReplyLatencySampler latencies)
             if (_stepStartedAt >= 0)
                 CompleteStep(now - _stepStartedAt, answered);
 
-            (_stepStartedAt, _answeredBefore) = (now, answered);
+            _stepStartedAt = now;
+            _answeredBefore = answered;
         }
     }
 

@@ -40,7 +40,10 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
         {
             stop.ThrowIfCancellationRequested();
             while (TryRead(file, ref read, ref isInTransaction))
-                complete = isInTransaction ? complete : read;
+            {
+                if (!isInTransaction)
+                    complete = read;
+            }
 
             Apply(file, _buffer.AsMemory(0, complete));
             _buffer.AsSpan(complete, _length - complete).CopyTo(_buffer);

@@ -27,7 +27,10 @@ internal sealed class OffsetIndex
         while (to - from > 1)
         {
             long middle = (from + to) / 2;
-            (from, to) = _offsets[middle % Capacity].Index <= index ? (middle, to) : (from, middle);
+            if (_offsets[middle % Capacity].Index <= index)
+                from = middle;
+            else
+                to = middle;
         }
 
         return _count == 0 ? 0 : _offsets[from % Capacity].Offset;

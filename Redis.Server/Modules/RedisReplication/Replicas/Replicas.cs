@@ -40,7 +40,9 @@ internal sealed class Replicas : IDisposable
     public Replicas(ModuleContext node)
     {
         ServerOptions options = _options = node.Options;
-        (_group, _proposer, _readBarrier) = (node.Group, node.Proposer, node.ReadBarrier);
+        _group = node.Group;
+        _proposer = node.Proposer;
+        _readBarrier = node.ReadBarrier;
         _self = node.Group.Self;
         _nodeClient = node.NodeClient;
         _logger = node.Loggers.CreateLogger<Replicas>();

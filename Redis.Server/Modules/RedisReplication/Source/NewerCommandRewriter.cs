@@ -15,7 +15,9 @@ internal static class NewerCommandRewriter
     public static void Translate(CommandArgs args, RespWriter commands)
     {
         // The range of the key-value arguments in "SET key value options" or "MSETEX numkeys key value ... options".
-        (int first, int end) = args.Is(0, "set"u8) ? (1, 3) : (2, 2 + (2 * KeyCount(args)));
+        bool isSet = args.Is(0, "set"u8);
+        int first = isSet ? 1 : 2;
+        int end = isSet ? 3 : 2 + (2 * KeyCount(args));
         List<int> options = [];
         for (int i = end; i < args.Count; i++)
         {

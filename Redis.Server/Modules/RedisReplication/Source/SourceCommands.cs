@@ -55,7 +55,8 @@ internal sealed class SourceCommands(CommandContext context)
             switch (SourceCommandClassifier.Classify(args))
             {
                 case SourceCommandKind.Select:
-                    database = Numbers.TryParseInteger(args[1], out long selected) ? (int)selected : database;
+                    if (Numbers.TryParseInteger(args[1], out long selected))
+                        database = (int)selected;
                     break;
                 case SourceCommandKind.Run:
                     refusal = Run(args, database);

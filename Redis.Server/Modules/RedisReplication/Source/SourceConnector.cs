@@ -72,7 +72,8 @@ internal sealed class SourceConnector : IDisposable
                 return;
 
             Stop();
-            (_currentSourceId, _lastFailure) = (wanted, "");
+            _currentSourceId = wanted;
+            _lastFailure = "";
             if (wanted != 0)
             {
                 CancellationTokenSource stop = _stop = new CancellationTokenSource();
@@ -101,7 +102,10 @@ internal sealed class SourceConnector : IDisposable
 
             previousReason = reason;
             lock (_lock)
-                _lastFailure = _currentSourceId == sourceId && !stop.IsCancellationRequested ? reason : _lastFailure;
+            {
+                if (_currentSourceId == sourceId && !stop.IsCancellationRequested)
+                    _lastFailure = reason;
+            }
 
             await Platform.Delay(RetryInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }

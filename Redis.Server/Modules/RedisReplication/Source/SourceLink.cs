@@ -287,7 +287,9 @@ internal sealed class SourceLink : IDisposable
                     : Inspect(_input.Unread.Span[read..], length, ref database, ref isInTransaction,
                         ref isAckRequested);
                 read += length;
-                complete = (isInTransaction && read < MaxTransactionLength) || refusal is not null ? complete : read;
+                bool awaitsExec = isInTransaction && read < MaxTransactionLength;
+                if (!awaitsExec && refusal is null)
+                    complete = read;
             }
 
             bool needsMoreInput = HasRoomAfter(complete);
@@ -344,7 +346,8 @@ internal sealed class SourceLink : IDisposable
                 _admission.Inspect(args, addsData: true);
                 break;
             case SourceCommandKind.Select:
-                database = Numbers.TryParseInteger(args[1], out long number) ? (int)number : database;
+                if (Numbers.TryParseInteger(args[1], out long number))
+                    database = (int)number;
                 break;
             case SourceCommandKind.Multi or SourceCommandKind.Exec:
                 isInTransaction = kind == SourceCommandKind.Multi; // after a reconnect, EXEC may lack its MULTI

@@ -30,7 +30,8 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
     public LocalResult Known(ClientConnection client, RespWriter reply) =>
         ShardCommands.Read(readBarrier, client, reply, answer =>
         {
-            (ShardState state, int version) = (sharding.State, context.Version);
+            ShardState state = sharding.State;
+            int version = context.Version;
             ShardTable table = state.TableOrAllSlots(group.Self.ClusterId);
             if (version < GroupVersion.ShardAgreement || (state.Table is null && !state.Coordination.IsOrdered))
                 answer.Error(ShardState.AloneError);

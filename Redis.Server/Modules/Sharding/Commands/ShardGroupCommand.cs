@@ -143,7 +143,8 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     /// </summary>
     private LocalResult Hold(ClientConnection client, RespWriter reply)
     {
-        (KeyMigration migration, ShardState state) = (sharding.Migration, sharding.State);
+        KeyMigration migration = sharding.Migration;
+        ShardState state = sharding.State;
         RaftChange atStart = group.State;
         migration.Hold();
         return ShardCommands.Read(readBarrier, client, reply, answer =>

@@ -23,7 +23,9 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
     /// <summary>Returns the next group, or null and an error reply.</summary>
     public ShardGroup? Read(out string error)
     {
-        (string id, int ranges, int nodes) = ("", 0, 0);
+        string id = "";
+        int ranges = 0;
+        int nodes = 0;
         error = words.Count - position < 3 ? ShardGroupCommand.WrongArity
             : (id = words[position]).Length != ShardGroup.IdLength
                 ? $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})"

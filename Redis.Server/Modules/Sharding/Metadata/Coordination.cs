@@ -90,7 +90,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         switch (action)
         {
             case ShardAction.Supersede when !state.IsCatchingUp && IsOrdered:
-                (_ownId, MayBeStale) = (group, false);
+                _ownId = group;
+                MayBeStale = false;
                 BeginBranch(reader.Position().History(includesLater: true));
                 return "";
             case ShardAction.Gossip when IsGossiping:
@@ -156,7 +157,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         {
             // The group is alone, and has no slots or never had a coordinator. It discards its history, so that the
             // metadata of any cluster that it joins wins.
-            (_epoch, _split) = (MetadataPosition.None, Split.None);
+            _epoch = MetadataPosition.None;
+            _split = Split.None;
             state.SharedItems.Clear();
         }
 
@@ -178,7 +180,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
         if (!state.HasOthers)
         {
-            (IsGossiping, MayBeStale) = (false, false);
+            IsGossiping = false;
+            MayBeStale = false;
         }
         else if (before is not { Groups.Count: > 1 } && !IsOrdered)
         {
@@ -214,11 +217,17 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     public void Restore(RdbExtras extras)
     {
-        (_epoch, IsGossiping, MayBeStale, _split) = (MetadataPosition.None, state.HasOthers, false, Split.None);
+        _epoch = MetadataPosition.None;
+        IsGossiping = state.HasOthers;
+        MayBeStale = false;
+        _split = Split.None;
         ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
         {
-            (_epoch, IsGossiping, MayBeStale) = (reader.Position(), reader.Flag(), reader.Flag());
-            (_split, _ownId) = ((Split)reader.Byte(), reader.Text());
+            _epoch = reader.Position();
+            IsGossiping = reader.Flag();
+            MayBeStale = reader.Flag();
+            _split = (Split)reader.Byte();
+            _ownId = reader.Text();
         });
     }
 
@@ -240,7 +249,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         // table. The coordinator then acknowledges changes without waiting for this group, so this group must not take
         // over as coordinator.
         MayBeStale |= !isAwaited && own.Branch != next.Branch && state.Table!.Own.ServesSlots;
-        (_epoch, IsGossiping) = (next, false);
+        _epoch = next;
+        IsGossiping = false;
         return state.SharedItems.Sync(items, next.Version, isComplete: !isDelta, listsTombstones);
     }
 
@@ -251,7 +261,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         bool blocksOldBranch = _split != Split.WhileStale && !MayBeStale && state.Table?.Own.HasStableSlots != false;
         MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];
         BeginEpoch(_ownId, after: 0);
-        (_epoch, _split) = (_epoch with { Branch = EntryName(_ownId), Superseded = superseded }, Split.None);
+        _epoch = _epoch with { Branch = EntryName(_ownId), Superseded = superseded };
+        _split = Split.None;
     }
 
     private string EntryName(string ownId) => $"{ownId}:{context.Step.Entry.Index}";

@@ -94,7 +94,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
                 {
                     step = await apply.RunAsync(() => Step(client)).ConfigureAwait(false);
                     await step.ConfigureAwait(false);
-                    retry = Failure.Length == 0 ? MinRetryMilliseconds : retry;
+                    if (Failure.Length == 0)
+                        retry = MinRetryMilliseconds;
                 }
             }
             catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException
@@ -185,8 +186,12 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
                 "Cannot send metadata to shard group {Group}: {Reason}", group, Coordination.DivergedReason);
         }
 
-        (Digest, Failure, _loggedFailure) = (digest, "", "");
-        (_refreshesDone, _digestReceivedAt, _sentChanges) = (refreshNumber, Platform.TickCount, -1);
+        Digest = digest;
+        Failure = "";
+        _loggedFailure = "";
+        _refreshesDone = refreshNumber;
+        _digestReceivedAt = Platform.TickCount;
+        _sentChanges = -1;
         return Task.CompletedTask;
     }
 

@@ -25,8 +25,11 @@ internal sealed class MetadataService : IDisposable
 
     public MetadataService(ModuleContext node, ShardProposals proposals, GroupFinder finder, ILogger logger)
     {
-        (_proposals, _finder) = (proposals, finder);
-        (_node, _state, _logger) = (node, ShardState.Of(node.Engine), logger);
+        _proposals = proposals;
+        _finder = finder;
+        _node = node;
+        _state = ShardState.Of(node.Engine);
+        _logger = logger;
         _state.Changed += () => Array.ForEach(_messengers, messenger => messenger.Wake());
     }
 

@@ -114,7 +114,9 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
     {
         _delivered.Clear();
         _buffer.Clear();
-        (_firstRetained, _bytes, Latest) = (0, 0, 0);
+        _firstRetained = 0;
+        _bytes = 0;
+        Latest = 0;
     }
 
     public void Save(RdbExtras extras)

@@ -171,7 +171,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item), item.Version)))
         {
             _changes[KeyOf(item)] = new Change(item.Version, 0, Repeats: 1);
-            error = Store(item) is { Length: > 0 } failure ? failure : error;
+            if (Store(item) is { Length: > 0 } failure)
+                error = failure;
         }
 
         // Give each merged change a version; so far its record has version 0. Search all records, because resolving a

@@ -151,7 +151,8 @@ internal sealed class Imports(CommandContext context, ShardState state)
 
     private bool TryUnpack(ReadOnlySpan<byte> packed, out RedisValue value, out long expiry)
     {
-        (value, expiry) = (default, -1);
+        value = default;
+        expiry = -1;
         if (packed.IsEmpty)
             return true;
 

@@ -22,7 +22,9 @@ internal sealed class LiveCopy : IDisposable
 
     private LiveCopy(CommandContext context, byte[] key)
     {
-        (_context, _keyspace, _key) = (context, context.Databases[0], key);
+        _context = context;
+        _keyspace = context.Databases[0];
+        _key = key;
     }
 
     /// <summary>

@@ -105,7 +105,8 @@ internal sealed class MovingKeys
             ref KeyState state = ref _keys.GetOrAdd(reader.Bytes(), out _);
             state.Lock = reader.Entry();
             byte flags = reader.Byte();
-            (state.IsLocked, state.IsInDoubt) = ((flags & 1) != 0, (flags & 2) != 0);
+            state.IsLocked = (flags & 1) != 0;
+            state.IsInDoubt = (flags & 2) != 0;
             Locked += state.IsLocked ? 1 : 0;
         }
     }

@@ -76,7 +76,9 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (!isIdle && (isMoving || link != Link || table != _table))
             return false;
 
-        (Link, MustDrainAfter, _table) = (link, isMoving, table);
+        Link = link;
+        MustDrainAfter = isMoving;
+        _table = table;
         client.IsAsking |= needsAsking;
         return true;
     }

@@ -102,7 +102,8 @@ internal static class ProxyCodec
         ReadOnlyMemory<byte> frame, List<ProxiedRequest> requests)
     {
         ByteReader reader = new(frame.Span, HeaderSize);
-        (long session, int version) = (reader.Long(), reader.Byte());
+        long session = reader.Long();
+        int version = reader.Byte();
         string user = Encoding.UTF8.GetString(reader.Take(reader.Int()));
         requests.Clear();
         for (int left = reader.Count(RequestHeaderSize); left > 0; left--)

@@ -122,7 +122,10 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         RequestKind kind = (request.Traits & ProxyTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
         ReadOnlyMemory<byte> payload = request.Bytes;
         if (!_crossGroup.TryAdmit(ref payload))
-            (kind, payload) = (RequestKind.Reply, Gate.OutOfMemory);
+        {
+            kind = RequestKind.Reply;
+            payload = Gate.OutOfMemory;
+        }
 
         ClientRequest staged = queue.Stage(kind, null, payload);
         staged.Watches = execWatches;

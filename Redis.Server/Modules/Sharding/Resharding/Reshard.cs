@@ -28,7 +28,10 @@ internal sealed class Reshard
 
     private Reshard(ReshardArguments arguments, List<GroupLink> groups, TextWriter output, CancellationToken stop)
     {
-        (_arguments, _groups, _output, _stop) = (arguments, groups, output, stop);
+        _arguments = arguments;
+        _groups = groups;
+        _output = output;
+        _stop = stop;
         _plan = PlanOnceConverged();
     }
 

@@ -29,7 +29,8 @@ internal sealed class ShardTable : ITopology
 
     private ShardTable(string ownId, List<ShardGroup> groups, SlotOwners owners)
     {
-        (_groups, _owners) = (groups, owners);
+        _groups = groups;
+        _owners = owners;
         _ownNumber = groups.FindIndex(group => group.Id == ownId) + 1;
         Own = _ownNumber > 0 ? groups[_ownNumber - 1] : new ShardGroup(ownId, [], []);
     }

@@ -151,8 +151,13 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private void Reset(bool isAsking)
     {
-        (_slot, _hasPresentKey, _hasAbsentKey) = (NoSlot, false, false);
-        (_isCrossSlot, _isAsking, _writes, _writesLockedKey) = (false, isAsking, false, false);
+        _slot = NoSlot;
+        _hasPresentKey = false;
+        _hasAbsentKey = false;
+        _isCrossSlot = false;
+        _isAsking = isAsking;
+        _writes = false;
+        _writesLockedKey = false;
         _kinds = CommandKinds.None;
         _declaredKeys.Clear();
     }
