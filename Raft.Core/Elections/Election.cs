@@ -53,7 +53,9 @@ internal sealed class Election
         // removed itself from the cluster.
         bool hadPeers = state.Configuration.UsedIds.Count > 1;
         TimeSpan lease = state.Options.LeaseReads ? state.Options.ElectionTimeout : TimeSpan.Zero;
-        _refuseUntil = isAlone && !hadPeers ? TimeSpan.Zero : lease > grantedLease ? lease : grantedLease;
+        if (grantedLease > lease)
+            lease = grantedLease;
+        _refuseUntil = isAlone && !hadPeers ? TimeSpan.Zero : lease;
         state.ElectionDeadline = isAlone ? _refuseUntil : state.RandomElectionTimeout();
     }
 
@@ -322,9 +324,11 @@ internal sealed class Election
             return outcome;
 
         VoteOutcome before = TallyWithout(MemberVote.Incoming, votes);
-        return outcome == before ? outcome
-            : outcome == VoteOutcome.Lost || before == VoteOutcome.Lost ? VoteOutcome.Lost
-            : VoteOutcome.Open;
+        if (outcome == before)
+            return outcome;
+        if (outcome == VoteOutcome.Lost || before == VoteOutcome.Lost)
+            return VoteOutcome.Lost;
+        return VoteOutcome.Open;
     }
 
     /// <summary>

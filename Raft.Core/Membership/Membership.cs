@@ -282,11 +282,11 @@ internal sealed class Membership(RaftState state)
 
         foreach (Peer peer in leadership.Peers)
         {
-            if (!peer.IsPendingVoter || leadership.Demoted.Contains(peer.Id) || peer.StoreId == 0
-                || peer.Match < peer.CatchUpTarget || !peer.RespondedWithin(state.Now, TimeSpan.Zero))
-            {
+            bool mayBePromoted = peer.IsPendingVoter && !leadership.Demoted.Contains(peer.Id) && peer.StoreId != 0;
+            if (!mayBePromoted)
                 continue;
-            }
+            if (peer.Match < peer.CatchUpTarget || !peer.RespondedWithin(state.Now, TimeSpan.Zero))
+                continue;
 
             if (state.Now - peer.CatchUpBegan >= state.Options.ElectionTimeout)
             {

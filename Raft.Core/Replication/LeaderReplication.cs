@@ -247,9 +247,10 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     {
         // The leader recognizes the peer's agreement by the round number that the reply echoes. A new request can
         // therefore be made only if it can get a round number of its own.
-        bool shouldQuiesce = IsIdle
+        bool mayRequest = IsIdle && (!peer.IsNewQuiescenceRequest || Leadership.MayMarkRound);
+        bool shouldQuiesce = mayRequest
             && peer is { State: PeerState.Replicate, IsPendingVoter: false, IsDisconnected: false }
-            && peer.Match == state.Log.Last.Index && (!peer.IsNewQuiescenceRequest || Leadership.MayMarkRound);
+            && peer.Match == state.Log.Last.Index;
         if (!shouldQuiesce)
             peer.EndQuiescence();
         else if (peer.IsNewQuiescenceRequest)
@@ -279,9 +280,9 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     private void SendAheadOfSync(Peer peer)
     {
         long unsynced = peer.BytesInFlight + ((peer.Next - 1 - peer.Match) * StateMachineFeed.EntryOverhead);
-        if (peer.Next <= state.Committed && unsynced < peer.MaxUnsyncedBytes
-            && peer.AnsweredRound >= peer.AheadOfSyncRound && Leadership.MayMarkRound
-            && state.Log.TryPrefetch(peer.Next))
+        bool canTakeCommitted = peer.Next <= state.Committed && unsynced < peer.MaxUnsyncedBytes;
+        bool isLinkFree = peer.AnsweredRound >= peer.AheadOfSyncRound;
+        if (canTakeCommitted && isLinkFree && Leadership.MayMarkRound && state.Log.TryPrefetch(peer.Next))
         {
             peer.AheadOfSyncRound = Leadership.MarkRound(state.Now);
             SendAppend(peer, withEntries: true);

@@ -163,19 +163,30 @@ internal sealed class RaftState
     /// its log may be the only one that can win. Such a server does not count its own vote (thesis, section 4.2.2).
     /// </summary>
     public bool MayCampaign =>
-        (IsVoter || (Configurations.LatestIndex > Committed && IsVoterIn(Configurations.Previous)))
+        (IsVoter || WasVoterBeforeUncommittedChange)
         && !IsWitness
         && Now >= StalledUntil
         && LostEntry == EntryId.None
         && !NeedsSnapshot
         && Installing is null;
 
+    private bool WasVoterBeforeUncommittedChange =>
+        Configurations.LatestIndex > Committed && IsVoterIn(Configurations.Previous);
+
     /// <summary>
     /// Whether this server leads, or heard from the leader within the minimum election timeout (thesis, section 4.2.3).
     /// </summary>
-    public bool HasLeaderContact => Role == RaftRole.Leader
-        || (Leader != 0 && !LeaderSuspected
-            && (HeardLeader || Now - LeaderContact < Options.ElectionTimeout + QuietFor));
+    public bool HasLeaderContact
+    {
+        get
+        {
+            if (Role == RaftRole.Leader)
+                return true;
+            if (Leader == 0 || LeaderSuspected)
+                return false;
+            return HeardLeader || Now - LeaderContact < Options.ElectionTimeout + QuietFor;
+        }
+    }
 
     /// <summary>Persists a term and a vote. Call it before sending any message that depends on them.</summary>
     public void AdoptTerm(long term, int votedFor)
@@ -378,8 +389,12 @@ internal sealed class RaftState
     /// The snapshot must cover every delivered entry, or installing it would roll the state back. A state machine that
     /// is held is repaired by a snapshot that includes the entry.
     /// </summary>
-    public bool IsRepairedBy(EntryId last) => (NeedsSnapshot && last.Index >= Delivered)
-        || (HeldAt != 0 && last.Index >= HeldAt && last.Index > Delivered);
+    public bool IsRepairedBy(EntryId last)
+    {
+        bool replacesFaultyState = NeedsSnapshot && last.Index >= Delivered;
+        bool includesHeldEntry = HeldAt != 0 && last.Index >= HeldAt && last.Index > Delivered;
+        return replacesFaultyState || includesHeldEntry;
+    }
 
     /// <summary>Replaces the log up to the last entry of a snapshot that the host has installed.</summary>
     public void Install(RaftSnapshot snapshot)
