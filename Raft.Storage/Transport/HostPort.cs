@@ -19,8 +19,8 @@ public static class HostPort
 
         // A host that contains a colon must be a complete IPv6 address. This rejects text such as "fe80::1", whose last
         // group would otherwise be taken for the port.
-        bool isHost = host.Length > 0 && !host.Any(c => char.IsWhiteSpace(c) || char.IsControl(c))
-            && (!host.Contains(':', StringComparison.Ordinal) || IPAddress.TryParse(host, out _));
+        bool isWord = host.Length > 0 && !host.Any(c => char.IsWhiteSpace(c) || char.IsControl(c));
+        bool isHost = isWord && (!host.Contains(':', StringComparison.Ordinal) || IPAddress.TryParse(host, out _));
         return isHost
             && int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port)
             && port is > 0 and <= 65535;

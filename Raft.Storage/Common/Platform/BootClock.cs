@@ -14,8 +14,9 @@ internal sealed partial class BootClock : TimeProvider
     private const int LinuxBootTime = 7; // CLOCK_BOOTTIME; CLOCK_MONOTONIC stops during sleep
     private const int AppleMonotonicRaw = 4; // CLOCK_MONOTONIC_RAW
 
-    private static readonly int ClockId =
-        OperatingSystem.IsLinux() ? LinuxBootTime : OperatingSystem.IsMacOS() ? AppleMonotonicRaw : -1;
+    private static readonly int ClockId = OperatingSystem.IsLinux() ? LinuxBootTime
+        : OperatingSystem.IsMacOS() ? AppleMonotonicRaw
+        : -1;
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 

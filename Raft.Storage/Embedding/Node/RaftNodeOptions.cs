@@ -262,8 +262,10 @@ public sealed record RaftNodeOptions
         }
 
         // Certificate and Authorities must be given together, and a chain needs a certificate.
-        if (Certificate is null != Authorities is null || Certificate is { HasPrivateKey: false }
-            || Authorities is { Count: 0 } || (Certificate is null && CertificateChain is not null))
+        bool isTlsIncomplete = Certificate is null
+            ? Authorities is not null || CertificateChain is not null
+            : Authorities is not { Count: > 0 } || !Certificate.HasPrivateKey;
+        if (isTlsIncomplete)
         {
             throw new ArgumentException(
                 $"TLS needs {nameof(Certificate)}, with its private key, and {nameof(Authorities)}.",
@@ -327,9 +329,9 @@ public sealed record RaftNodeOptions
     internal static (string Host, int Port) SplitAddress(string address, string option)
     {
         int colon = address?.LastIndexOf(':') ?? -1;
-        return colon > 0 && !address.AsSpan(0, colon).ContainsAny(" \t\r\n") && int.TryParse(
-            address.AsSpan(colon + 1), out int port) && port is > 0 and <= IPEndPoint.MaxPort
-            ? (address![..colon].Trim('[', ']'), port)
-            : throw new ArgumentException($"'{address}' is not an address of the form host:port.", option);
+        bool hasHost = colon > 0 && !address.AsSpan(0, colon).ContainsAny(" \t\r\n");
+        if (hasHost && int.TryParse(address.AsSpan(colon + 1), out int port) && port is > 0 and <= IPEndPoint.MaxPort)
+            return (address![..colon].Trim('[', ']'), port);
+        throw new ArgumentException($"'{address}' is not an address of the form host:port.", option);
     }
 }

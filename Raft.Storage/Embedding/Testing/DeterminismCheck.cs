@@ -118,8 +118,14 @@ internal sealed class DeterminismCheck<TResult>
         foreach (int number in _hasDeploy ? _stopped.Keys.ToArray() : [])
             OnDeploy(number);
 
-        string? failure =
-            isEnabled ? _failure ?? (_cannotReplay || _states.Count == 0 ? null : Replay(_states)) : null;
+        string? failure = null;
+        if (isEnabled)
+        {
+            failure = _failure;
+            if (failure is null && !_cannotReplay && _states.Count > 0)
+                failure = Replay(_states);
+        }
+
         if (_hasDeploy && failure is null)
             ReportGaps();
 

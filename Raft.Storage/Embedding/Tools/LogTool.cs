@@ -167,10 +167,21 @@ public static class LogTool
             if (text is null)
                 continue;
 
-            string time = record.IsEntry
-                ? DateTimeOffset.FromUnixTimeMilliseconds(
-                    Math.Clamp(record.Time, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())).ToString("u")
-                : record.Kind == RecordKind.Start ? $"base {LogRecord.ReadBase(reader.Payload(record))}" : "";
+            string time;
+            if (record.IsEntry)
+            {
+                time = DateTimeOffset.FromUnixTimeMilliseconds(
+                    Math.Clamp(record.Time, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())).ToString("u");
+            }
+            else if (record.Kind == RecordKind.Start)
+            {
+                time = $"base {LogRecord.ReadBase(reader.Payload(record))}";
+            }
+            else
+            {
+                time = "";
+            }
+
             output.WriteLine(
                 $"{offset,10} {record.Kind,-13} {record.Id.Term,8} {record.Id.Index,12} "
                 + $"{record.PayloadLength,10}  {time}"

@@ -36,7 +36,9 @@ internal static class TypedEntry
     };
 
     public static byte TickFor(int protocol) =>
-        protocol >= NodeCodec.ImagesVersion ? ImageTick : protocol >= NodeCodec.TypedVersion ? Tick : PlainTick;
+        protocol >= NodeCodec.ImagesVersion ? ImageTick
+        : protocol >= NodeCodec.TypedVersion ? Tick
+        : PlainTick;
 }
 
 /// <summary>Turns commands into entries that every member reads alike, and back.</summary>
@@ -94,11 +96,15 @@ internal sealed class CommandCodec<TCommand>(
     }
 
     /// <exception cref="SerializationException">The entry holds no command that this build can read.</exception>
-    public TCommand Decode(ReadOnlyMemory<byte> entry) =>
-        entry.Span is var span && _codec.IsImage(span) ? Decode(span, entry)
-        : span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] && !_codec.IsImage(span[1..])
-            ? Decode(span, entry[1..])
-            : throw new SerializationException("The entry was not proposed by a RaftStateMachine.");
+    public TCommand Decode(ReadOnlyMemory<byte> entry)
+    {
+        ReadOnlySpan<byte> span = entry.Span;
+        if (_codec.IsImage(span))
+            return Decode(span, entry);
+        if (span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] && !_codec.IsImage(span[1..]))
+            return Decode(span, entry[1..]);
+        throw new SerializationException("The entry was not proposed by a RaftStateMachine.");
+    }
 
     /// <summary>Reads a command in the way that it, its entry, or the tick of its timer prescribes.</summary>
     public TCommand Decode(ReadOnlySpan<byte> entry, ReadOnlyMemory<byte> command)

@@ -95,9 +95,13 @@ internal sealed record DictionaryState(
     }
 
     /// <summary>The changes after a version; null if the history no longer has that version, or never had.</summary>
-    public IEnumerable<DictionaryChange>? ChangesAfter(long version) => version == HistoryBase ? History
-        : History.BinarySearch(new DictionaryChange("", null, version), ByVersion) is >= 0 and int index
-            ? History.GetRange(index + 1, History.Count - index - 1) : null;
+    public IEnumerable<DictionaryChange>? ChangesAfter(long version)
+    {
+        if (version == HistoryBase)
+            return History;
+        int index = History.BinarySearch(new DictionaryChange("", null, version), ByVersion);
+        return index >= 0 ? History.GetRange(index + 1, History.Count - index - 1) : null;
+    }
 
     /// <summary>
     /// Returns the next state, or this one if the command's condition fails or it has nothing to remove.

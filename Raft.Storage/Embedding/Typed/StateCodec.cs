@@ -38,10 +38,19 @@ internal sealed class StateCodec<TState>(
     public string? InitialLoss { get; private set; }
 
     /// <summary>The protocol that introduced this program's digests from JSON; 0 for a custom serializer.</summary>
-    public int DigestProtocol => _json is null ? 0
-        // Release 0.6.0 digested the private fields of programs that were compiled for 0.5.0.
-        : _json.CompiledFor(owner) is var release && release >= Releases.Images && release < Releases.Inference
-            ? NodeCodec.ApplicationVersionsVersion : NodeCodec.ContentVersion;
+    public int DigestProtocol
+    {
+        get
+        {
+            if (_json is null)
+                return 0;
+
+            // Release 0.6.0 digested the private fields of programs that were compiled for 0.5.0.
+            var release = _json.CompiledFor(owner);
+            bool digestedPrivateFields = release >= Releases.Images && release < Releases.Inference;
+            return digestedPrivateFields ? NodeCodec.ApplicationVersionsVersion : NodeCodec.ContentVersion;
+        }
+    }
 
     // These three are null for a custom serializer.
     private LegacyFormat? Legacy =>
@@ -72,10 +81,18 @@ internal sealed class StateCodec<TState>(
     }
 
     /// <exception cref="InvalidOperationException">The initial state could not be saved.</exception>
-    public TState ReadInitial() => _initial is null
-        ? throw new InvalidOperationException(
-            $"This {owner.DisplayName()} has the state of an earlier node. Give each node a new instance.")
-        : Image is null ? serializer.FromBytes<TState>(_initial) : (TState)Image.Read(_initial)!;
+    public TState ReadInitial()
+    {
+        if (_initial is null)
+        {
+            throw new InvalidOperationException(
+                $"This {owner.DisplayName()} has the state of an earlier node. Give each node a new instance.");
+        }
+
+        if (Image is null)
+            return serializer.FromBytes<TState>(_initial);
+        return (TState)Image.Read(_initial)!;
+    }
 
     /// <param name="state">The state.</param>
     /// <param name="writeTimers">Writes the timers.</param>
@@ -90,7 +107,8 @@ internal sealed class StateCodec<TState>(
             // Only a small state is always read back, because that takes a second copy.
             Image?.TryOut(state, MaxTrialBytes);
             using ChunkStream? verified = Image is null ? WriteCustom(state)
-                : hasOlderReaders ? WriteForUpgrade(state, mayFail: isBackup) : null;
+                : hasOlderReaders ? WriteForUpgrade(state, mayFail: isBackup)
+                : null;
             snapshot.WriteByte(verified is null ? ExactFormat : SerializerFormat);
             writeTimers(snapshot);
             if (verified is null)

@@ -188,12 +188,14 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
             long length = Math.Min(LogRecord.HeadSize + size, segment.File.Length - position.Offset);
             byte[] bytes = GC.AllocateUninitializedArray<byte>((int)Math.Clamp(length, 0, Array.MaxLength));
             int count = segment.File.Read(bytes, position.Offset);
-            return count >= LogRecord.HeadSize && LogRecord.TryRead(bytes, position, out LogRecord record)
-                && record.IsEntry && record.Size <= count
-                && LogRecord.ChecksumIn(bytes) == LogRecord.ChecksumOf(bytes.AsSpan(0, (int)record.Size), segment.Salt)
-                    ? new LogEntry(record.Id, (EntryType)record.Kind, record.Time,
-                        bytes.AsMemory(LogRecord.HeadSize, record.PayloadLength))
-                    : null;
+            if (count < LogRecord.HeadSize || !LogRecord.TryRead(bytes, position, out LogRecord record))
+                return null;
+            if (!record.IsEntry || record.Size > count)
+                return null;
+            if (LogRecord.ChecksumIn(bytes) != LogRecord.ChecksumOf(bytes.AsSpan(0, (int)record.Size), segment.Salt))
+                return null;
+            return new LogEntry(record.Id, (EntryType)record.Kind, record.Time,
+                bytes.AsMemory(LogRecord.HeadSize, record.PayloadLength));
         }
     }
 }

@@ -77,9 +77,14 @@ public sealed class SyncStatistics
 
     /// <summary>How long a sync takes while the disk is slow; otherwise null. An idle disk is not slow.</summary>
     /// <param name="running">How long the running sync of any of the node's files has taken so far.</param>
-    internal TimeSpan? FindSlowSync(TimeSpan running) => running >= SlowTotal
-        ? new TimeSpan(Math.Max(running.Ticks, Recent.Ticks))
-        : Volatile.Read(ref _slowAt) is not 0 and long at && Platform.ElapsedSince(at) < 2 * Window ? Recent : null;
+    internal TimeSpan? FindSlowSync(TimeSpan running)
+    {
+        if (running >= SlowTotal)
+            return new TimeSpan(Math.Max(running.Ticks, Recent.Ticks));
+        long slowAt = Volatile.Read(ref _slowAt);
+        bool wasSlowRecently = slowAt != 0 && Platform.ElapsedSince(slowAt) < 2 * Window;
+        return wasSlowRecently ? Recent : null;
+    }
 
     internal void Begin() => Volatile.Write(ref _runningSince, Platform.Timestamp);
 

@@ -80,7 +80,10 @@ internal static class DigestCodec
     private static ByteWriter Put(ByteWriter writer, ComputedDigest? digest, bool isConfirmed)
     {
         (long version, UInt128 value, TimeSpan cost) = digest.GetValueOrDefault();
-        return writer.Put((byte)(digest is null ? 0 : isConfirmed ? Confirmed : 1)).Put(version)
+        int status = 0;
+        if (digest is not null)
+            status = isConfirmed ? Confirmed : 1;
+        return writer.Put((byte)status).Put(version)
             .Put((long)(ulong)(value >> 64)).Put((long)(ulong)value).Put(cost.Ticks);
     }
 

@@ -181,9 +181,11 @@ internal sealed class DigestCoordinator(
 
         // A diverged member cannot lead. If the right members are no quorum, the others may hold committed entries
         // that they lack, and nobody could be elected. So the others reload one at a time, under a right leader.
-        int next = verdict.Majority is not null && !isQuorum && agreeing.Contains(server.NodeId)
-            && !_diverged.Any(id => server.Configuration.Find(id) is { IsVoter: true }) && differing is [int first, ..]
-            ? first : 0;
+        bool reloadsInTurn = verdict.Majority is not null && !isQuorum && agreeing.Contains(server.NodeId);
+        bool isVoterReloading = _diverged.Any(id => server.Configuration.Find(id) is { IsVoter: true });
+        int next = 0;
+        if (reloadsInTurn && !isVoterReloading && differing.Count > 0)
+            next = differing[0];
         if (next != 0)
             _diverged.Add(next);
 

@@ -58,7 +58,8 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
             if (isBinding || (differing.Length == 0 && IsQuorum(agreeing)))
             {
                 ComparisonOutcome outcome = differing.Length > 0 ? ComparisonOutcome.MinorityDiffers
-                    : IsQuorum(agreeing) ? ComparisonOutcome.Equal : ComparisonOutcome.Inconclusive;
+                    : IsQuorum(agreeing) ? ComparisonOutcome.Equal
+                    : ComparisonOutcome.Inconclusive;
                 return new DigestVerdict(
                     new StateComparison(outcome, index, agreeing, differing), isBinding ? candidate : null, cost);
             }

@@ -103,8 +103,14 @@ internal sealed class ApplyMark
     public static ApplyMark Read(ReplicaFiles files)
     {
         string path = files.Directory.PathOf(FileName);
-        byte[]? bytes = files.Directory.Disk is not PosixDisk ? Platform.Simulation?.MarkFile
-            : File.Exists(path) ? ReadShared(path) : null;
+        byte[]? bytes;
+        if (files.Directory.Disk is not PosixDisk)
+            bytes = Platform.Simulation?.MarkFile;
+        else if (File.Exists(path))
+            bytes = ReadShared(path);
+        else
+            bytes = null;
+
         ApplyMark mark = new();
         if (!MemoryMarshal.TryRead(bytes, out mark._page) || mark._page.StoreId != files.Identity.StoreId)
             mark._page = new Page { StoreId = files.Identity.StoreId }; // new, or left by an earlier member

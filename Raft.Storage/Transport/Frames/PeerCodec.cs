@@ -347,8 +347,12 @@ internal static class PeerCodec
     /// The size of the fields after the entries. QuietFor, the longer heartbeat interval of an idle leader, is included
     /// only if it is not zero or Announced follows it. Announced is included only if it is not zero.
     /// </summary>
-    private static int TailSize(in AppendRequest m) =>
-        AppendTailSize + (m.Announced > 0 ? 2 * sizeof(long) : m.QuietFor > TimeSpan.Zero ? sizeof(long) : 0);
+    private static int TailSize(in AppendRequest m)
+    {
+        if (m.Announced > 0)
+            return AppendTailSize + (2 * sizeof(long));
+        return m.QuietFor > TimeSpan.Zero ? AppendTailSize + sizeof(long) : AppendTailSize;
+    }
 
     /// <summary>Writes the fields after the entries, which older releases ignore.</summary>
     private static void WriteTail(Span<byte> tail, in AppendRequest m, long snapshotPermit)

@@ -30,8 +30,9 @@ public static class TlsRehearsal
         Task<string?[]> both = Task.WhenAll(
             RunAsync(() => accepting.AuthenticateAsServerAsync(server), toClient),
             RunAsync(() => dialing.AuthenticateAsClientAsync(client), toServer));
-        return !both.Wait(Timeout) ? "the handshake does not end"
-            : dialing.RefusalReason ?? accepting.RefusalReason ?? both.Result[0] ?? both.Result[1];
+        if (!both.Wait(Timeout))
+            return "the handshake does not end";
+        return dialing.RefusalReason ?? accepting.RefusalReason ?? both.Result[0] ?? both.Result[1];
     }
 
     private static TlsHandshake.TlsStream Open(Pipe input, Pipe output) =>

@@ -315,8 +315,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// </summary>
     private void Replay(in LogEntry entry)
     {
-        if (entry.Type == EntryType.Application && !Gate.IsSkipped(entry.Index)
-            && TokenEntry.TryRead(entry.Payload, out Guid token, out _) && !_results.TryFind(token, entry.Time, out _)
+        if (entry.Type == EntryType.Application
+            && !Gate.IsSkipped(entry.Index)
+            && TokenEntry.TryRead(entry.Payload, out Guid token, out _)
+            && !_results.TryFind(token, entry.Time, out _)
             && _durable!.ResultOf(entry.Index) is { } result)
         {
             _results.AddEncoded(token, entry.Time, result);

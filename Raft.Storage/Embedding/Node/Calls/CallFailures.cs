@@ -47,9 +47,14 @@ internal sealed class CallFailures<TResult>(
         member.Ended.Exception?.InnerException);
 
     /// <summary>The most likely reason why a call got no answer.</summary>
-    private string Diagnosis() =>
-        member.Replica.Digests.IsDiverged ? "This node's state differs from the majority's, and is being reloaded."
-        : cluster.WaitReason is { } obstacle ? $"This node is not ready: {obstacle}."
-        : loop.Watchdog.Description is { } activity ? $"The state machine of this node is still {activity}."
-        : member.Versions?.Obstacle ?? $"Is a majority of the members up, and reachable from {options.Address}?";
+    private string Diagnosis()
+    {
+        if (member.Replica.Digests.IsDiverged)
+            return "This node's state differs from the majority's, and is being reloaded.";
+        if (cluster.WaitReason is { } obstacle)
+            return $"This node is not ready: {obstacle}.";
+        if (loop.Watchdog.Description is { } activity)
+            return $"The state machine of this node is still {activity}.";
+        return member.Versions?.Obstacle ?? $"Is a majority of the members up, and reachable from {options.Address}?";
+    }
 }

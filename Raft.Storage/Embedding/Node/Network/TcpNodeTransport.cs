@@ -52,8 +52,11 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
             && !label.Equals("localhost", StringComparison.OrdinalIgnoreCase)
             && (label.Equals(machineName.Split('.')[0], StringComparison.OrdinalIgnoreCase)
                 || first.Equals(DebianHostAddress));
-        return !isMachineName || !IPAddress.IsLoopback(first) ? first
-            : Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
+        if (!isMachineName || !IPAddress.IsLoopback(first))
+            return first;
+        if (Socket.OSSupportsIPv6)
+            return IPAddress.IPv6Any;
+        return IPAddress.Any;
     }
 
     /// <exception cref="SocketException">The address cannot be bound; the message names it.</exception>

@@ -137,9 +137,18 @@ internal sealed class VersionCoordinator(
         ReleaseCalls();
         if (_obstacle != (member, offer))
         {
-            LogWait(member, offer, member == 0
-                ? $"all members have run this release of Raft.Storage without {nameof(RaftNodeOptions.AllowDowngrade)}"
-                : offer is null ? $"node {member} answers" : $"node {member} offers more than {offer}");
+            string awaited;
+            if (member == 0)
+            {
+                awaited = "all members have run this release of Raft.Storage without "
+                    + nameof(RaftNodeOptions.AllowDowngrade);
+            }
+            else
+            {
+                awaited = offer is null ? $"node {member} answers" : $"node {member} offers more than {offer}";
+            }
+
+            LogWait(member, offer, awaited);
         }
 
         return 0;

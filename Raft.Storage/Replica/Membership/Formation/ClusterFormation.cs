@@ -293,10 +293,13 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             return default;
 
         // Only a voter removes a former id. A learner could not take over that member's vote.
-        Member? former = self.IsVoter && context.Mesh.OwnAddress is { } own && HostPort.AreSame(self.Address, own)
-            ? configuration.Members.FirstOrDefault(
-                member => member.Id < self.Id && HostPort.AreSame(member.Address, self.Address))
-            : null;
+        Member? former = null;
+        if (self.IsVoter && context.Mesh.OwnAddress is { } own && HostPort.AreSame(self.Address, own))
+        {
+            former = configuration.Members.FirstOrDefault(
+                member => member.Id < self.Id && HostPort.AreSame(member.Address, self.Address));
+        }
+
         if (former is null)
             return (true, 0, null);
 

@@ -37,11 +37,10 @@ internal sealed class ForeignClusters(TimeProvider time, ILogger logger)
     public void Add(string clusterId, string address)
     {
         // Validate both strings: they come from the other node, and end up in the log and in line-based status output.
-        if (clusterId.Length == 0 || clusterId.Any(c => char.IsWhiteSpace(c) || char.IsControl(c))
-            || !HostPort.TryParse(address, out _, out _) || clusterId.Length + address.Length > MaxTextLength)
-        {
+        bool isValidId = clusterId.Length > 0 && !clusterId.Any(c => char.IsWhiteSpace(c) || char.IsControl(c));
+        bool isTooLong = clusterId.Length + address.Length > MaxTextLength;
+        if (!isValidId || !HostPort.TryParse(address, out _, out _) || isTooLong)
             return;
-        }
 
         lock (_lock)
         {

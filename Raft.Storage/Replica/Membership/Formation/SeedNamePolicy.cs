@@ -37,13 +37,17 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
                 .Order(StringComparer.Ordinal)];
         _view = string.Join(' ', nodes);
         string[] obstacles = [.. replies.Select(GetWaitReason).OfType<string>()];
-        return obstacles.Length > 0 ? string.Join("; ", obstacles)
-            : nodes.Length < expectedNodes ? $"{nodes.Length} of {expectedNodes} nodes were found at {address}"
-            : !nodes.Contains(instance) ? $"{address} does not lead to this node yet"
-            : replies.Any(reply => reply.State!.Seeds != Seeds)
-                ? $"the nodes at {address} do not all see each other yet"
-            : nodes[0] != instance ? "another node bootstraps the cluster"
-            : null;
+        if (obstacles.Length > 0)
+            return string.Join("; ", obstacles);
+        if (nodes.Length < expectedNodes)
+            return $"{nodes.Length} of {expectedNodes} nodes were found at {address}";
+        if (!nodes.Contains(instance))
+            return $"{address} does not lead to this node yet";
+        if (replies.Any(reply => reply.State!.Seeds != Seeds))
+            return $"the nodes at {address} do not all see each other yet";
+        if (nodes[0] != instance)
+            return "another node bootstraps the cluster";
+        return null;
     }
 
     /// <summary>

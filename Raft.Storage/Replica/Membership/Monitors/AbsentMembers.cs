@@ -36,11 +36,21 @@ internal sealed class AbsentMembers
     /// <paramref name="absentSince"/> or earlier. Its role must have more members than intended. At least one member
     /// with that role must be reachable, and must have joined after the absence began.
     /// </summary>
-    public int FindReplaced(long absentSince) => _absences.FirstOrDefault(absence =>
-        absence.Value.Since <= absentSince
-        && MembersWithRoleOf(_members.Find(absence.Key)!) is var kind
-        && kind.Length > absence.Value.Size
-        && kind.Any(other => other.Id > absence.Value.NewestId && !_absences.ContainsKey(other.Id))).Key;
+    public int FindReplaced(long absentSince)
+    {
+        foreach ((int id, var absence) in _absences)
+        {
+            if (absence.Since > absentSince)
+                continue;
+
+            Member[] sameRole = MembersWithRoleOf(_members.Find(id)!);
+            bool hasSuccessor = sameRole.Any(other => other.Id > absence.NewestId && !_absences.ContainsKey(other.Id));
+            if (sameRole.Length > absence.Size && hasSuccessor)
+                return id;
+        }
+
+        return 0;
+    }
 
     /// <summary>
     /// How many members with the given member's role the cluster should have. Normally this is the current number of
