@@ -182,10 +182,14 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
         return AclRuleError.None;
     }
 
-    private static AclRuleError RemovePassword(AclRights rights, string hash) =>
-        !AclPassword.IsHash(hash) ? AclRuleError.BadHash
-        : rights.Passwords.Remove(hash) ? AclRuleError.None
-        : AclRuleError.NoSuchPassword;
+    private static AclRuleError RemovePassword(AclRights rights, string hash)
+    {
+        if (!AclPassword.IsHash(hash))
+            return AclRuleError.BadHash;
+        if (rights.Passwords.Remove(hash))
+            return AclRuleError.None;
+        return AclRuleError.NoSuchPassword;
+    }
 
     private AclRuleError AddSelector(AclRights rights, string rule)
     {

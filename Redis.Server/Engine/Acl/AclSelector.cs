@@ -92,7 +92,8 @@ internal sealed class AclSelector
     private AclDenial CheckChannels(Command command, CommandArgs args)
     {
         int last = command.Has(CommandTraits.TakesChannels) ? args.Count - 1
-            : command.Has(CommandTraits.TakesChannel) ? 1 : 0;
+            : command.Has(CommandTraits.TakesChannel) ? 1
+            : 0;
         for (int i = 1; i <= last; i++)
         {
             if (!AllowsChannel(args[i], isPattern: command.Has(CommandTraits.TakesChannelPatterns)))

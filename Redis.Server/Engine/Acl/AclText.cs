@@ -125,8 +125,10 @@ internal static class AclText
         StringBuilder quoted = new("\"");
         foreach (char c in word)
         {
-            quoted.Append(c is '\\' or '"' ? $"\\{c}" : SelectorRules.Spaces.Contains(c)
-                ? $"\\x{(int)c:x2}" : c.ToString());
+            if (c is '\\' or '"')
+                quoted.Append('\\').Append(c);
+            else
+                quoted.Append(SelectorRules.Spaces.Contains(c) ? $"\\x{(int)c:x2}" : c.ToString());
         }
 
         return quoted.Append('"').ToString();

@@ -175,7 +175,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         StringBuilder text = new();
         foreach ((string name, ReplicatedUser user) in _users)
         {
-            char mark = user.Rights is null ? '-' : user.HidesLocal ? '=' : '+';
+            char mark = user.Rights is null ? '-'
+                : user.HidesLocal ? '='
+                : '+';
             text.Append(name).Append(' ').Append(mark).Append(' ');
             text.Append(user.Rights is { } rights ? AclText.Rules(rights) : "").Append('\n');
         }
@@ -204,7 +206,10 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         bool isLocked = TryFind(AclUser.DefaultName, out AclRights? rights)
             && rights is { NeedsNoPassword: false } or { IsEnabled: false };
-        Volatile.Write(ref _lockedAt, !isLocked ? 0 : _lockedAt > 0 ? _lockedAt : EntryTime());
+        if (!isLocked)
+            Volatile.Write(ref _lockedAt, 0);
+        else if (_lockedAt <= 0)
+            Volatile.Write(ref _lockedAt, EntryTime());
         Revision++;
     }
 

@@ -34,8 +34,16 @@ internal static class PortableExponentials
 
     public static double Exp(double x) => double.IsNaN(x) ? double.NaN : RoundedExp(x);
 
-    public static double Log(double x) => x > 0 && double.IsFinite(x) ? WideLog(x).High
-        : x == 0 ? double.NegativeInfinity : x > 0 ? x : double.NaN;
+    public static double Log(double x)
+    {
+        if (x > 0 && double.IsFinite(x))
+            return WideLog(x).High;
+        if (x == 0)
+            return double.NegativeInfinity;
+        if (x > 0)
+            return x;
+        return double.NaN;
+    }
 
     public static double Log10(double x)
     {
@@ -56,7 +64,8 @@ internal static class PortableExponentials
             return 1;
         if (y == 2)
             return x * x;
-        if (double.IsNaN(x) || double.IsNaN(y) || (x < 0 && double.IsFinite(x) && y != Math.Floor(y)))
+        bool isRootOfNegative = x < 0 && double.IsFinite(x) && y != Math.Floor(y);
+        if (double.IsNaN(x) || double.IsNaN(y) || isRootOfNegative)
             return double.NaN;
 
         double magnitude = PowOfMagnitude(Math.Abs(x), y);

@@ -36,8 +36,14 @@ internal static class PortableTrigonometry
     private static readonly DoubleDouble[] Cosines = Table(x => SineSeries(x, firstPower: 0));
     private static readonly DoubleDouble[] ArcTangents = Table(ArcTangentSeries);
 
-    public static double Sin(double x) => Math.Abs(x) < Tiny ? x
-        : double.IsFinite(x) ? Sine(Reduce(x, out int quadrant), quadrant).High : double.NaN;
+    public static double Sin(double x)
+    {
+        if (Math.Abs(x) < Tiny)
+            return x;
+        if (double.IsFinite(x))
+            return Sine(Reduce(x, out int quadrant), quadrant).High;
+        return double.NaN;
+    }
 
     public static double Cos(double x) =>
         double.IsFinite(x) ? Sine(Reduce(x, out int quadrant), quadrant + 1).High : double.NaN;
@@ -51,8 +57,14 @@ internal static class PortableTrigonometry
         return (Sine(angle, quadrant) / Sine(angle, quadrant + 1)).High;
     }
 
-    public static double Asin(double x) => Math.Abs(x) < Tiny ? x
-        : Math.Abs(x) <= 1 ? Math.CopySign(Angle(Math.Abs(x), SqrtOneMinusSquare(x)).High, x) : double.NaN;
+    public static double Asin(double x)
+    {
+        if (Math.Abs(x) < Tiny)
+            return x;
+        if (Math.Abs(x) <= 1)
+            return Math.CopySign(Angle(Math.Abs(x), SqrtOneMinusSquare(x)).High, x);
+        return double.NaN;
+    }
 
     public static double Acos(double x)
     {
@@ -84,8 +96,14 @@ internal static class PortableTrigonometry
 
         // A tiny slope is its own arc tangent, and a huge slope gives pi/2. Otherwise, scale both sides by the same
         // power of two, to stay far from overflow and underflow.
-        DoubleDouble angle = slope < Negligible ? slope : slope > 1 / Negligible ? HalfPi
-            : Angle(Math.ScaleB(rise, -Math.ILogB(run)), Math.ScaleB(run, -Math.ILogB(run)));
+        DoubleDouble angle;
+        if (slope < Negligible)
+            angle = slope;
+        else if (slope > 1 / Negligible)
+            angle = HalfPi;
+        else
+            angle = Angle(Math.ScaleB(rise, -Math.ILogB(run)), Math.ScaleB(run, -Math.ILogB(run)));
+
         return Math.CopySign((double.IsNegative(x) ? Pi - angle : angle).High, y);
     }
 

@@ -79,8 +79,17 @@ internal sealed class EngineStep(CommandContext context)
     /// therefore draws from a generator of its own. So does a reply to a script, because the point at which one that is
     /// too long is dropped depends on the node's buffers.
     /// </summary>
-    public DeterministicRandom RandomForReply => context.Version >= GroupVersion.MemoryBudget ? Random.Fork()
-        : context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply) ? Random : Random.Copy();
+    public DeterministicRandom RandomForReply
+    {
+        get
+        {
+            if (context.Version >= GroupVersion.MemoryBudget)
+                return Random.Fork();
+            if (context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply))
+                return Random;
+            return Random.Copy();
+        }
+    }
 
     /// <summary>The value of TIME in a script or a transaction. As in Redis, it stands still within the step.</summary>
     /// <param name="clockOfRead">Supplies the value, if this is a read's first call.</param>

@@ -38,8 +38,17 @@ internal sealed class OnceExecutor(CommandContext context)
     public bool IsRecording => _clientReply is not null;
 
     /// <summary>The length of that reply so far. One that is too long counts as the limit, dropped or not.</summary>
-    public long CapturedBytes =>
-        !IsRecording ? 0 : CapturedReply.IsDropped ? _bufferLimit : Math.Min(CapturedReply.Length, _bufferLimit);
+    public long CapturedBytes
+    {
+        get
+        {
+            if (!IsRecording)
+                return 0;
+            if (CapturedReply.IsDropped)
+                return _bufferLimit;
+            return Math.Min(CapturedReply.Length, _bufferLimit);
+        }
+    }
 
     /// <summary>
     /// Called when a command throws because of a bug that occurs on every node (<see cref="DeterministicFault"/>). The

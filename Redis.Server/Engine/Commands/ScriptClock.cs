@@ -67,9 +67,13 @@ internal sealed class ScriptClock : ISnapshotPart
             extras.Add(Field, Encoding.ASCII.GetBytes(_latest.ToString(CultureInfo.InvariantCulture)));
     }
 
-    public void Restore(RdbExtras extras) => _latest = extras.Find(Field) is not { } text ? 0
-        : Numbers.TryParseInteger(text, out long latest) ? latest
-        : throw new FormatException($"the field {Field} is not a number");
+    public void Restore(RdbExtras extras)
+    {
+        long latest = 0;
+        if (extras.Find(Field) is { } text && !Numbers.TryParseInteger(text, out latest))
+            throw new FormatException($"the field {Field} is not a number");
+        _latest = latest;
+    }
 
     /// <summary>Multiplies twice by 2^64 over the golden ratio, because once leaves a pattern in near inputs.</summary>
     private static uint Hash(long now, long latest)

@@ -75,8 +75,12 @@ internal static class UserPayload
     }
 
     /// <summary>The header length for the two kinds that imply the default user; otherwise 0.</summary>
-    public static int LengthIfDefault(byte kind) =>
-        kind == EntryPayload.DefaultUser ? 1 : kind == EntryPayload.Anonymous ? AnonymousSize : 0;
+    public static int LengthIfDefault(byte kind) => kind switch
+    {
+        EntryPayload.DefaultUser => 1,
+        EntryPayload.Anonymous => AnonymousSize,
+        _ => 0,
+    };
 
     /// <summary>Removes the header from the payload, and returns whether there was one.</summary>
     public static bool Take(scoped ref ReadOnlySpan<byte> payload, out RequestUser user)

@@ -55,5 +55,6 @@ internal static class ExecConditions
     /// <summary>The number of arguments that follow a condition's keyword; 0 if the keyword is unknown.</summary>
     private static int OperandCount(CommandArgs args, int index) =>
         args.Is(index, "ifeq"u8) || args.Is(index, "ifne"u8) ? 2
-        : args.Is(index, "nx"u8) || args.Is(index, "xx"u8) ? 1 : 0;
+        : args.Is(index, "nx"u8) || args.Is(index, "xx"u8) ? 1
+        : 0;
 }

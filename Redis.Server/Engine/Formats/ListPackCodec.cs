@@ -42,7 +42,12 @@ internal static class ListPackCodec
     };
 
     /// <summary>The size of the encoding and data of a string of this length, without the back length.</summary>
-    public static int SizeOfBytes(int length) => length + (length < 64 ? 1 : length < 4096 ? 2 : 5);
+    public static int SizeOfBytes(int length) => length switch
+    {
+        < 64 => length + 1,
+        < 4096 => length + 2,
+        _ => length + 5,
+    };
 
     /// <summary>Returns the size of the back length for an entry of <paramref name="size"/> bytes.</summary>
     public static int BackLengthSize(int size) => size switch

@@ -72,7 +72,9 @@ internal sealed class Lzf
         while (input is [byte control, ..])
         {
             int length = control < MaxLiterals ? control + 1 : (control >> 5) + 2;
-            int size = control < MaxLiterals ? 1 + length : length == LongMatch ? 3 : 2;
+            int size = control < MaxLiterals ? 1 + length
+                : length == LongMatch ? 3
+                : 2;
             if (size > input.Length)
                 return false;
 

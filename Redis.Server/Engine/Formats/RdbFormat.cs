@@ -142,8 +142,10 @@ internal static class RdbFormat
         || (version >= 1 && version <= NewestOf(groupVersion));
 
     /// <summary>The newest RDB version of Redis that all members of a Raft group can read.</summary>
-    public static int NewestOf(int groupVersion) => groupVersion < GroupVersion.Redis88 ? Redis86
-        : groupVersion < GroupVersion.Redis88Details ? Redis88 : NewestReadable;
+    public static int NewestOf(int groupVersion) =>
+        groupVersion < GroupVersion.Redis88 ? Redis86
+        : groupVersion < GroupVersion.Redis88Details ? Redis88
+        : NewestReadable;
 
     /// <summary>Bytes of a DUMP payload after the value: version (2) and checksum (8).</summary>
     public const int DumpFooterLength = 10;

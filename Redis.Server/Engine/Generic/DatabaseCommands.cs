@@ -143,8 +143,10 @@ internal static class DatabaseCommands
             return false;
         if (number is < int.MinValue or > int.MaxValue)
         {
-            context.Reply.Error(context.Version >= GroupVersion.Databases ? Errors.NotInt32
-                : legacyError.IsEmpty ? Errors.NotInteger : legacyError);
+            if (context.Version < GroupVersion.Databases)
+                context.Reply.Error(legacyError.IsEmpty ? Errors.NotInteger : legacyError);
+            else
+                context.Reply.Error(Errors.NotInt32);
             return false;
         }
 

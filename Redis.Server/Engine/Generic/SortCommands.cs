@@ -177,8 +177,13 @@ internal static class SortCommands
         {
             ref SortItem item = ref items[i];
             item.Position = i;
-            item.By = options.By == null ? item.Element
-                : options.By.TryFind(context, item.Element, out PackedElement weight) ? Copy(context, weight) : null;
+            if (options.By == null)
+                item.By = item.Element;
+            else if (options.By.TryFind(context, item.Element, out PackedElement weight))
+                item.By = Copy(context, weight);
+            else
+                item.By = null;
+
             // Without STORE, Redis compares with strcoll, which stops at a NUL.
             if (options.IsAlphabetic && options.StoreKeyIndex == 0 && item.By != null
                 && Array.IndexOf(item.By, (byte)0) is >= 0 and int end)

@@ -156,9 +156,15 @@ internal sealed class MemoryBudget(CommandContext context)
 
         // The entry stays in memory beside the data that it adds. Other copies last for one command.
         (admittedBytes, long largest, long tables) = MeasureArguments(payload, commands);
-        return admittedBytes == 0
-            || (data >= 0 && largest <= heap && 2 * admittedBytes <= Math.Max(heap, FreeHeap(UsedBytes))
-                && (tables <= data || 2 * admittedBytes <= FreeHeap(UsedBytes + tables)));
+        if (admittedBytes == 0)
+            return true;
+        if (data < 0 || largest > heap)
+            return false;
+
+        long neededBytes = 2 * admittedBytes;
+        if (neededBytes > Math.Max(heap, FreeHeap(UsedBytes)))
+            return false;
+        return tables <= data || neededBytes <= FreeHeap(UsedBytes + tables);
     }
 
     /// <summary>
@@ -275,7 +281,14 @@ internal sealed class MemoryBudget(CommandContext context)
     public RedisValue Resize(in RedisValue value, int length)
     {
         // Whether the old buffer has space depends on the node's history, so the charge assumes that it has none.
-        long bytes = value.IsNone ? length : length > value.Length ? RedisValue.CapacityFor(length) : 0;
+        long bytes;
+        if (value.IsNone)
+            bytes = length;
+        else if (length > value.Length)
+            bytes = RedisValue.CapacityFor(length);
+        else
+            bytes = 0;
+
         Take(bytes, dataBytes: value.IsNone ? length : Math.Max(length - value.Length, 0));
 
         // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node.

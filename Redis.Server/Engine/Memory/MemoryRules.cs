@@ -72,8 +72,10 @@ internal class MemoryRules
     public virtual bool AdmitsTransactionsWhole => false;
 
     /// <summary>The rules of a group version.</summary>
-    public static MemoryRules Of(int version) => version >= GroupVersion.LargerShares ? OfVersion8
-        : version >= GroupVersion.TemporaryMemory ? OfVersion7 : OfVersion6;
+    public static MemoryRules Of(int version) =>
+        version >= GroupVersion.LargerShares ? OfVersion8
+        : version >= GroupVersion.TemporaryMemory ? OfVersion7
+        : OfVersion6;
 
     /// <summary>Beyond this, data and buffers would exhaust the heap.</summary>
     public static long UsableHeap(long heap) => Usable.Of(heap);

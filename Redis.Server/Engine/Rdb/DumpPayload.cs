@@ -32,9 +32,9 @@ internal sealed class DumpPayload : IDisposable
             return false;
         ulong checksum = BinaryPrimitives.ReadUInt64LittleEndian(payload[^8..]);
         int version = VersionOf(payload);
-        return (version <= RdbFormat.NewestCommonPayloadVersion
-                || (groupVersion >= GroupVersion.NewerPayloads && RdbFormat.IsKnown(version, groupVersion)))
-            && (options.IgnoresChecksums || checksum == Crc64.Update(0, payload[..^8]));
+        bool isKnown = version <= RdbFormat.NewestCommonPayloadVersion
+            || (groupVersion >= GroupVersion.NewerPayloads && RdbFormat.IsKnown(version, groupVersion));
+        return isKnown && (options.IgnoresChecksums || checksum == Crc64.Update(0, payload[..^8]));
     }
 
     /// <summary>

@@ -26,9 +26,14 @@ internal sealed class SetRdbReader(DataOptions options)
 
         // A large set starts as a hash table. A small one starts as a listpack (own snapshot) or an intset (other
         // sources), and Add converts it if necessary.
-        SetValue set = count > (isSnapshot ? limits.SetMaxListpackEntries : limits.SetMaxIntsetEntries)
-            ? SetValue.CreateTable()
-            : isSnapshot ? SetValue.FromMembers(ListPack.Create()) : SetValue.CreateIntegers();
+        SetValue set;
+        if (count > (isSnapshot ? limits.SetMaxListpackEntries : limits.SetMaxIntsetEntries))
+            set = SetValue.CreateTable();
+        else if (isSnapshot)
+            set = SetValue.FromMembers(ListPack.Create());
+        else
+            set = SetValue.CreateIntegers();
+
         for (int left = count; left > 0; left--)
         {
             if (!set.Add(input.ReadString(), limits))

@@ -107,9 +107,13 @@ internal sealed class Scripts : IDisposable
     // Whether a script that calls this command can still run as a read, without a log entry. The command must not
     // write, and scripts must be allowed to call it. It must either be a data command (one with a Handler), or a
     // non-blocking command that needs no data, such as TIME.
-    private bool IsRead(string name) =>
-        Context.Table.Find(Encoding.Latin1.GetBytes(name))
-            is { Subcommands.Count: 0, MayWrite: false, EntersLog: false } command
-        && !command.Has(CommandFlags.NoScript)
-        && (command.Handler is not null || (KeylessCommands.Has(command) && !command.Has(CommandFlags.Blocking)));
+    private bool IsRead(string name)
+    {
+        Command? command = Context.Table.Find(Encoding.Latin1.GetBytes(name));
+        if (command is not { Subcommands.Count: 0, MayWrite: false, EntersLog: false })
+            return false;
+        if (command.Has(CommandFlags.NoScript))
+            return false;
+        return command.Handler is not null || (KeylessCommands.Has(command) && !command.Has(CommandFlags.Blocking));
+    }
 }

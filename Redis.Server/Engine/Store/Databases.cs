@@ -456,8 +456,12 @@ internal sealed class Databases
         Volatile.Write(ref _usedMemory, _usedMemory + keyspace.TakeMemoryChange());
     }
 
-    private IReadOnlyList<IKeyspaceObserver> Observers =>
-        Observer is KeyspaceObservers several ? several.Observers : Observer is { } one ? [one] : [];
+    private IReadOnlyList<IKeyspaceObserver> Observers => Observer switch
+    {
+        KeyspaceObservers several => several.Observers,
+        { } one => [one],
+        null => [],
+    };
 
     private long Sum(Func<Keyspace, long> selector) => _keyspaces.Sum(selector);
 }

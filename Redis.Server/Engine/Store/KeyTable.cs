@@ -530,10 +530,11 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (entry.IsOutOfLine)
             return _outOfLine[entry.OutOfLineIndex].Bytes;
         RecordHeader header = _records.HeaderAt(entry.Record);
-        return header.Kind == RecordKind.None ? 0
-            : header.Kind == RecordKind.Integer || header.IsLong
-                ? CountedSize.OfKey(header.NameLength, ValueIn(entry.Record).CountedBytes)
-            : CountedSize.OfKey(header.NameLength, header.ValueLength);
+        if (header.Kind == RecordKind.None)
+            return 0;
+        if (header.Kind == RecordKind.Integer || header.IsLong)
+            return CountedSize.OfKey(header.NameLength, ValueIn(entry.Record).CountedBytes);
+        return CountedSize.OfKey(header.NameLength, header.ValueLength);
     }
 
     private void Recount(in KeyEntry entry, long before)

@@ -188,11 +188,9 @@ internal abstract class HashTable<TItem>
         }
 
         // Keep the chains if possible, because ScanBuckets shows their order.
-        if (shape.Buckets == _buckets.Length && shape.NewBuckets == (_newBuckets?.Length ?? 0)
-            && (_newBuckets == null || shape.Migrated == _migratedBuckets))
-        {
+        bool hasSameSizes = shape.Buckets == _buckets.Length && shape.NewBuckets == (_newBuckets?.Length ?? 0);
+        if (hasSameSizes && (_newBuckets == null || shape.Migrated == _migratedBuckets))
             return;
-        }
 
         _buckets = new int[shape.Buckets];
         _newBuckets = shape.NewBuckets == 0 ? null : new int[shape.NewBuckets];

@@ -127,7 +127,17 @@ internal readonly struct RedisValue
     };
 
     /// <summary>The type name that TYPE reports.</summary>
-    public ReadOnlySpan<byte> TypeName => Object is { } value ? value.Serializer.Name : IsNone ? "none"u8 : "string"u8;
+    public ReadOnlySpan<byte> TypeName
+    {
+        get
+        {
+            if (Object is { } value)
+                return value.Serializer.Name;
+            if (IsNone)
+                return "none"u8;
+            return "string"u8;
+        }
+    }
 
     /// <summary>The encoding name that OBJECT ENCODING reports.</summary>
     public string Encoding => _data switch
@@ -166,8 +176,17 @@ internal readonly struct RedisValue
     /// The string's buffer, including spare capacity; empty for an integer. To modify it, use
     /// <see cref="Store.Keyspace.BufferForWrite"/>.
     /// </summary>
-    public Span<byte> Buffer => _data is not byte[] bytes ? default
-        : Offset > 0 ? bytes.AsSpan(Offset, Length + (int)(_bits >>> SpareShift)) : bytes;
+    public Span<byte> Buffer
+    {
+        get
+        {
+            if (_data is not byte[] bytes)
+                return default;
+            if (Offset > 0)
+                return bytes.AsSpan(Offset, Length + (int)(_bits >>> SpareShift));
+            return bytes;
+        }
+    }
 
     /// <summary>Returns a copy-on-write view of a long string for a snapshot; null for any other value.</summary>
     public FrozenString? FreezeString() =>
@@ -186,11 +205,19 @@ internal readonly struct RedisValue
     /// Whether another string can reuse this string's own buffer: the new string must fit, and leave at most about its
     /// length / <paramref name="divisor"/> unused. Long buffers are never reused, because a snapshot may share them.
     /// </summary>
-    public bool CanHold(PackedValue other, int divisor) =>
-        other.Kind == RecordKind.Text && _data is byte[] && other.Bytes.Length is var length
-        && (Offset == 0 || (IsInLongRecord && length > RecordHeader.MaxBytes))
-        && Buffer.Length is <= FrozenString.MinLength and int capacity
-        && length <= capacity && capacity <= length + (length / divisor) + 8;
+    public bool CanHold(PackedValue other, int divisor)
+    {
+        if (other.Kind != RecordKind.Text || _data is not byte[])
+            return false;
+
+        int length = other.Bytes.Length;
+        bool isReusable = Offset == 0 || (IsInLongRecord && length > RecordHeader.MaxBytes);
+        if (!isReusable)
+            return false;
+
+        int capacity = Buffer.Length;
+        return capacity <= FrozenString.MinLength && length <= capacity && capacity <= length + (length / divisor) + 8;
+    }
 
     /// <summary>Overwrites the buffer with a string for which <see cref="CanHold"/> is true.</summary>
     public RedisValue Overwrite(PackedValue other)
@@ -227,8 +254,14 @@ internal readonly struct RedisValue
 
         // A new string gets no spare capacity, nor does a string that is small enough to be packed into a record.
         const int MaxRedisSpare = 1024 * 1024;
-        long capacity = IsNone || length <= RecordHeader.MaxBytes ? length
-            : growsAsRedis ? (long)length + Math.Min(length, MaxRedisSpare) : CapacityFor(length);
+        long capacity;
+        if (IsNone || length <= RecordHeader.MaxBytes)
+            capacity = length;
+        else if (growsAsRedis)
+            capacity = (long)length + Math.Min(length, MaxRedisSpare);
+        else
+            capacity = CapacityFor(length);
+
         byte[] grown = new byte[Math.Min(capacity, Array.MaxLength)];
         old[..Math.Min(old.Length, length)].CopyTo(grown);
         return FromBuffer(grown, length);
@@ -295,6 +328,12 @@ internal readonly struct RedisValue
         ulong rest = unchecked((ulong)(value < 0 ? -value : value));
         for (; rest >= 10_000; rest /= 10_000)
             length += 4;
-        return length + (rest >= 1000 ? 3 : rest >= 100 ? 2 : rest >= 10 ? 1 : 0);
+        return rest switch
+        {
+            >= 1000 => length + 3,
+            >= 100 => length + 2,
+            >= 10 => length + 1,
+            _ => length,
+        };
     }
 }

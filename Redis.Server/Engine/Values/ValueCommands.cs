@@ -14,10 +14,14 @@ internal static class ValueCommands
     /// nothing. The caller takes the piece after each step, and takes a final, possibly empty piece when the
     /// enumeration ends. Returns null if the value cannot be expressed as commands.
     /// </summary>
-    public static IEnumerable<bool>? Write(byte[] key, in RedisValue value, RespWriter output) =>
-        value.Object is { } collection ? collection.Serializer.WriteCommands(collection, key, output)
-        : value.IsString && value.Length > 0 ? WriteString(key, value.ToArray(), output)
-        : null;
+    public static IEnumerable<bool>? Write(byte[] key, in RedisValue value, RespWriter output)
+    {
+        if (value.Object is { } collection)
+            return collection.Serializer.WriteCommands(collection, key, output);
+        if (value.IsString && value.Length > 0)
+            return WriteString(key, value.ToArray(), output);
+        return null;
+    }
 
     /// <summary>Whether a piece is the first one of its value. Only a first piece starts with DEL.</summary>
     public static bool IsFirstPiece(ReadOnlySpan<byte> piece) => piece.StartsWith("*2\r\n$3\r\nDEL\r\n"u8);

@@ -41,7 +41,11 @@ internal readonly struct ReservedKeys(CommandContext context)
     }
 
     public void OnSwapped(int first, int second) => Reservations.Update(taken =>
-        taken with { Database = taken.Database == first ? second : taken.Database == second ? first : taken.Database });
+    {
+        if (taken.Database == first)
+            return taken with { Database = second };
+        return taken with { Database = taken.Database == second ? first : taken.Database };
+    });
 
     /// <summary>Sets the expiry of a key in the selected database, or removes it with -1.</summary>
     /// <param name="key">The key.</param>
@@ -50,8 +54,13 @@ internal readonly struct ReservedKeys(CommandContext context)
     public void OnExpirySet(ReadOnlySpan<byte> key, long at, Predicate<long>? mayReplace = null)
     {
         long now = context.Now;
-        Reservations.Update(context.Keyspace.Number, key, taken => taken.HasExpiredAt(now) ? null
-            : mayReplace?.Invoke(taken.Expiry) == false ? taken : taken with { Expiry = at });
+        Reservations.Update(context.Keyspace.Number, key, taken =>
+        {
+            if (taken.HasExpiredAt(now))
+                return null;
+            bool isReplaced = mayReplace is null || mayReplace(taken.Expiry);
+            return isReplaced ? taken with { Expiry = at } : taken;
+        });
     }
 
     /// <summary>Nothing can be put back into a string anyway, so the common commands need no search.</summary>

@@ -59,8 +59,10 @@ internal static class CommandIntrospection
     public static void List(CommandTable table, CommandArgs args, RespWriter reply)
     {
         bool isFiltered = args.Count == 5 && args.Is(2, "filterby"u8);
-        if ((args.Count > 2 && !isFiltered)
-            || (isFiltered && !args.Is(3, "aclcat"u8) && !args.Is(3, "pattern"u8) && !args.Is(3, "module"u8)))
+        bool isValid = isFiltered
+            ? args.Is(3, "aclcat"u8) || args.Is(3, "pattern"u8) || args.Is(3, "module"u8)
+            : args.Count <= 2;
+        if (!isValid)
         {
             reply.Error(Errors.Syntax);
             return;

@@ -134,9 +134,14 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     }
 
     /// <summary>Renames "goto", a keyword in Lua 5.4, and names that could collide with generated names.</summary>
-    private static string Rename(string name) =>
-        name == "goto" ? Translator.GeneratedPrefix + "goto"
-        : name.StartsWith(Translator.GeneratedPrefix, StringComparison.Ordinal) ? name + "_" : name;
+    private static string Rename(string name)
+    {
+        if (name == "goto")
+            return Translator.GeneratedPrefix + "goto";
+        if (name.StartsWith(Translator.GeneratedPrefix, StringComparison.Ordinal))
+            return name + "_";
+        return name;
+    }
 
     /// <summary>
     /// Copies a variable's name, and returns its description for error messages, such as "local 'x'".

@@ -52,9 +52,7 @@ internal sealed class LibraryPart
             LuaToken token = _tokens[i];
             // Lua needs no statement separator. Outside all brackets and blocks, a new statement begins where a name or
             // a statement keyword follows a complete expression.
-            if (open.Count == 0 && i > start && EndsOperand(i - 1)
-                && (token.Kind == TokenKind.Name
-                    || (token.Kind == TokenKind.Symbol && StatementKeywords.Contains(token.Text))))
+            if (open.Count == 0 && i > start && EndsOperand(i - 1) && MayBeginStatement(token))
             {
                 _statements.Add(Classify(start, i));
                 start = i;
@@ -80,6 +78,9 @@ internal sealed class LibraryPart
         if (start < _tokens.Count)
             _statements.Add(Classify(start, _tokens.Count));
     }
+
+    private static bool MayBeginStatement(in LuaToken token) =>
+        token.Kind == TokenKind.Name || (token.Kind == TokenKind.Symbol && StatementKeywords.Contains(token.Text));
 
     private Statement Classify(int start, int end)
     {

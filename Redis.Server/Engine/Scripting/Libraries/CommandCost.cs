@@ -24,8 +24,13 @@ internal sealed class CommandCost(CommandContext context)
     public void Begin(Command command, CommandArgs args)
     {
         _lengthBefore = MayGrowString(command) ? BytesOf(context.Keyspace.Peek(args[1])) : 0;
-        _fixedCost = context.Version < GroupVersion.ActualWork ? WorstCase(command, args)
-            : SubtractsItself(command, args) ? 0 : null;
+        if (context.Version < GroupVersion.ActualWork)
+            _fixedCost = WorstCase(command, args);
+        else if (SubtractsItself(command, args))
+            _fixedCost = 0;
+        else
+            _fixedCost = null;
+
         context.Request.Work = command.Name switch
         {
             "bitop" or "digest" => Sum(command, args, 0) * 2,

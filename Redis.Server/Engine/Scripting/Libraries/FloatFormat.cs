@@ -81,16 +81,25 @@ internal static class FloatFormat
         int precision = dot < 0 ? DefaultPrecision : ParseOrZero(sizes[(dot + 1)..]);
 
         string sign = double.IsNegative(value) || double.IsNaN(value) ? "-"
-            : flags.Contains('+') ? "+" : flags.Contains(' ') ? " " : "";
-        string body = double.IsFinite(value)
-            ? Body(Math.Abs(value), char.ToLowerInvariant(specification[^1]), precision, flags.Contains('#'))
-            : double.IsNaN(value) ? "nan" : "inf";
+            : flags.Contains('+') ? "+"
+            : flags.Contains(' ') ? " "
+            : "";
+        string body;
+        if (double.IsFinite(value))
+            body = Body(Math.Abs(value), char.ToLowerInvariant(specification[^1]), precision, flags.Contains('#'));
+        else if (double.IsNaN(value))
+            body = "nan";
+        else
+            body = "inf";
+
         if (char.IsAsciiLetterUpper(specification[^1]))
             body = body.ToUpperInvariant();
 
-        return flags.Contains('-') ? (sign + body).PadRight(width)
-            : flags.Contains('0') && double.IsFinite(value) ? sign + body.PadLeft(Math.Max(0, width - sign.Length), '0')
-            : (sign + body).PadLeft(width);
+        if (flags.Contains('-'))
+            return (sign + body).PadRight(width);
+        if (flags.Contains('0') && double.IsFinite(value))
+            return sign + body.PadLeft(Math.Max(0, width - sign.Length), '0');
+        return (sign + body).PadLeft(width);
     }
 
     private static int ParseOrZero(ReadOnlySpan<char> digits) =>

@@ -163,8 +163,9 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                 _rest.IndexOfAnyExcept(NumberCharacters) is >= 0 and int end ? _rest[..end] : _rest;
             ReadOnlySpan<byte> magnitude = word.StartsWith((byte)'-') ? word[1..] : word;
             bool beginsAsJson = word is [(byte)'-' or (>= (byte)'0' and <= (byte)'9'), ..];
-            bool isExtension = word.StartsWith((byte)'+') || Begins(magnitude, "0x"u8) || Begins(magnitude, "inf"u8)
-                || Begins(magnitude, "nan"u8) || magnitude is [(byte)'0', >= (byte)'0' and <= (byte)'9', ..];
+            bool hasLeadingZero = magnitude is [(byte)'0', >= (byte)'0' and <= (byte)'9', ..];
+            bool isNotDecimal = Begins(magnitude, "0x"u8) || Begins(magnitude, "inf"u8) || Begins(magnitude, "nan"u8);
+            bool isExtension = word.StartsWith((byte)'+') || hasLeadingZero || isNotDecimal;
             bool isAllowed = isExtension ? options.DecodeInvalidNumbers : beginsAsJson;
             for (; isAllowed && !word.IsEmpty; word = word[..^1])
             {

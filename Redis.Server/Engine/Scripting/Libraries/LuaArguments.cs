@@ -74,12 +74,10 @@ internal static class LuaNumbers
     public static int FormatArgument(double value, bool isShort, Span<byte> destination)
     {
         // Whole numbers are written as integers, within the range in which the chosen format has no exponent.
-        if (value == Math.Floor(value)
-            && (isShort ? Math.Abs(value) <= 1L << 62
-                : Math.Abs(value) < 1e17 && (value != 0 || !double.IsNegative(value))))
-        {
+        bool isNegativeZero = value == 0 && double.IsNegative(value);
+        bool isInRange = isShort ? Math.Abs(value) <= 1L << 62 : Math.Abs(value) < 1e17 && !isNegativeZero;
+        if (value == Math.Floor(value) && isInRange)
             return Numbers.FormatInteger((long)value, destination);
-        }
 
         return isShort && double.IsFinite(value) ? ShortDouble.Format(value, destination)
             : Encoding.ASCII.GetBytes(Format(value, 17), destination);

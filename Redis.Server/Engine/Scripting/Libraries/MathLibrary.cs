@@ -100,8 +100,9 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         foreach (byte c in text)
         {
             // Letters of either case count from 10. Any other character gets an invalid value.
-            int digit = char.IsAsciiDigit((char)c) ? c - '0' : char.IsAsciiLetter((char)c)
-                ? (c | 0x20) - 'a' + 10 : radix;
+            int digit = char.IsAsciiDigit((char)c) ? c - '0'
+                : char.IsAsciiLetter((char)c) ? (c | 0x20) - 'a' + 10
+                : radix;
             if (digit >= radix)
                 return false;
             UInt128 next = ((UInt128)sum * (ulong)radix) + (ulong)digit;
@@ -109,7 +110,8 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
             sum = (ulong)next;
         }
 
-        value = isTooLarge ? ulong.MaxValue : isNegative ? unchecked(0UL - sum) : sum;
+        ulong wrapped = isNegative ? unchecked(0UL - sum) : sum;
+        value = isTooLarge ? ulong.MaxValue : wrapped;
         return !text.IsEmpty;
     }
 

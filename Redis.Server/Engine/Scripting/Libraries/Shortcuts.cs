@@ -123,8 +123,13 @@ internal sealed class Shortcuts(LuaMachine machine)
     private static int Byte(LuaThread lua)
     {
         double at = 1;
-        bool isOne = lua.Top == 1 || (TryNumber(lua, 2, out at)
-            && (lua.Top == 2 || (lua.Top == 3 && TryNumber(lua, 3, out double last) && last == at)));
+        bool isOne = lua.Top switch
+        {
+            1 => true,
+            2 => TryNumber(lua, 2, out at),
+            3 => TryNumber(lua, 2, out at) && TryNumber(lua, 3, out double last) && last == at,
+            _ => false,
+        };
         return isOne && at >= 1 && at <= lua.Bytes(1).Length ? Return(lua, lua.Bytes(1)[(int)at - 1]) : 0;
     }
 

@@ -164,7 +164,9 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     /// Casts to an unsigned 64-bit integer as C compilers for x86-64 do: NaN gives 2^63, and 2^64 or more gives 0.
     /// </summary>
     private static ulong Unsigned(double value) =>
-        double.IsNaN(value) ? 1UL << 63 : value >= 18446744073709551616.0 ? 0 : (ulong)value;
+        double.IsNaN(value) ? 1UL << 63
+        : value >= 18446744073709551616.0 ? 0
+        : (ulong)value;
 
     private void WriteInteger(ulong value, int size, bool isBigEndian)
     {

@@ -113,9 +113,13 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     /// <summary>Returns the __call metamethod of a value, or nil.</summary>
     public LuaSlot CallHandlerOf(LuaSlot value) => Metamethod(value, internals.CallName);
 
-    private LuaSlot Metamethod(LuaSlot value, LuaSlot name) =>
-        value.Type == LuaType.Table && value.Table->Metatable != null
-            && Find(value.Table->Metatable, name) is var found && found != null ? *found : default;
+    private LuaSlot Metamethod(LuaSlot value, LuaSlot name)
+    {
+        if (value.Type != LuaType.Table || value.Table->Metatable == null)
+            return default;
+        LuaSlot* found = Find(value.Table->Metatable, name);
+        return found != null ? *found : default;
+    }
 
     private void Access(LuaSlot target, LuaSlot key, bool isWrite)
     {

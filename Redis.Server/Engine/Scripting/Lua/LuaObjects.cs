@@ -26,12 +26,23 @@ internal static unsafe class LuaObjects
         LuaTable* table = values[0].Table;
         LuaClosure* closure = (LuaClosure*)values[1].Bits;
         LuaText* text = (LuaText*)values[2].Bits;
-        return *table is { ArraySize: 3, NodeCount: 1 } && table->LastFree == table->Nodes + 1
-            && table->Array[2].Bits == 3 && *table->Nodes is { Key.Float: 2.5, Value.Bits: 7, Next: 0 }
-            && table->Metatable->Nodes->Key.Bits == values[2].Bits
-            && text->HasHash == 1 && text->Hash == HashSeed.Hash(values[2].Text, 0)
-            && closure->Prototype->Registers == 5 && closure->Prototype->Constants->Float == 0.5
-            && LuaClosure.Upvalue(closure, 0).Table == table && LuaInternals.CoroutineOf(values[3]) != null;
+        if (*table is not { ArraySize: 3, NodeCount: 1 } || table->LastFree != table->Nodes + 1)
+            return false;
+
+        bool hasContent = table->Array[2].Bits == 3
+            && *table->Nodes is { Key.Float: 2.5, Value.Bits: 7, Next: 0 }
+            && table->Metatable->Nodes->Key.Bits == values[2].Bits;
+        if (!hasContent)
+            return false;
+
+        bool hasHash = text->HasHash == 1 && text->Hash == HashSeed.Hash(values[2].Text, 0);
+        if (!hasHash)
+            return false;
+
+        bool isClosure = closure->Prototype->Registers == 5
+            && closure->Prototype->Constants->Float == 0.5
+            && LuaClosure.Upvalue(closure, 0).Table == table;
+        return isClosure && LuaInternals.CoroutineOf(values[3]) != null;
     }
 }
 

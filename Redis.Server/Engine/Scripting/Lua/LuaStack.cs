@@ -57,7 +57,9 @@ internal unsafe struct LuaStack
     /// <summary>The slot of an index, which must not be a pseudo-index. Null if it lies above the top.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public readonly LuaSlot* At(int index) =>
-        index < 0 ? Free + index : Call->Function + index < Free ? Call->Function + index : null;
+        index < 0 ? Free + index
+        : Call->Function + index < Free ? Call->Function + index
+        : null;
 
     /// <summary>Pushes values with the C API, and checks that they are found where this type expects them.</summary>
     public static bool MatchesLibrary(LuaThread lua)
@@ -118,8 +120,17 @@ internal readonly unsafe struct LuaSlot
     public bool IsNativeClosure => _tag == ((int)LuaType.Function | 2 * Variant | Collectable);
 
     /// <summary>The address of a C function's code, or 0 for any other value.</summary>
-    public nint NativeCode => IsNativeClosure ? ((LuaClosure*)_object)->NativeCode
-        : _tag == ((int)LuaType.Function | Variant) ? (nint)_object : 0;
+    public nint NativeCode
+    {
+        get
+        {
+            if (IsNativeClosure)
+                return ((LuaClosure*)_object)->NativeCode;
+            if (_tag == ((int)LuaType.Function | Variant))
+                return (nint)_object;
+            return 0;
+        }
+    }
 
     public LuaType Type => (LuaType)(_tag & (Variant - 1));
 

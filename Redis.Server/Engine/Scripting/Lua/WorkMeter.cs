@@ -389,7 +389,9 @@ internal sealed unsafe class WorkMeter : IDisposable
     private nint Resize(nint block, nuint oldSize, nuint newSize)
     {
         long before = OwnerOf(block, oldSize);
-        long owner = before == OfState ? OfState : IsCompiling ? Uncounted : _owner;
+        long owner = before == OfState ? OfState
+            : IsCompiling ? Uncounted
+            : _owner;
         if (_owner > 0 && newSize > oldSize)
             OnGrowing(block, newSize);
         if (owner > 0 && !TryCount(block, newSize, (long)newSize - (before == owner ? (long)oldSize : 0)))

@@ -49,13 +49,15 @@ internal readonly record struct BitField(bool IsSigned, int Width)
 
         // For i64, the subtraction wraps around if the value is negative, so 'room' is ignored in that case. The
         // Underflows method makes the same checks for the minimum.
-        return value > Max || (Width != 64 && increment > room) || (value >= 0 && increment > 0 && increment > room);
+        bool isRoomExact = Width != 64 || (value >= 0 && increment > 0);
+        return value > Max || (isRoomExact && increment > room);
     }
 
     private bool Underflows(long value, long increment)
     {
         long room = unchecked(Min - value);
-        return value < Min || (Width != 64 && increment < room) || (value < 0 && increment < 0 && increment < room);
+        bool isRoomExact = Width != 64 || (value < 0 && increment < 0);
+        return value < Min || (isRoomExact && increment < room);
     }
 
     /// <summary>Keeps the low <see cref="Width"/> bits, and sign-extends them if the type is signed.</summary>

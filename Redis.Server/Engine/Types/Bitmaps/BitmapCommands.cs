@@ -76,12 +76,13 @@ internal static class BitmapCommands
         }
 
         // Parse "start end [BYTE|BIT]". Redis 7.0 does not validate the unit of a backwards range.
-        if (args.Count > 2 && !(context.TryInteger(args[2], out start) && context.TryInteger(args[3], out end)
-            && (args.Count == 4 || (context.Reply.UsesRedis70Format && IsBackwards(start, end))
-                || TryParseUnit(context, args[4], out isBits))))
-        {
+        bool hasRange = args.Count > 2;
+        if (hasRange && !(context.TryInteger(args[2], out start) && context.TryInteger(args[3], out end)))
             return;
-        }
+
+        bool skipsUnit = args.Count == 4 || (context.Reply.UsesRedis70Format && IsBackwards(start, end));
+        if (hasRange && !skipsUnit && !TryParseUnit(context, args[4], out isBits))
+            return;
 
         if (!context.TryReadString(args[1], out RedisValue value))
             return;
@@ -243,10 +244,11 @@ internal static class BitmapCommands
             return false;
         }
 
-        return args.Count < 4
-            || (context.TryInteger(args[3], out start)
-                && (args.Count < 6 || TryParseUnit(context, args[5], out _))
-                && (args.Count < 5 || context.TryInteger(args[4], out end)));
+        if (args.Count >= 4 && !context.TryInteger(args[3], out start))
+            return false;
+        if (args.Count >= 6 && !TryParseUnit(context, args[5], out _))
+            return false;
+        return args.Count < 5 || context.TryInteger(args[4], out end);
     }
 
     private static bool TryParseUnit(CommandContext context, ReadOnlySpan<byte> argument, out bool isBits)

@@ -107,9 +107,19 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
         return Median(low, middle, high);
     }
 
-    private int Median(int a, int b, int c) => Compare(a, b) < 0
-        ? Compare(b, c) < 0 ? b : Compare(a, c) < 0 ? c : a
-        : Compare(b, c) > 0 ? b : Compare(a, c) < 0 ? a : c;
+    private int Median(int a, int b, int c)
+    {
+        if (Compare(a, b) < 0)
+        {
+            if (Compare(b, c) < 0)
+                return b;
+            return Compare(a, c) < 0 ? c : a;
+        }
+
+        if (Compare(b, c) > 0)
+            return b;
+        return Compare(a, c) < 0 ? a : c;
+    }
 
     /// <summary>
     /// Swaps <paramref name="count"/> elements from <paramref name="start"/> on with those that end at

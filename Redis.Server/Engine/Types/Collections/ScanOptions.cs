@@ -59,8 +59,10 @@ internal readonly ref struct ScanOptions
             digits = digits[1..];
         // string2ull rejects a well-formed negative integer. Other texts with a minus sign, such as " -1", reach its
         // strtoull fallback, which negates them modulo 2^64.
-        bool isValid = isRedis70 ? text.IsEmpty || digits.Length > 0
-            : digits.Length > 0 && !(isInt64 && number < 0);
+        bool isBelowZero = isInt64 && number < 0;
+        bool isValid = isRedis70
+            ? text.IsEmpty || digits.Length > 0
+            : digits.Length > 0 && !isBelowZero;
         foreach (byte b in digits)
         {
             ulong digit = (ulong)(b - '0');

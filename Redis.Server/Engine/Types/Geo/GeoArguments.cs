@@ -127,5 +127,9 @@ internal static class GeoArguments
     }
 
     private static string FormatSixDecimals(double value)
-        => double.IsInfinity(value) ? (value > 0 ? "inf" : "-inf") : value.ToString("F6", CultureInfo.InvariantCulture);
+    {
+        if (double.IsInfinity(value))
+            return value > 0 ? "inf" : "-inf";
+        return value.ToString("F6", CultureInfo.InvariantCulture);
+    }
 }

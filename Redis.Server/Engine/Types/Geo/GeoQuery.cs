@@ -162,11 +162,10 @@ internal ref struct GeoQuery
             return 0;
         }
 
-        if (IsSearch && !(_isFromMember || _isFromPoint || _isCircle || _isBox) && following >= 1
-            && _context.Version >= GroupVersion.Redis88Details && Ascii.EqualsIgnoreCase(word, "bypolygon"u8))
-        {
+        bool hasCentreOrShape = _isFromMember || _isFromPoint || _isCircle || _isBox;
+        bool allowsPolygon = IsSearch && !hasCentreOrShape && _context.Version >= GroupVersion.Redis88Details;
+        if (allowsPolygon && following >= 1 && Ascii.EqualsIgnoreCase(word, "bypolygon"u8))
             return TryReadPolygon(at + 1);
-        }
 
         if (IsSearch && !_isFromPoint && following >= 1 && Ascii.EqualsIgnoreCase(word, "frommember"u8))
         {

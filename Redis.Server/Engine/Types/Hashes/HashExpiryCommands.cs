@@ -90,7 +90,10 @@ internal static class HashExpiryCommands
             bool exists = hash != null && hash.Contains(args[index], context.ExpiryCutoff);
             bool isCleared = exists && hash!.ClearExpiry(args[index]);
             isChanged |= context.Keyspace.AddChangedField(args[index], isCleared);
-            context.Reply.Integer(!exists ? NoField : isCleared ? Updated : NoExpiry);
+            context.Reply.Integer(
+                !exists ? NoField
+                : isCleared ? Updated
+                : NoExpiry);
         }
         if (isChanged)
             HashAccess.OnFieldsChanged(context, args[1], hash!, "hpersist"u8);

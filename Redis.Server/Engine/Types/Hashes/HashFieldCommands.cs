@@ -66,7 +66,9 @@ internal static class HashFieldCommands
             return;
 
         // The index of the FIELDS keyword, which is followed by numfields and the fields.
-        int fields = expires ? 4 : persists ? 3 : 2;
+        int fields = expires ? 4
+            : persists ? 3
+            : 2;
         if (!HashExpiryCommands.TryFields(context, args, fields))
             return;
         bool isChanged = false;

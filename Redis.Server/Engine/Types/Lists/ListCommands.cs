@@ -177,7 +177,9 @@ internal static class ListCommands
         }
         bool isForward = maxCount >= 0;
         // The number of matches still to remove: the absolute value of the count, or all for a count of 0.
-        ulong left = maxCount == 0 ? ulong.MaxValue : isForward ? (ulong)maxCount : 0 - (ulong)maxCount;
+        ulong left = maxCount == 0 ? ulong.MaxValue
+            : isForward ? (ulong)maxCount
+            : 0 - (ulong)maxCount;
         PackedElement element = PackedElement.FromText(args[3]);
         QuickListCursor cursor = list.At(isForward ? ListEnd.Head : ListEnd.Tail);
         long removed = 0;

@@ -65,7 +65,9 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
         int length = list?.Count ?? 0;
         long toScan = MaxLength == 0 ? length : Math.Min(MaxLength, length);
         long toSkip = Rank == long.MinValue ? 0 : Math.Abs(Rank) - 1; // 0 is what Redis 7.0's overflow gives
-        long wanted = Count is null ? 1 : Count == 0 ? long.MaxValue : Count.Value;
+        long wanted = Count ?? 1;
+        if (wanted == 0)
+            wanted = long.MaxValue;
         bool isForward = Rank > 0;
         int headerOffset = reply.BeginDeferred();
         int found = 0;

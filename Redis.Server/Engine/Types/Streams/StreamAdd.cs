@@ -148,7 +148,9 @@ internal static class StreamAdd
     private static bool TryId(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, out Given given)
     {
         id = default;
-        given = text is [(byte)'*'] ? Given.Nothing : text.EndsWith("-*"u8) ? Given.Milliseconds : Given.All;
+        given = text is [(byte)'*'] ? Given.Nothing
+            : text.EndsWith("-*"u8) ? Given.Milliseconds
+            : Given.All;
         return given switch
         {
             Given.Nothing => true,

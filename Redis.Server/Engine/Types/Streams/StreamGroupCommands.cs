@@ -36,12 +36,12 @@ internal static class StreamGroupCommands
 
     private static void Create(CommandContext context, CommandArgs args)
     {
-        if (!TryOptions(context, args, mayMakeStream: true, out bool makesStream, out long entriesRead)
-            || !context.TryWrite(args[2], out StreamValue? stream)
-            || (stream is null && !makesStream && !FailMissingKey(context)))
-        {
+        if (!TryOptions(context, args, mayMakeStream: true, out bool makesStream, out long entriesRead))
             return;
-        }
+        if (!context.TryWrite(args[2], out StreamValue? stream))
+            return;
+        if (stream is null && !makesStream && !FailMissingKey(context))
+            return;
 
         if (args.Count > 8)
         {

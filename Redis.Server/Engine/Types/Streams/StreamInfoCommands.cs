@@ -68,8 +68,8 @@ internal static class StreamInfoCommands
             return;
         long count = DefaultCount;
         bool isFull = args.Count > 3;
-        if (isFull &&
-            (args.Count is not (4 or 6) || !args.Is(3, "full"u8) || (args.Count == 6 && !args.Is(4, "count"u8))))
+        bool hasValidTail = args.Count == 4 || (args.Count == 6 && args.Is(4, "count"u8));
+        if (isFull && !(hasValidTail && args.Is(3, "full"u8)))
         {
             context.Reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1],
                 "'. Try XINFO HELP."u8);
@@ -97,8 +97,13 @@ internal static class StreamInfoCommands
         if (isFull)
         {
             // COUNT 0 means all, and a negative COUNT means the default.
-            WriteContents(context, stream, count < 0 ? DefaultCount : count == 0 ? long.MaxValue : count,
-                includesNewFields);
+            long limit = count switch
+            {
+                < 0 => DefaultCount,
+                0 => long.MaxValue,
+                _ => count,
+            };
+            WriteContents(context, stream, limit, includesNewFields);
             return;
         }
 

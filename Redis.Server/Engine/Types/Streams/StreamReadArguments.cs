@@ -179,7 +179,9 @@ internal readonly struct StreamReadArguments
                 break;
 
             // Skip the option and its values: GROUP has two, NOACK has none, and the others have one.
-            step = args.Is(i, "group"u8) ? 3 : args.Is(i, "noack"u8) ? 1 : 2;
+            step = args.Is(i, "group"u8) ? 3
+                : args.Is(i, "noack"u8) ? 1
+                : 2;
         }
 
         return 0;

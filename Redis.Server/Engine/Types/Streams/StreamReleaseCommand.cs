@@ -61,10 +61,10 @@ internal static class StreamReleaseCommand
 
     private static bool TryParse(CommandContext context, CommandArgs args, out Options options)
     {
-        options = new Options
-        {
-            Reason = args.Is(3, "silent"u8) ? Reason.Silent : args.Is(3, "fail"u8) ? Reason.Fail : Reason.Fatal,
-        };
+        Reason reason = args.Is(3, "silent"u8) ? Reason.Silent
+            : args.Is(3, "fail"u8) ? Reason.Fail
+            : Reason.Fatal;
+        options = new Options { Reason = reason };
         if (options.Reason == Reason.Fatal && !args.Is(3, "fatal"u8))
         {
             context.Reply.Error("ERR mode must be SILENT, FAIL, or FATAL"u8);

@@ -73,7 +73,14 @@ internal struct StreamTrimArguments
         }
 
         // 0 means no limit. Only an approximate trim without LIMIT gets the default.
-        long limit = ignoresLimit ? 0 : _hasLimit || !_isApproximate ? _limit : DefaultLimit(context.Options);
+        long limit;
+        if (ignoresLimit)
+            limit = 0;
+        else if (_hasLimit || !_isApproximate)
+            limit = _limit;
+        else
+            limit = DefaultLimit(context.Options);
+
         rule = (_isById ? StreamTrim.ById(_minId, _isApproximate, limit)
             : StreamTrim.ByLength(_length, _isApproximate, limit)) with
         { References = _references };

@@ -98,7 +98,10 @@ internal static class IncrementCommand
             return;
         }
 
-        result = isBelow ? lowest : isAbove ? highest : result;
+        if (isBelow)
+            result = lowest;
+        else if (isAbove)
+            result = highest;
         if (!LongDouble.TryAdd(result, value.Negated, out LongDouble applied))
         {
             context.Reply.Error("ERR applied increment would be Infinity"u8);

@@ -64,11 +64,13 @@ internal ref struct IncrementOptions
     {
         lowest = long.MinValue;
         highest = long.MaxValue;
-        return (!_hasLowest || context.TryInteger(_lowest, long.MinValue, long.MaxValue, out lowest,
-                "ERR LBOUND is not an integer or out of range"u8))
-            && (!_hasHighest || context.TryInteger(_highest, long.MinValue, long.MaxValue, out highest,
-                "ERR UBOUND is not an integer or out of range"u8))
-            && AreInOrder(context, lowest <= highest);
+        ReadOnlySpan<byte> lowestError = "ERR LBOUND is not an integer or out of range"u8;
+        ReadOnlySpan<byte> highestError = "ERR UBOUND is not an integer or out of range"u8;
+        if (_hasLowest && !context.TryInteger(_lowest, long.MinValue, long.MaxValue, out lowest, lowestError))
+            return false;
+        if (_hasHighest && !context.TryInteger(_highest, long.MinValue, long.MaxValue, out highest, highestError))
+            return false;
+        return AreInOrder(context, lowest <= highest);
     }
 
     /// <summary>Parses LBOUND and UBOUND as floats. Returns false after replying with an error.</summary>
@@ -76,9 +78,11 @@ internal ref struct IncrementOptions
     {
         lowest = LongDouble.MaxValue.Negated;
         highest = LongDouble.MaxValue;
-        return (!_hasLowest || TryFloat(context, _lowest, out lowest, "ERR LBOUND is not a valid float"u8))
-            && (!_hasHighest || TryFloat(context, _highest, out highest, "ERR UBOUND is not a valid float"u8))
-            && AreInOrder(context, lowest.CompareTo(highest) <= 0);
+        if (_hasLowest && !TryFloat(context, _lowest, out lowest, "ERR LBOUND is not a valid float"u8))
+            return false;
+        if (_hasHighest && !TryFloat(context, _highest, out highest, "ERR UBOUND is not a valid float"u8))
+            return false;
+        return AreInOrder(context, lowest.CompareTo(highest) <= 0);
     }
 
     /// <summary>Computes the absolute expiry, if one was given. Returns false after replying with an error.</summary>
@@ -153,7 +157,8 @@ internal ref struct IncrementOptions
 
         bool isSeconds = args.Is(i, "ex"u8) || args.Is(i, "exat"u8);
         bool isAbsolute = args.Is(i, "exat"u8) || args.Is(i, "pxat"u8);
-        if (HasExpiry || Persists || !(isSeconds || isAbsolute || args.Is(i, "px"u8)))
+        bool isExpiry = isSeconds || isAbsolute || args.Is(i, "px"u8);
+        if (HasExpiry || Persists || !isExpiry)
             return false;
         _expiry = new ExpiryArgument
         {

@@ -101,12 +101,12 @@ internal ref struct SetOptions
     /// </summary>
     private bool TryCondition(CommandArgs args, int i)
     {
-        if (_caller != CallKind.SetIf || IfAbsent || IfPresent
-            || !ValueCondition.TryParse(args[i], args[i + 1], out ValueCondition condition)
-            || (Condition.Kind != ComparisonKind.None && Condition.Kind != condition.Kind))
-        {
+        if (_caller != CallKind.SetIf || IfAbsent || IfPresent)
             return false;
-        }
+        if (!ValueCondition.TryParse(args[i], args[i + 1], out ValueCondition condition))
+            return false;
+        if (Condition.Kind != ComparisonKind.None && Condition.Kind != condition.Kind)
+            return false;
 
         Condition = condition;
         return true;
@@ -116,7 +116,8 @@ internal ref struct SetOptions
     {
         bool isSeconds = args.Is(i, "ex"u8) || args.Is(i, "exat"u8);
         bool isAbsolute = args.Is(i, "exat"u8) || args.Is(i, "pxat"u8);
-        if (KeepExpiry || Persist || !(isSeconds || isAbsolute || args.Is(i, "px"u8)))
+        bool isExpiry = isSeconds || isAbsolute || args.Is(i, "px"u8);
+        if (KeepExpiry || Persist || !isExpiry)
             return false;
         // As in Redis, the same option may be repeated, and the last one wins.
         if (Expiry.IsSpecified && (Expiry.IsSeconds != isSeconds || Expiry.IsAbsolute != isAbsolute))

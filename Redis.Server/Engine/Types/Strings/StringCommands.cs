@@ -287,7 +287,8 @@ internal static class StringCommands
             compares |= i + 1 < args.Count && ValueCondition.TryParse(args[i], args[i + 1], out _);
         }
 
-        return KeyFlags.Update
-            | (reads ? KeyFlags.ReadWrite | KeyFlags.Access : compares ? KeyFlags.ReadWrite : KeyFlags.Overwrite);
+        if (reads)
+            return KeyFlags.Update | KeyFlags.ReadWrite | KeyFlags.Access;
+        return KeyFlags.Update | (compares ? KeyFlags.ReadWrite : KeyFlags.Overwrite);
     }
 }

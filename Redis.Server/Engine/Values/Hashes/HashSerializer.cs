@@ -11,7 +11,8 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
 
     protected override RdbType TypeOf(HashValue value, RdbDialect dialect) =>
         dialect.HasFieldExpiries && value.Expiry is not null ? RdbType.HashMetadata
-        : value.Packed != null ? RdbType.HashListPack : RdbType.Hash;
+        : value.Packed != null ? RdbType.HashListPack
+        : RdbType.Hash;
 
     /// <summary>
     /// Writes a listpack at once and returns null. Otherwise returns an enumeration that writes one field per step.

@@ -38,7 +38,10 @@ internal sealed class HashValue : RedisObject
 
     public override ValueSerializer Serializer => HashSerializer.Instance;
 
-    public override string Encoding => !IsListPack ? "hashtable" : _expiry == null ? "listpack" : "listpackex";
+    public override string Encoding =>
+        !IsListPack ? "hashtable"
+        : _expiry == null ? "listpack"
+        : "listpackex";
 
     public override int Count => _table?.Count ?? _pack.Count / 2;
 
@@ -315,10 +318,14 @@ internal sealed class HashValue : RedisObject
     /// Returns the bytes with which a small hash is stored inline in its key's record, without a heap object. Returns
     /// the default value for a real hash table, or if a field has an expiry.
     /// </summary>
-    public override PackedValue Pack() =>
-        _table != null || _expiry != null ? default
-        : IsFlat ? new PackedValue(RecordKind.FlatHash, _pack.Bytes) { Prefix = FlatPrefix }
-        : new PackedValue(RecordKind.Hash, _pack.Bytes);
+    public override PackedValue Pack()
+    {
+        if (_table != null || _expiry != null)
+            return default;
+        if (IsFlat)
+            return new PackedValue(RecordKind.FlatHash, _pack.Bytes) { Prefix = FlatPrefix };
+        return new PackedValue(RecordKind.Hash, _pack.Bytes);
+    }
 
     /// <summary>Copies the listpack out of the key's record, which it has outgrown.</summary>
     public override void DetachFromRecord() => _pack.Detach();

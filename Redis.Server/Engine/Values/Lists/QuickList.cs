@@ -244,9 +244,12 @@ internal sealed class QuickList : RedisObject
         _count--;
         if (isForward)
         {
-            following = position != ListPack.None
-                ? new QuickListCursor(node, at.Index, position)
-                : node.Next == null ? default : new QuickListCursor(node.Next, 0, node.Next.Pack.First);
+            if (position != ListPack.None)
+                following = new QuickListCursor(node, at.Index, position);
+            else if (node.Next == null)
+                following = default;
+            else
+                following = new QuickListCursor(node.Next, 0, node.Next.Pack.First);
         }
         if (node.Count == 0)
             Unlink(node);
@@ -287,7 +290,8 @@ internal sealed class QuickList : RedisObject
     {
         QuickListNode? home = isPlain ? null
             : QuickListNode.AllowsInsert(front, _fill, text.Length) ? front
-            : QuickListNode.AllowsInsert(back, _fill, text.Length) ? back : null;
+            : QuickListNode.AllowsInsert(back, _fill, text.Length) ? back
+            : null;
         if (home == null)
         {
             home = new QuickListNode(ListPack.Create(), 0) { IsPlain = isPlain };

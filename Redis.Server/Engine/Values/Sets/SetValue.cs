@@ -26,10 +26,14 @@ internal sealed class SetValue : RedisObject
     /// <param name="first">The first member to be added.</param>
     /// <param name="options">The encoding thresholds.</param>
     /// <param name="members">The number of members about to be added, or 0 if they are added one by one.</param>
-    public static SetValue CreateFor(ReadOnlySpan<byte> first, DataOptions options, int members = 1) =>
-        Numbers.TryParseInteger(first, out _) && members <= options.SetMaxIntsetEntries ? CreateIntegers()
-        : members <= options.SetMaxListpackEntries ? FromMembers(ListPack.Create())
-        : CreateTable();
+    public static SetValue CreateFor(ReadOnlySpan<byte> first, DataOptions options, int members = 1)
+    {
+        if (Numbers.TryParseInteger(first, out _) && members <= options.SetMaxIntsetEntries)
+            return CreateIntegers();
+        if (members <= options.SetMaxListpackEntries)
+            return FromMembers(ListPack.Create());
+        return CreateTable();
+    }
 
     /// <summary>An empty table.</summary>
     public static SetValue CreateTable() => new() { _table = new ElementTable<byte>() };
@@ -47,7 +51,10 @@ internal sealed class SetValue : RedisObject
 
     public override ValueSerializer Serializer => SetSerializer.Instance;
 
-    public override string Encoding => HasIntegers ? "intset" : IsPacked ? "listpack" : "hashtable";
+    public override string Encoding =>
+        HasIntegers ? "intset"
+        : IsPacked ? "listpack"
+        : "hashtable";
 
     public override int Count => _table?.Count ?? (_isPacked ? _members.Count : _integers.Count);
 
@@ -76,10 +83,14 @@ internal sealed class SetValue : RedisObject
         : _isPacked ? _members[index]
         : new PackedElement(_integers[index]);
 
-    public bool Contains(ReadOnlySpan<byte> member) =>
-        _table != null ? _table.Contains(member)
-        : _isPacked ? _members.Contains(member)
-        : Numbers.TryParseInteger(member, out long integer) && _integers.Contains(integer);
+    public bool Contains(ReadOnlySpan<byte> member)
+    {
+        if (_table != null)
+            return _table.Contains(member);
+        if (_isPacked)
+            return _members.Contains(member);
+        return Numbers.TryParseInteger(member, out long integer) && _integers.Contains(integer);
+    }
 
     /// <summary>Whether the set contains an element, typically one taken from another set.</summary>
     public bool Contains(PackedElement member)

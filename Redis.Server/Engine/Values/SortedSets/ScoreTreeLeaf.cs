@@ -45,7 +45,14 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         // "kept" is the number of entries that stay in this leaf, normally half. But sets are often filled in order,
         // which would leave every leaf half empty. So an insert at either end of the tree keeps all old entries
         // together in one full leaf, and the new entry gets a leaf of its own.
-        int kept = at == MaxEntries && Next == null ? MaxEntries : at == 0 && Previous == null ? 0 : MaxEntries / 2;
+        int kept;
+        if (at == MaxEntries && Next == null)
+            kept = MaxEntries;
+        else if (at == 0 && Previous == null)
+            kept = 0;
+        else
+            kept = MaxEntries / 2;
+
         Next = right;
         MoveToRight(right, MaxEntries - kept);
         if (at > kept || kept == MaxEntries)

@@ -93,8 +93,14 @@ internal struct SortedSetPack
         return position;
     }
 
-    private static double ReadScore(PackedElement score) =>
-        score.IsInteger ? score.Integer : Numbers.TryParseDouble(score.Text, out double value) ? value : 0;
+    private static double ReadScore(PackedElement score)
+    {
+        if (score.IsInteger)
+            return score.Integer;
+        if (Numbers.TryParseDouble(score.Text, out double value))
+            return value;
+        return 0;
+    }
 
     /// <summary>Whether a score is kept as an integer.</summary>
     public static bool IsStoredAsInteger(double score)

@@ -136,10 +136,14 @@ internal sealed class SortedSetValue : RedisObject
     public RankRange Within(ScoreRange range) => range.IsEmpty ? RankRange.Empty : Within(range.Start, range.End);
 
     /// <summary>With unequal scores the result is unspecified, as in Redis, but all replicas must agree.</summary>
-    public RankRange Within(LexRange range) => range.IsEmpty ? RankRange.Empty
-        : range.SearchesByRank && _table is { Count: > 0, Order: var tree } && Seek(0).Score != Seek(Count - 1).Score
-            ? RankRange.Between(tree.SearchByRank(range.Start), tree.SearchByRank(range.End))
-            : Within(range.Start, range.End);
+    public RankRange Within(LexRange range)
+    {
+        if (range.IsEmpty)
+            return RankRange.Empty;
+        if (range.SearchesByRank && _table is { Count: > 0, Order: var tree } && Seek(0).Score != Seek(Count - 1).Score)
+            return RankRange.Between(tree.SearchByRank(range.Start), tree.SearchByRank(range.End));
+        return Within(range.Start, range.End);
+    }
 
     /// <summary>Returns a cursor at the member with the given rank.</summary>
     public SortedSetCursor Seek(int rank) => _table == null

@@ -81,9 +81,13 @@ internal sealed class IdTable<T>
     public IdPosition Seek(StreamId id)
     {
         int page = FindPage(id);
-        int index = page < _first ? 0 : _pages[page].Find(id);
-        return page < _first ? First
-            : index < _pages[page].Count ? new IdPosition(page, index) : new IdPosition(page + 1, 0);
+        if (page < _first)
+            return First;
+
+        int index = _pages[page].Find(id);
+        if (index < _pages[page].Count)
+            return new IdPosition(page, index);
+        return new IdPosition(page + 1, 0);
     }
 
     /// <summary>
@@ -100,10 +104,14 @@ internal sealed class IdTable<T>
         place.Index + 1 < _pages[place.Page].Count
             ? place with { Index = place.Index + 1 } : new IdPosition(place.Page + 1, 0);
 
-    public IdPosition Previous(IdPosition place) =>
-        place.Index > 0 ? place with { Index = place.Index - 1 }
-        : place.Page > _first ? new IdPosition(place.Page - 1, _pages[place.Page - 1].Count - 1)
-        : new IdPosition(_first - 1, 0);
+    public IdPosition Previous(IdPosition place)
+    {
+        if (place.Index > 0)
+            return place with { Index = place.Index - 1 };
+        if (place.Page > _first)
+            return new IdPosition(place.Page - 1, _pages[place.Page - 1].Count - 1);
+        return new IdPosition(_first - 1, 0);
+    }
 
     public bool TryFind(StreamId id, out IdPosition place)
     {

@@ -88,7 +88,9 @@ internal ref struct StreamCursor
     {
         while (true)
         {
-            int entryAt = _isLoaded ? _isReverse ? PreviousEntryPosition() : NextEntryPosition() : ListPack.None;
+            int entryAt = ListPack.None;
+            if (_isLoaded)
+                entryAt = _isReverse ? PreviousEntryPosition() : NextEntryPosition();
             if (entryAt == ListPack.None)
             {
                 if (!LoadNode())

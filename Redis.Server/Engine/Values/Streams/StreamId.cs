@@ -36,7 +36,10 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
         return isRead;
     }
 
-    public int CompareTo(StreamId other) => this < other ? -1 : other < this ? 1 : 0;
+    public int CompareTo(StreamId other) =>
+        this < other ? -1
+        : other < this ? 1
+        : 0;
 
     /// <summary>Gets the next id. Returns false at the maximum.</summary>
     public bool TryNext(out StreamId next)

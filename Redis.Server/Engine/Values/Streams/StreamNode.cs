@@ -163,12 +163,12 @@ internal struct StreamNode
     public static bool IsValid(ListPack pack)
     {
         int at = pack.First;
-        if (!TryNumber(pack, ref at, out long entries) || !TryNumber(pack, ref at, out long deleted)
-            || !TryNumber(pack, ref at, out long fields) || fields < 0 || !TrySkip(pack, ref at, fields)
-            || !TryNumber(pack, ref at, out long end) || end != 0 || at == ListPack.None)
-        {
+        if (!TryNumber(pack, ref at, out long entries) || !TryNumber(pack, ref at, out long deleted))
             return false;
-        }
+        if (!TryNumber(pack, ref at, out long fields) || fields < 0 || !TrySkip(pack, ref at, fields))
+            return false;
+        if (!TryNumber(pack, ref at, out long end) || end != 0 || at == ListPack.None)
+            return false;
 
         while (at != ListPack.None)
         {

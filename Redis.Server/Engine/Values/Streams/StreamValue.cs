@@ -271,9 +271,11 @@ internal sealed class StreamValue : RedisObject
             return EntriesAdded;
         // If no entry was deleted from the middle, the count is also known for the first entry's id and all lower ids.
         bool hasNoGaps = MaxDeletedId == StreamId.Min || MaxDeletedId < FirstId;
-        return id > LastId || !hasNoGaps || id > FirstId ? StreamGroup.UnknownCount
-            : id == FirstId ? EntriesAdded - _count + 1
-            : EntriesAdded - _count;
+        if (id > LastId || !hasNoGaps || id > FirstId)
+            return StreamGroup.UnknownCount;
+        if (id == FirstId)
+            return EntriesAdded - _count + 1;
+        return EntriesAdded - _count;
     }
 
     /// <summary>
