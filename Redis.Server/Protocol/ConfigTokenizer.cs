@@ -17,9 +17,12 @@ internal static class ConfigTokenizer
     /// "rename-command", only a # that stands alone starts a comment.
     /// </summary>
     public static List<string>? SplitLine(string line) => Split(line, static (words, rest) =>
-        words.Count > 1 && rest[0] == '#'
-            && (rest.Length == 1 || char.IsWhiteSpace(rest[1])
-                || words[0].ToLowerInvariant() is not ("user" or "rename-command")));
+    {
+        if (words.Count <= 1 || rest[0] != '#')
+            return false;
+        bool standsAlone = rest.Length == 1 || char.IsWhiteSpace(rest[1]);
+        return standsAlone || words[0].ToLowerInvariant() is not ("user" or "rename-command");
+    });
 
     private static List<string>? Split(string line, Func<List<string>, string, bool> isEnd)
     {

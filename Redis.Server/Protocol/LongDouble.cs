@@ -153,7 +153,8 @@ internal readonly struct LongDouble
             if (!(radix == 16 ? char.IsAsciiHexDigit(c) : char.IsAsciiDigit(c)))
                 break;
             digits[digitCount++] = c;
-            power -= seenPoint ? (radix == 16 ? 4 : 1) : 0;
+            if (seenPoint)
+                power -= radix == 16 ? 4 : 1;
         }
 
         if (digitCount == 1)

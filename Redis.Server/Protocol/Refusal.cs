@@ -123,8 +123,11 @@ internal sealed class Refusal
     {
         Refusal? kind = Parse(reply);
         bool isAmbiguous = kind == Overloaded || kind == InDoubt;
-        return !isAmbiguous || reply.StartsWith(kind!.Reply) || reply.StartsWith(NoQuorum.Reply)
-            || reply.StartsWith(NoReply.Reply) ? kind : null;
+        if (!isAmbiguous)
+            return kind;
+        bool isKnownText =
+            reply.StartsWith(kind!.Reply) || reply.StartsWith(NoQuorum.Reply) || reply.StartsWith(NoReply.Reply);
+        return isKnownText ? kind : null;
     }
 
     public bool Has(RefusalTraits traits) => (_traits & traits) == traits;

@@ -37,8 +37,9 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
 
         // Requests finish fastest under the present leader, but a slow client must not hold up the transfer. A removed
         // node commits nothing, and uses this time for the requests that it has relayed to other groups.
-        bool isDrained = await clients.StopAsync(() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout
-            && (CanCommit || (host.Ended.IsCompleted && host.Hooks.Topology is not null))).ConfigureAwait(false);
+        bool HasTime() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout;
+        bool CanFinishRequests() => CanCommit || (host.Ended.IsCompleted && host.Hooks.Topology is not null);
+        bool isDrained = await clients.StopAsync(() => HasTime() && CanFinishRequests()).ConfigureAwait(false);
 
         // The port stays open so long, because a load balancer may cut all connections when its check fails.
         if (isDrained)

@@ -39,10 +39,12 @@ internal sealed class CoreOptions(ServerOptions options)
     /// because every voter refuses to elect another leader for one election timeout after it has heard from the current
     /// leader. So neither the lease mode nor that timeout may change while the node runs.
     /// </summary>
-    public string? CheckLease(IReadOnlyList<Option> changed) =>
-        (options.Raft.QuorumReads == QuorumReads.Lease) != _leaseReads
-            ? "lease can only be chosen, and given up, when all nodes start"
-        : _leaseReads && changed.Any(option => option.Name == "raft.election-timeout")
-            ? "the election timeout stands still with lease reads"
-        : null;
+    public string? CheckLease(IReadOnlyList<Option> changed)
+    {
+        if ((options.Raft.QuorumReads == QuorumReads.Lease) != _leaseReads)
+            return "lease can only be chosen, and given up, when all nodes start";
+        if (_leaseReads && changed.Any(option => option.Name == "raft.election-timeout"))
+            return "the election timeout stands still with lease reads";
+        return null;
+    }
 }

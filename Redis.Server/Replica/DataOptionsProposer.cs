@@ -59,9 +59,13 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     /// On a leader that does not share its option table: proposes its options, and calls back once they are in force.
     /// Returns false, without calling back, if they already are, or cannot be proposed.
     /// </summary>
-    public bool ProposeAsLeader(Action done) =>
-        consensus.ApplyLoop.LastApplied.Term == consensus.State.Term && !IsStale() && Wanted is var wanted
-        && wanted != context.Options && consensus.ProposeAsLeader(EntryOf(wanted), _ => done());
+    public bool ProposeAsLeader(Action done)
+    {
+        if (consensus.ApplyLoop.LastApplied.Term != consensus.State.Term || IsStale())
+            return false;
+        DataOptions wanted = Wanted;
+        return wanted != context.Options && consensus.ProposeAsLeader(EntryOf(wanted), _ => done());
+    }
 
     private static byte[] EntryOf(DataOptions values) => [EntryPayload.Options, .. DataOptionsCodec.Encode(values)];
 

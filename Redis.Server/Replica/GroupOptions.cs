@@ -56,8 +56,15 @@ internal sealed class GroupOptions
     public MemberOrigin Origin { get; set; } = MemberOrigin.Restarted;
 
     /// <summary>Whether <see cref="ProposeIfDue"/> has something to propose. Thread-safe.</summary>
-    public bool IsDue => _next is var next
-        && ((Leads ? next.IsDueAsLeader : next.IsDueAsFollower) || next.Version != _context.Version) && CanPropose;
+    public bool IsDue
+    {
+        get
+        {
+            OptionAnnouncement next = _next;
+            bool isDueInRole = Leads ? next.IsDueAsLeader : next.IsDueAsFollower;
+            return (isDueInRole || next.Version != _context.Version) && CanPropose;
+        }
+    }
 
     private bool Leads => _consensus.State.Role == RaftRole.Leader;
 
@@ -145,9 +152,11 @@ internal sealed class GroupOptions
     private int ChooseDatabases()
     {
         int own = _options.Data.Databases, present = _context.Options.Databases;
-        return _next.Group.EditedDatabases is > 0 and int edited ? edited
-            : own == present || Origin == MemberOrigin.Founded || !IsShared ? own
-            : GroupDatabases.Choose(own, present, _context.Version);
+        if (_next.Group.EditedDatabases is > 0 and int edited)
+            return edited;
+        if (own == present || Origin == MemberOrigin.Founded || !IsShared)
+            return own;
+        return GroupDatabases.Choose(own, present, _context.Version);
     }
 
     private bool Propose(Action<bool> done)

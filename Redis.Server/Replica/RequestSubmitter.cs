@@ -145,9 +145,10 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         // the client's earlier requests, instead of being refused with LOADING.
         bool isUp = nodeStatus.State == NodeState.Up
             || (nodeStatus is { HasStarted: true, Held: null } && pause.IsActive);
-        return isUp
-            && (server.Leader != 0 || replica.ExpectsLeader || WaitsForLeader(queue))
-            && (group.ForwardsRequests || (group.SupportsProposalIds && OnlyPublishes(queue)));
+        if (!isUp)
+            return false;
+        bool mayReachLeader = server.Leader != 0 || replica.ExpectsLeader || WaitsForLeader(queue);
+        return mayReachLeader && (group.ForwardsRequests || (group.SupportsProposalIds && OnlyPublishes(queue)));
     }
 
     /// <summary>Whether a batch is queued although no leader is expected. Its plain requests then fail soon.</summary>
@@ -180,12 +181,15 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     }
 
     /// <summary>Whether the operator has waived linearizability for this read.</summary>
-    private bool MayReadStale(RequestQueue queue, RaftServer server) =>
-        (server.Role == RaftRole.Leader ? options.QuorumReads == QuorumReads.No
-            : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale)
+    private bool MayReadStale(RequestQueue queue, RaftServer server)
+    {
+        bool isAllowed = server.Role == RaftRole.Leader
+            ? options.QuorumReads == QuorumReads.No
+            : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale;
+
         // Followers may have committed ahead of this leader just before raft.quorum-reads became no.
-        && applyLoop.AppliedIndex >= server.AnnouncedIndex
-        && group.HasAppliedRecoveredLog(server);
+        return isAllowed && applyLoop.AppliedIndex >= server.AnnouncedIndex && group.HasAppliedRecoveredLog(server);
+    }
 
     private static void AcceptStaleRead(ClientRequest read, RaftServer server)
     {
@@ -234,7 +238,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         bool isAborted = run.First.Watches is { AbortsExec: true };
         Refusal? refusal = isAborted ? null
             : !run.Queue.Lifecycle.MayPropose ? Refusal.NoLeader
-            : backpressure.IsOverdue ? Refusal.Overloaded : null;
+            : backpressure.IsOverdue ? Refusal.Overloaded
+            : null;
 
         // ForwardingRules checks the capacity for a forwarded write when the leader appends it.
         byte[]? reply = isAborted ? run.Queue.NullReply : refusal?.Reply ?? (forwards ? null : capacity.RefusalOf(run));

@@ -80,11 +80,14 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
             // If the file is undamaged, this release cannot read its format. An imported file is then reported as
             // unsupported. A snapshot of this cluster is reported as written by a newer release.
-            throw mayImport && fields is null
-                ? isUndamaged ? SnapshotRefusedException.ForUnsupported(store.Path, exception)
-                    : SnapshotRefusedException.ForDamagedCopy(store.Path, exception)
-                : isUndamaged ? SnapshotRefusedException.ForNewerVersion(store.Path, exception)
-                    : new SnapshotDamagedException(store.Path, exception);
+            bool isImport = mayImport && fields is null;
+            if (isImport && isUndamaged)
+                throw SnapshotRefusedException.ForUnsupported(store.Path, exception);
+            if (isImport)
+                throw SnapshotRefusedException.ForDamagedCopy(store.Path, exception);
+            if (isUndamaged)
+                throw SnapshotRefusedException.ForNewerVersion(store.Path, exception);
+            throw new SnapshotDamagedException(store.Path, exception);
         }
     }
 

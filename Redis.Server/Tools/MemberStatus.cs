@@ -28,12 +28,21 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     public static MemberStatus Create(RaftMember member, string clusterId, RaftInfo? answer, string refusal)
     {
         long id = long.Parse(member.Id, CultureInfo.InvariantCulture);
-        string failure = answer is null ? (refusal.Length > 0 ? refusal : "no answer")
-            : answer.Field("raft_dbid") is var cluster && cluster.Length == 0 ? "a node without a cluster answers there"
-            : cluster != clusterId ? $"a node of another cluster, {cluster}, answers there"
-            : answer.NodeId != id ? $"node {answer.NodeId} answers there"
-            : "";
+        string failure = FailureOf(id, clusterId, answer, refusal);
         return new MemberStatus(id, member.Address, member.IsVoting, failure.Length == 0 ? answer : null, failure);
+    }
+
+    private static string FailureOf(long id, string clusterId, RaftInfo? answer, string refusal)
+    {
+        if (answer is null)
+            return refusal.Length > 0 ? refusal : "no answer";
+
+        string cluster = answer.Field("raft_dbid");
+        if (cluster.Length == 0)
+            return "a node without a cluster answers there";
+        if (cluster != clusterId)
+            return $"a node of another cluster, {cluster}, answers there";
+        return answer.NodeId != id ? $"node {answer.NodeId} answers there" : "";
     }
 
     /// <summary>
@@ -48,7 +57,8 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
             return $"{Id,-5} {Address.PadRight(width)} {Failure}";
 
         string role = Info.IsLeader && !isCurrentLeader ? "deposed" // another node leads in a later term
-            : Info.IsLearner ? "learner" : Info.Role;
+            : Info.IsLearner ? "learner"
+            : Info.Role;
         return $"{Id,-5} {Address.PadRight(width)} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
             + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "
             + $"{InfoText.HumanBytes(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "

@@ -77,8 +77,11 @@ internal sealed class RaftInfo
         {
             using RespClient connection = access.Connect(host, port, timeout);
             RespReply reply = connection.Call("INFO", "raft");
-            return reply.IsError ? throw new NodeRefusalException($"{host}:{port}", reply.Text)
-                : new RaftInfo(reply.Text) is { State.Length: > 0 } info ? info : null;
+            if (reply.IsError)
+                throw new NodeRefusalException($"{host}:{port}", reply.Text);
+            if (new RaftInfo(reply.Text) is { State.Length: > 0 } info)
+                return info;
+            return null;
         }
         catch (NodeRefusalException e)
         {

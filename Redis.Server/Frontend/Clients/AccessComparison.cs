@@ -50,12 +50,12 @@ internal sealed class AccessComparison(
         // Nothing is refused in three cases: (1) the leader is no stricter than this node; (2) this node itself
         // requires a password, either for the default user or for the client's user; (3) the client's user is
         // replicated through the log, and is therefore the same on all nodes.
-        if (_stricterPeers is not { } peers || !peers.TryGetValue(group.State.Leader, out AuthConfigSummary? leader)
-            || !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword
-            || (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _)))
-        {
+        if (_stricterPeers is not { } peers || !peers.TryGetValue(group.State.Leader, out AuthConfigSummary? leader))
             return null;
-        }
+        if (!users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword)
+            return null;
+        if (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _))
+            return null;
 
         if (login.Password.Length == 0 || login.User != users.Default)
             return Refusal.Final(RemoteLogin.NoPassword(UserDirectory.DefaultName));
@@ -137,12 +137,22 @@ internal sealed class AccessComparison(
         nodeStatus.AccessWarning = lasting.Count == 0 ? "" : $"{string.Join("; ", lasting.Values)}. {Advice}";
     }
 
-    private static string DifferenceOf(Raft.Core.Member member, AuthConfigSummary other, AuthConfigSummary own) =>
-        !other.RequiresPassword && own.RequiresPassword
-            ? $"Node {member.Id} at {member.Address} asks clients for no password, but this node does: the data is open to everybody there"
-        : other.RequiresPassword && !own.RequiresPassword
-            ? $"This node asks clients for no password, but node {member.Id} at {member.Address} does: the data is open to everybody here"
-        : $"Node {member.Id} at {member.Address} has other users or passwords for clients than this node";
+    private static string DifferenceOf(Raft.Core.Member member, AuthConfigSummary other, AuthConfigSummary own)
+    {
+        if (!other.RequiresPassword && own.RequiresPassword)
+        {
+            return $"Node {member.Id} at {member.Address} asks clients for no password, but this node does: "
+                + "the data is open to everybody there";
+        }
+
+        if (other.RequiresPassword && !own.RequiresPassword)
+        {
+            return $"This node asks clients for no password, but node {member.Id} at {member.Address} does: "
+                + "the data is open to everybody here";
+        }
+
+        return $"Node {member.Id} at {member.Address} has other users or passwords for clients than this node";
+    }
 
     /// <summary>What another node requires of clients; null if it does not answer.</summary>
     private async Task<RespReply?> QueryAsync(Raft.Core.Member member)

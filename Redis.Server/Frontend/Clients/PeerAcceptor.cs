@@ -83,7 +83,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
         string clusterId = Encoding.Latin1.GetString(args[2]);
         PeerPurpose purpose = args.Count <= 6 ? PeerPurpose.Raft
-            : args.Is(6, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
+            : args.Is(6, "lane"u8) ? PeerPurpose.Lane
+            : PeerPurpose.Proxy;
         refusal = PeerHandshake.VersionRefusal(version, PeerHandshake.RequiredOf((int)from, purpose, group.Version))
             ?? FindRefusal(args, client, clusterId, (int)from, to) ?? "";
         if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
@@ -146,10 +147,14 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         }
     }
 
-    private ClientLogin? UnverifiedLoginOf(ClientConnection client) =>
-        users.AreReplicated(nodeStatus) && client.Session.Login is { Password.Length: > 0 } login
-        && (options.PeerCredentials is not { } own
-            || login.Password != AclPassword.Hash(ByteText.Encode(own.Password))) ? login : null;
+    private ClientLogin? UnverifiedLoginOf(ClientConnection client)
+    {
+        if (!users.AreReplicated(nodeStatus) || client.Session.Login is not { Password.Length: > 0 } login)
+            return null;
+        bool isOwnPassword = options.PeerCredentials is { } own
+            && login.Password == AclPassword.Hash(ByteText.Encode(own.Password));
+        return isOwnPassword ? null : login;
+    }
 
     /// <summary>
     /// <see cref="TryAnswerLogin"/> cannot wait for the current users, so it may have accepted a revoked password. This
@@ -217,11 +222,13 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
     private string? FindTlsRefusal(ClientConnection client)
     {
-        return !options.PeersUseTls ? null
-            : !client.TlsState.IsEncrypted ? "nodes of this cluster talk over TLS: set tls-cluster on all of them"
-            : options.Tls.AuthClients != TlsClientAuthentication.No && !client.TlsState.ShowedCertificate
-                ? "a node has to show a certificate"
-            : null;
+        if (!options.PeersUseTls)
+            return null;
+        if (!client.TlsState.IsEncrypted)
+            return "nodes of this cluster talk over TLS: set tls-cluster on all of them";
+        if (options.Tls.AuthClients != TlsClientAuthentication.No && !client.TlsState.ShowedCertificate)
+            return "a node has to show a certificate";
+        return null;
     }
 
     private bool IsPermittedHandshake(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> input)

@@ -55,8 +55,14 @@ internal sealed record StuckEntry(long Index, string Command, string User)
 
     private static string UserOf(Envelope envelope)
     {
-        ReadOnlySpan<byte> name = envelope.HasUser ? envelope.User.Name
-            : envelope.Caller.StartsWith("user "u8) ? envelope.Caller["user ".Length..] : default;
+        ReadOnlySpan<byte> name;
+        if (envelope.HasUser)
+            name = envelope.User.Name;
+        else if (envelope.Caller.StartsWith("user "u8))
+            name = envelope.Caller["user ".Length..];
+        else
+            name = default;
+
         if (name.IndexOf((byte)' ') is >= 0 and int end)
             name = name[..end]; // a caller's rules follow
         return name.IsEmpty ? Unknown : string.Concat(name[..Math.Min(name.Length, MaxUserLength)].ToArray()

@@ -108,7 +108,8 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
             }
         }
 
-        if ((saves && skipsSave) || (aborts && (saves || skipsSave || isNow || isForced)))
+        bool hasStopOption = saves || skipsSave || isNow || isForced;
+        if ((saves && skipsSave) || (aborts && hasStopOption))
             return reply.Fail(Errors.Syntax);
 
         if (aborts)

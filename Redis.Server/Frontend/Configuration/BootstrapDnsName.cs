@@ -13,10 +13,16 @@ internal sealed record BootstrapDnsName(string Host, int Port, int Count)
         CultureInfo.InvariantCulture, $"{(Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]" : Host)}:{Port}");
 
     /// <summary>Parses host:port/count. Returns null for any other form, such as a plain host:port.</summary>
-    public static BootstrapDnsName? Parse(string text) =>
-        text.Split('/') is [var address, var count] && HostPort.TryParse(address, out string host, out int port)
-        && int.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out int nodes) && nodes > 0
-            ? new BootstrapDnsName(host, port, nodes) : null;
+    public static BootstrapDnsName? Parse(string text)
+    {
+        if (text.Split('/') is not [var address, var count])
+            return null;
+        if (!HostPort.TryParse(address, out string host, out int port))
+            return null;
+        if (!int.TryParse(count, NumberStyles.None, CultureInfo.InvariantCulture, out int nodes) || nodes <= 0)
+            return null;
+        return new BootstrapDnsName(host, port, nodes);
+    }
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Address}/{Count}");
 }

@@ -26,9 +26,11 @@ internal static class LocalAddresses
                 .Select(address => address.Address)
                 .Where(address => IsListenedOn(address, bind)),
         ];
-        return (Array.Find(addresses, address => address.AddressFamily == AddressFamily.InterNetwork)
-                ?? Array.Find(addresses, address => !address.IsIPv6LinkLocal))?.ToString()
-            ?? bind.FirstOrDefault(text => !text.Contains('*', StringComparison.Ordinal) && !text.StartsWith('-'))
+        IPAddress? best = Array.Find(addresses, address => address.AddressFamily == AddressFamily.InterNetwork)
+            ?? Array.Find(addresses, address => !address.IsIPv6LinkLocal);
+        if (best is not null)
+            return best.ToString();
+        return bind.FirstOrDefault(text => !text.Contains('*', StringComparison.Ordinal) && !text.StartsWith('-'))
             ?? $"{IPAddress.Loopback}";
     }
 

@@ -41,8 +41,9 @@ internal static class OptionHelp
 
     private static void WriteOption(TextWriter output, Option option)
     {
-        string initial = option.Name == "dir" ? "the current one" : option.DefaultText.Length > 0
-            ? option.DefaultText : "empty";
+        string initial = option.Name == "dir" ? "the current one"
+            : option.DefaultText.Length > 0 ? option.DefaultText
+            : "empty";
         output.WriteLine($"  --{option.Name} <{option.Accepts}>  (default: {initial})");
         output.WriteLine(WordWrap(option.Summary, "      "));
     }

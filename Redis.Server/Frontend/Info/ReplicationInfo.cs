@@ -58,7 +58,8 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         {
             (string host, int port) = LeaderOf(status);
             string state = status is not { Leader: not 0 } ? "connect"
-                : nodeStatus.State == NodeState.Loading ? "sync" : "connected";
+                : nodeStatus.State == NodeState.Loading ? "sync"
+                : "connected";
             WriteReplicaRole(reply, host, port, state, offsets.Applied);
             return;
         }

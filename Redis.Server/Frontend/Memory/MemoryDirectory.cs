@@ -22,9 +22,11 @@ internal static class MemoryDirectory
             while (existing is { Exists: false, Parent: { } parent })
                 existing = parent;
 
-            return OperatingSystem.IsLinux()
-                && new DriveInfo(existing.FullName) is { DriveFormat: "tmpfs" or "ramfs", TotalSize: var size }
-                ? size > 0 ? size : long.MaxValue : null;
+            if (!OperatingSystem.IsLinux())
+                return null;
+            if (new DriveInfo(existing.FullName) is not { DriveFormat: "tmpfs" or "ramfs", TotalSize: var size })
+                return null;
+            return size > 0 ? size : long.MaxValue;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or ArgumentException)
         {

@@ -129,10 +129,13 @@ internal sealed class TlsMemory(
 
         // A lower limit is of no use until the data has come down to the last one. Keys may be exempt from eviction.
         bool mayEvictMore = _fittingData > leastData && data - stepBytes <= _fittingData;
-        return _checks >= MinChecks && (
-            (added >= step && resident.UnusedBytes < _wantedFree)
-            || (mayEvictMore && resident.FreeBytes < _wantedFree - stepBytes)
-            || (isLimited && (added <= -step || _checks >= MaxChecks)));
+        if (_checks < MinChecks)
+            return false;
+        if (added >= step && resident.UnusedBytes < _wantedFree)
+            return true;
+        if (mayEvictMore && resident.FreeBytes < _wantedFree - stepBytes)
+            return true;
+        return isLimited && (added <= -step || _checks >= MaxChecks);
     }
 
     private void WarnOnce(int clients, bool acts, bool wasLimited)

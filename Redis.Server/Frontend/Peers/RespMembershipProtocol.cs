@@ -30,9 +30,11 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         // The instance id is a random id of one run of a node. A node that is still joining might not yet permit
         // RAFT.NODE for the user that peers log in as (raft.cluster-user). Treat that NOPERM as success with an unknown
         // instance id.
-        return !reply.IsError ? new(MembershipStatus.Done, reply.Text)
-            : IsErrorWithPrefix(reply, "NOPERM") ? new(MembershipStatus.Done)
-            : Classify(reply);
+        if (!reply.IsError)
+            return new(MembershipStatus.Done, reply.Text);
+        if (IsErrorWithPrefix(reply, "NOPERM"))
+            return new(MembershipStatus.Done);
+        return Classify(reply);
     }
 
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
@@ -76,11 +78,15 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
 
         // A successful join replies with the node id and the cluster id. For other changes, any reply but an error
         // means success.
-        return reply.Items is [var nodeId, var clusterId]
-                && int.TryParse(nodeId.Text, CultureInfo.InvariantCulture, out int assigned)
-            ? new(MembershipStatus.Done, clusterId.Text, assigned)
-            : !reply.IsError && request.Change != MembershipChange.Join ? new(MembershipStatus.Done)
-            : Classify(reply);
+        if (reply.Items is [var nodeId, var clusterId]
+            && int.TryParse(nodeId.Text, CultureInfo.InvariantCulture, out int assigned))
+        {
+            return new(MembershipStatus.Done, clusterId.Text, assigned);
+        }
+
+        if (!reply.IsError && request.Change != MembershipChange.Join)
+            return new(MembershipStatus.Done);
+        return Classify(reply);
     }
 
     public Task NotifyRemovedAsync(int nodeId, string address, CancellationToken cancellationToken) => client.CallAsync(
@@ -96,12 +102,18 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     private static MembershipReply Classify(RespReply reply)
     {
         string text = reply.ToString();
-        return reply.MovedTo is { } leader ? new(MembershipStatus.Redirect, leader)
-            : LoginRefusal.IsLoginError(text) ? new(MembershipStatus.Denied, LoginRefusal.Explain(text))
-            : IsErrorWithPrefix(reply, "ERR cluster name differs") ? new(MembershipStatus.Denied, text)
-            : IsErrorWithPrefix(reply, "ERR node id") || IsErrorWithPrefix(reply, "ERR invalid")
-                || IsErrorWithPrefix(reply, "ERR address")
-                ? new(MembershipStatus.Refused, text)
-            : new(reply.IsOutcomeUnknown ? MembershipStatus.InDoubt : MembershipStatus.Retry, text);
+        if (reply.MovedTo is { } leader)
+            return new(MembershipStatus.Redirect, leader);
+        if (LoginRefusal.IsLoginError(text))
+            return new(MembershipStatus.Denied, LoginRefusal.Explain(text));
+        if (IsErrorWithPrefix(reply, "ERR cluster name differs"))
+            return new(MembershipStatus.Denied, text);
+        if (IsErrorWithPrefix(reply, "ERR node id") || IsErrorWithPrefix(reply, "ERR invalid")
+            || IsErrorWithPrefix(reply, "ERR address"))
+        {
+            return new(MembershipStatus.Refused, text);
+        }
+
+        return new(reply.IsOutcomeUnknown ? MembershipStatus.InDoubt : MembershipStatus.Retry, text);
     }
 }

@@ -172,8 +172,14 @@ internal sealed class ArrivalOrder
     private bool WaitsForChanges(Place place) =>
         (place.Ordering & Ordering.Write) != 0 && _changing.Count > 0 && HasLeader();
 
-    private Ticket? First() => _parked == 0 || !IsAnyPauseActive() ? _queue.First?.Value
-        : _parked == _places ? null : _queue.First(static ticket => !ticket.Place.IsParked);
+    private Ticket? First()
+    {
+        if (_parked == 0 || !IsAnyPauseActive())
+            return _queue.First?.Value;
+        if (_parked == _places)
+            return null;
+        return _queue.First(static ticket => !ticket.Place.IsParked);
+    }
 
     private Place? NextToResume() =>
         First()?.Place is { Turn: not null } first && !WaitsForChanges(first) ? first : null;

@@ -125,9 +125,12 @@ internal sealed class ClientConnection
     /// Whether the client is of the given type, as in CLIENT LIST TYPE and CLIENT KILL TYPE. The type must be in lower
     /// case. Monitors count as normal.
     /// </summary>
-    public bool IsOfType(string type) =>
-        (type == "slave" ? "replica" : type)
-            == (IsReplica ? "replica" : ApplySide.Subscriptions.Total > 0 ? "pubsub" : "normal");
+    public bool IsOfType(string type)
+    {
+        if (IsReplica)
+            return type is "replica" or "slave";
+        return type == (ApplySide.Subscriptions.Total > 0 ? "pubsub" : "normal");
+    }
 
     public bool IsPaused => WaitsFor == WaitReason.Pause;
 

@@ -203,8 +203,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
                 : (queue.IsHeldByWritePause ? Ordering.Write : 0) | (queue.ChangesObserver ? Ordering.Observer : 0);
         }
 
-        return command is LocalCommand local ? local.ChangesObserver ? Ordering.Observer : Ordering.None
-            : command.MayWrite ? Ordering.Write : Ordering.None;
+        if (command is LocalCommand local)
+            return local.ChangesObserver ? Ordering.Observer : Ordering.None;
+        if (command.MayWrite)
+            return Ordering.Write;
+        return Ordering.None;
     }
 
     private void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
@@ -238,12 +241,14 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         bool needsAuth = !isPublic && NeedsAuth(command);
         AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
         bool needsCurrentState =
-            (NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status))
-            || (!needsAuth && (MayLackMemory(command) || ShowsReplicatedState(command, args)));
+            NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status);
+        if (!needsCurrentState && !needsAuth)
+            needsCurrentState = MayLackMemory(command) || ShowsReplicatedState(command, args);
         needsCurrentState |= !needsAuth && (MayMissAcknowledgedWrite(command, args) || SeemsReadOnly(command));
         bool fetches = command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
-        if ((needsCurrentState && (fetches ? Barrier.IsDueWithoutLeader : Barrier.IsDue))
-            || (!needsAuth && !denial.IsDenied && AwaitedClient(command, args) is { } other && Barrier.Awaits(other)))
+        bool awaitsState = needsCurrentState && (fetches ? Barrier.IsDueWithoutLeader : Barrier.IsDue);
+        bool isAllowed = !needsAuth && !denial.IsDenied;
+        if (awaitsState || (isAllowed && AwaitedClient(command, args) is { } other && Barrier.Awaits(other)))
         {
             client.WaitsFor = WaitReason.Barrier;
             return false;
@@ -252,11 +257,21 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if ((needsAuth || denial.IsDenied) && command == PeerHandshake.Row)
             LogRefusedPeer(needsAuth);
 
-        byte[]? refusal = needsAuth ? NoAuth
-            : denial.IsDenied ? _access.Deny(denial, command, args)
-            : command == OnceCommand.Row ? null // the command inside it is checked next
-            : RefusalOf(command, args, token.IsInFrame || client.Transaction.HasIdempotencyToken)
-                ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
+        byte[]? refusal = null;
+        if (needsAuth)
+        {
+            refusal = NoAuth;
+        }
+        else if (denial.IsDenied)
+        {
+            refusal = _access.Deny(denial, command, args);
+        }
+        else if (command != OnceCommand.Row) // the command inside it is checked next
+        {
+            bool hasToken = token.IsInFrame || client.Transaction.HasIdempotencyToken;
+            refusal = RefusalOf(command, args, hasToken) ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
+        }
+
         if (refusal is not null)
             pipeline.Transactions.Refuse(command, refusal, refusal == BusyError ? Refusal.Busy : null);
 
@@ -299,20 +314,30 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// accepted local commands such as AUTH. If the default user is replicated, requests that would get NOAUTH are
     /// included too. The handshake of another node never waits.
     /// </summary>
-    private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied) =>
-        needsAuth || isDenied
-            ? command != PeerHandshake.Row
-                && (isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _))
-            : command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
+    private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied)
+    {
+        if (!needsAuth && !isDenied)
+            return command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
+        if (command == PeerHandshake.Row)
+            return false;
+        return isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _);
+    }
 
-    private bool MayMissAcknowledgedWrite(Command command, CommandArgs args) =>
-        command is LocalCommand local && local.NeedsAllWrites(args)
-        && (node.Group.MayTrailFollower || (local.WaitsAtFollowers && node.Group.IsFollower));
+    private bool MayMissAcknowledgedWrite(Command command, CommandArgs args)
+    {
+        if (command is not LocalCommand local || !local.NeedsAllWrites(args))
+            return false;
+        return node.Group.MayTrailFollower || (local.WaitsAtFollowers && node.Group.IsFollower);
+    }
 
     /// <summary>The other client of this node that a command such as CLIENT UNBLOCK is aimed at, if any.</summary>
-    private ClientConnection? AwaitedClient(Command command, CommandArgs args) =>
-        (command as LocalCommand)?.AwaitedClientAt?.Invoke(args) is > 0 and int at && at < args.Count
-        && Numbers.TryParseInteger(args[at], out long id) && id != client.Session.Id ? node.Clients.Find(id) : null;
+    private ClientConnection? AwaitedClient(Command command, CommandArgs args)
+    {
+        int at = (command as LocalCommand)?.AwaitedClientAt?.Invoke(args) ?? 0;
+        if (at <= 0 || at >= args.Count || !Numbers.TryParseInteger(args[at], out long id))
+            return null;
+        return id == client.Session.Id ? null : node.Clients.Find(id);
+    }
 
     /// <summary>
     /// Whether a local command shows what another node may just have changed. The barrier covers a whole pipeline, such
@@ -346,9 +371,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// arrival. A script is instead added to the Raft log with an out-of-memory flag, and may fail when it is applied.
     /// </summary>
     private bool MayLackMemory(Command command) =>
-        (MayAddData(command) || (command is ScriptCommand && command.MayWrite)
-            || (TransactionControl.IsExec(command) && client.Transaction.HasScript))
-        && IsOutOfMemoryHere;
+        (MayAddData(command) || MayWriteInScript(command)) && IsOutOfMemoryHere;
+
+    private bool MayWriteInScript(Command command) =>
+        (command is ScriptCommand && command.MayWrite)
+        || (TransactionControl.IsExec(command) && client.Transaction.HasScript);
 
     /// <summary>Whether this node would reply READONLY, a state that another node may just have ended.</summary>
     private bool SeemsReadOnly(Command command) =>

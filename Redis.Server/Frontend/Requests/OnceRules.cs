@@ -28,28 +28,41 @@ internal static class OnceRules
         // A token without a command needs an open transaction that has no token yet and does not depend on WATCH.
         if (!OnceCommand.WrapsCommand(OnceCommand.Row, args))
         {
-            return !queue.IsOpen ? NoCommandError
-                : queue.HasIdempotencyToken ? OneTokenPerTransactionError
-                : client.Requests.Watches is not null ? WatchError : null;
+            if (!queue.IsOpen)
+                return NoCommandError;
+            if (queue.HasIdempotencyToken)
+                return OneTokenPerTransactionError;
+            if (client.Requests.Watches is not null)
+                return WatchError;
+            return null;
         }
 
         // A token with a command is allowed only outside a transaction.
-        return queue.IsOpen ? OneTokenPerTransactionError
-            : innerCommand is not null && (innerCommand == OnceCommand.Row
-                || TransactionControl.IsControl(innerCommand, queue)
-                || innerCommand.Name == "raft.restore" // its replies depend on each node's memory and speed
-                || ChangesClusterFromNode(innerCommand)) ? TokenNotAllowedError(innerCommand)
-            : null;
+        if (queue.IsOpen)
+            return OneTokenPerTransactionError;
+        if (innerCommand is null)
+            return null;
+
+        bool forbidsToken = innerCommand == OnceCommand.Row
+            || TransactionControl.IsControl(innerCommand, queue)
+            || innerCommand.Name == "raft.restore" // its replies depend on each node's memory and speed
+            || ChangesClusterFromNode(innerCommand);
+        return forbidsToken ? TokenNotAllowedError(innerCommand) : null;
     }
 
     /// <summary>
     /// Whether a command changes data or membership but has no log entry of its own, because the receiving node runs
     /// it. Such a command cannot have a token, because no log entry would record the token.
     /// </summary>
-    private static bool ChangesClusterFromNode(Command command) => command is LocalCommand local
-        && (command.IsWrite || local.Role == LocalRole.Unblock || local.MayChangeCluster
-            || (command.Has(CommandFlags.Admin) && command.TopLevelName.StartsWith("raft."u8)
-                && command.Name != "raft.config"));
+    private static bool ChangesClusterFromNode(Command command)
+    {
+        if (command is not LocalCommand local)
+            return false;
+        if (command.IsWrite || local.Role == LocalRole.Unblock || local.MayChangeCluster)
+            return true;
+        bool administersRaft = command.Has(CommandFlags.Admin) && command.TopLevelName.StartsWith("raft."u8);
+        return administersRaft && command.Name != "raft.config";
+    }
 
     /// <summary>
     /// Returns an error reply if a transaction has a token and contains a command whose reply differs between nodes;

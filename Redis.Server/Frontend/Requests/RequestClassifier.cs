@@ -31,10 +31,14 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     /// Whether a request is certainly a read. An FCALL that looks read-only can still turn out to be a write, so a
     /// request may be pipelined after such an FCALL only if this method returns true.
     /// </summary>
-    public static bool IsRead(ClientConnection client, Scripts scripts, Command? command, CommandArgs args) =>
-        !client.Transaction.IsOpen && command is not null && command.Accepts(args.Count)
-        && (command is ScriptCommand script ? script.IsRead(scripts, args)
-            : command.Has(CommandFlags.ReadOnly) && !command.EntersLog && !command.MayWait(args));
+    public static bool IsRead(ClientConnection client, Scripts scripts, Command? command, CommandArgs args)
+    {
+        if (client.Transaction.IsOpen || command is null || !command.Accepts(args.Count))
+            return false;
+        if (command is ScriptCommand script)
+            return script.IsRead(scripts, args);
+        return command.Has(CommandFlags.ReadOnly) && !command.EntersLog && !command.MayWait(args);
+    }
 
     /// <summary>Whether raft.ignored-commands makes the command run on this node only, bypassing the log.</summary>
     public bool IsIgnored(Command command) => node.Options.Raft.IgnoredCommands is { Count: > 0 } ignored
@@ -181,9 +185,13 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     /// Whether the transaction may be a retry of one that has already run. Such a retry would add no data, so the
     /// memory used by data is not checked until the log entry is applied.
     /// </param>
-    private bool ExceedsQueueMemory(Command command, bool mayBeRetry) =>
-        node.Capacity.WriteLimit is > 0 and long limit
-        && (command.Has(CommandFlags.DenyOom) && !mayBeRetry && node.Capacity.MayJudgeOnArrival(client.Requests)
-            ? node.Clients.QueuedBytes > node.Capacity.SpaceForQueues(limit)
-            : node.Clients.QueuedBytes > Math.Max(limit, MinQueueLimit));
+    private bool ExceedsQueueMemory(Command command, bool mayBeRetry)
+    {
+        long limit = node.Capacity.WriteLimit;
+        if (limit <= 0)
+            return false;
+        if (command.Has(CommandFlags.DenyOom) && !mayBeRetry && node.Capacity.MayJudgeOnArrival(client.Requests))
+            return node.Clients.QueuedBytes > node.Capacity.SpaceForQueues(limit);
+        return node.Clients.QueuedBytes > Math.Max(limit, MinQueueLimit);
+    }
 }

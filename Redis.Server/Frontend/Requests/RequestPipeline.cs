@@ -196,9 +196,14 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>Begins the barrier that the next request waits for. It covers all input received so far.</summary>
-    public Task BeginBarrier() => _gate.Barrier.IsForClient ? _gate.Barrier.WaitForClientAsync()
-        : _client.FetchInvalidationsAsync is null && _requests.Tracking is not { Redirect: 0 }
-        ? _gate.Barrier.WaitAsync(Received) : WaitForInvalidationsAsync();
+    public Task BeginBarrier()
+    {
+        if (_gate.Barrier.IsForClient)
+            return _gate.Barrier.WaitForClientAsync();
+        if (_client.FetchInvalidationsAsync is null && _requests.Tracking is not { Redirect: 0 })
+            return _gate.Barrier.WaitAsync(Received);
+        return WaitForInvalidationsAsync();
+    }
 
     /// <summary>A client that may have missed an invalidation is told to flush its cache.</summary>
     private async Task WaitForInvalidationsAsync()
@@ -239,11 +244,11 @@ internal sealed class RequestPipeline
     /// </summary>
     private bool TryHoldPlace()
     {
-        if (_client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || _socket.Length == 0 || _mayWaitLong
-            || IsWindowFull || _requests.IsBackedUp || _client.Session.ModulePort is not null || IsRoutedToOtherGroup)
-        {
+        if (_client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || _socket.Length == 0)
             return false;
-        }
+        bool waitsBriefly = !_mayWaitLong && !IsWindowFull && !_requests.IsBackedUp;
+        if (!waitsBriefly || _client.Session.ModulePort is not null || IsRoutedToOtherGroup)
+            return false;
 
         _lookahead ??= new Lookahead(_client);
         if (_keepsPlaceThrough == 0 && _lookahead.Measure(includesWrites: !_hasUsedData) is > 0 and int end)

@@ -48,15 +48,25 @@ internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First
         }
     }
 
-    private static bool MayJoin(ClientRequest first, ClientRequest next) => next.Kind == RequestKind.Write
-        && ((next.Command == first.Command && next.HasToken == first.HasToken)
-            || (MayShareEntry(next.Command) && NodeCapacity.JudgesAlike(first, next)));
+    private static bool MayJoin(ClientRequest first, ClientRequest next)
+    {
+        if (next.Kind != RequestKind.Write)
+            return false;
+        if (next.Command == first.Command && next.HasToken == first.HasToken)
+            return true;
+        return MayShareEntry(next.Command) && NodeCapacity.JudgesAlike(first, next);
+    }
 
     /// <summary>
     /// A blocking command, a transaction and an internal command are identified by their entry, so they need their
     /// own. So does a command on whole databases, such as FLUSHALL, so that a restore can stop exactly before it.
     /// </summary>
-    private static bool MayShareEntry(Command? command) => command is ScriptCommand
-        || (command is not null && RequestClassifier.IsPlain(command)
-            && (command.Keys.Count > 0 || command.Has(CommandTraits.TakesChannel)));
+    private static bool MayShareEntry(Command? command)
+    {
+        if (command is ScriptCommand)
+            return true;
+        if (command is null || !RequestClassifier.IsPlain(command))
+            return false;
+        return command.Keys.Count > 0 || command.Has(CommandTraits.TakesChannel);
+    }
 }

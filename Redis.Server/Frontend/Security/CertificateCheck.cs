@@ -30,13 +30,19 @@ internal static class CertificateCheck
         foreach (X509ChainStatus status in chain?.ChainStatus ?? [])
             found |= status.Status;
 
-        return (found & (X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot)) != 0
-            ? $"its certificate '{certificate.Subject}' was issued by '{certificate.Issuer}', which is no authority of tls-ca-cert-file or "
-                + "tls-ca-cert-dir, or its file lacks the certificates in between"
-            : found == X509ChainStatusFlags.NotValidForUsage
-                ? $"its certificate '{certificate.Subject}' will not do: {found}. Accepting connections needs the "
-                    + "extended key usage serverAuth, and opening them needs clientAuth"
-            : $"its certificate '{certificate.Subject}' will not do: {(found == 0 ? errors : found)}";
+        if ((found & (X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot)) != 0)
+        {
+            return $"its certificate '{certificate.Subject}' was issued by '{certificate.Issuer}', which is no "
+                + "authority of tls-ca-cert-file or tls-ca-cert-dir, or its file lacks the certificates in between";
+        }
+
+        if (found == X509ChainStatusFlags.NotValidForUsage)
+        {
+            return $"its certificate '{certificate.Subject}' will not do: {found}. Accepting connections needs the "
+                + "extended key usage serverAuth, and opening them needs clientAuth";
+        }
+
+        return $"its certificate '{certificate.Subject}' will not do: {(found == 0 ? errors : found)}";
     }
 
     /// <summary>Formats a time in UTC, to the minute.</summary>

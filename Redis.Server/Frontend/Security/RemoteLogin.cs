@@ -27,10 +27,12 @@ internal sealed record RemoteLogin(string User, string Password, string Permissi
             return NoPassword(User);
 
         AclRights rights = account.Rights;
-        return !rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(Password))
-                ? OtherPassword(User)
-            : rights.IsUnrestricted || HasSamePermissions(rights, users) ? null
-            : $"NOPERM '{User}' has other rights on the leader than on the node you are connected to: give the nodes the same users";
+        if (!rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(Password)))
+            return OtherPassword(User);
+        if (rights.IsUnrestricted || HasSamePermissions(rights, users))
+            return null;
+        return $"NOPERM '{User}' has other rights on the leader than on the node you are connected to: "
+            + "give the nodes the same users";
     }
 
     /// <summary>

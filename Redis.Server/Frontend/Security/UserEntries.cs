@@ -113,12 +113,16 @@ internal sealed class UserEntries(UserDirectory users)
     {
         string name = AclText.Decode(args[2]);
         AclRights? localRights = users.FindLocal(name);
+        string localRules = localRights is null ? ""
+            : groupVersion >= GroupVersion.Redis88Details ? AclText.Rules(localRights)
+            : AclText.PortableRules(localRights);
         List<byte[]> words =
         [
-            SetName, args[2].ToArray(), users.NewUsersSeeAllChannels ? Yes : No, localRights is null ? No : Yes,
-            AclText.Bytes(localRights is null ? ""
-                : groupVersion >= GroupVersion.Redis88Details ? AclText.Rules(localRights)
-                : AclText.PortableRules(localRights)),
+            SetName,
+            args[2].ToArray(),
+            users.NewUsersSeeAllChannels ? Yes : No,
+            localRights is null ? No : Yes,
+            AclText.Bytes(localRules),
         ];
         for (int i = 3; i < args.Count; i++)
             words.Add(WithoutPassword(args[i]));

@@ -43,7 +43,13 @@ internal static class LatencyGraph
         {
             int bottom = (Rows - row - 1) * Levels.Length;
             foreach (int step in steps)
-                text.Append(step < bottom ? ' ' : step - bottom < Levels.Length ? Levels[step - bottom] : '|');
+            {
+                int level = step - bottom;
+                if (level < 0)
+                    text.Append(' ');
+                else
+                    text.Append(level < Levels.Length ? Levels[level] : '|');
+            }
 
             text.Append('\n');
         }

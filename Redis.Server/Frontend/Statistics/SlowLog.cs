@@ -36,11 +36,21 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
         // command, and for one that arrives without arguments, the client's spelling of the name is not known. Use
         // lower case if the client's last MULTI or EXEC was in lower case.
         bool isLowerCase = client is { SentLowerCaseMultiExec: true };
-        IReadOnlyList<byte[]> words = command.Form is { } form
-            ? [.. NamesOf(form.ClientCommand, isLowerCase || client is null),
-                .. args.Count > 0 ? form.Arguments(args) : []] // a relayed one has none here
-            : args.Count > 0 ? Shorten(command, args)
-            : [command.FullNameIn(isLowerCase)]; // MULTI and DISCARD arrive here without arguments
+        IReadOnlyList<byte[]> words;
+        if (command.Form is { } form)
+        {
+            words =
+            [
+                .. NamesOf(form.ClientCommand, isLowerCase || client is null),
+                .. args.Count > 0 ? form.Arguments(args) : [], // a relayed one has none here
+            ];
+        }
+        else
+        {
+            // MULTI and DISCARD arrive here without arguments.
+            words = args.Count > 0 ? Shorten(command, args) : [command.FullNameIn(isLowerCase)];
+        }
+
         _entries.AddFirst(
             new SlowLogEntry(_nextId++, now, microseconds, words, client?.Address ?? "", client?.Name ?? ""));
         while (_entries.Count > options.SlowLogMaxLength)

@@ -55,12 +55,19 @@ internal sealed class BackupCatalog
         yield return $"{"name".PadRight(width)}  {"cluster",-8}  {"time",-23}  {"groups",6}  {"size",8}";
         foreach (StoredBackup backup in _all)
         {
-            string facts = backup.IsUnfinished ? "unfinished"
-                : backup.Summary is not { Contents: var contents } summary ? $"unreadable: {backup.Failure!.Message}"
-                : $"{contents.TimeText}  {contents.Groups.Count,6}  {InfoText.HumanBytes(contents.Size),8}"
-                    + (summary.HasKeys ? "" : "  no keys");
+            string facts = FactsOf(backup);
             yield return $"{backup.Name.PadRight(width)}  {ClusterOf(backup)?.Id ?? "?",-8}  {facts}";
         }
+    }
+
+    private static string FactsOf(StoredBackup backup)
+    {
+        if (backup.IsUnfinished)
+            return "unfinished";
+        if (backup.Summary is not { Contents: var contents } summary)
+            return $"unreadable: {backup.Failure!.Message}";
+        return $"{contents.TimeText}  {contents.Groups.Count,6}  {InfoText.HumanBytes(contents.Size),8}"
+            + (summary.HasKeys ? "" : "  no keys");
     }
 
     /// <summary>

@@ -34,8 +34,10 @@ internal static class ClusterChoice
         ClusterFacts chosen = Choose(clusters, targetGroups, files);
         foreach (ClusterFacts other in clusters.Where(cluster => cluster != chosen))
         {
-            output($"skipping the {files} of cluster {other.Id}" + (!other.MayHaveKeys ? ", which have no keys"
-                : chosen.Succeeds(other) ? $", which {chosen.Id} has replaced" : ""));
+            string reason = !other.MayHaveKeys ? ", which have no keys"
+                : chosen.Succeeds(other) ? $", which {chosen.Id} has replaced"
+                : "";
+            output($"skipping the {files} of cluster {other.Id}{reason}");
         }
 
         return chosen;

@@ -129,10 +129,15 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         store = _downloads.Value.Wrap(store, context.Error, stop);
 
         // In order of precedence: the file that --from names, the backup that --name names, or the newest backup.
-        return (store, file ?? (_name.Value is { Length: > 0 } given ? given : null)
-            ?? new BackupCatalog(store).Choose(cluster, () => _dryRun.Value ? [] : preflight.GroupIds, context.Report)
-            ?? throw new IOException(
-                $"there is no backup {(cluster.Length > 0 ? $"of cluster {cluster} " : "")}in {from}"));
+        if (file is not null)
+            return (store, file);
+        if (_name.Value is { Length: > 0 } given)
+            return (store, given);
+
+        BackupCatalog catalog = new(store);
+        if (catalog.Choose(cluster, () => _dryRun.Value ? [] : preflight.GroupIds, context.Report) is { } newest)
+            return (store, newest);
+        throw new IOException($"there is no backup {(cluster.Length > 0 ? $"of cluster {cluster} " : "")}in {from}");
     }
 
     private (IBackupStore Store, string Name) Replay(

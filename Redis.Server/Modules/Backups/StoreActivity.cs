@@ -13,10 +13,20 @@ internal sealed class StoreActivity
     private volatile string _failure = "";
 
     /// <summary>The cause of a delay; null if none is known.</summary>
-    public string? Obstacle =>
-        (Platform.TickCount - Volatile.Read(ref _beganAt)) / 1000 is >= HungSeconds and long seconds
-            ? $"an attempt has been running for {seconds} s. Check whether the disk or the program of backup-to hangs"
-        : _failure is [_, ..] failure ? $"the last attempt failed: {failure}" : null;
+    public string? Obstacle
+    {
+        get
+        {
+            long seconds = (Platform.TickCount - Volatile.Read(ref _beganAt)) / 1000;
+            if (seconds >= HungSeconds)
+            {
+                return $"an attempt has been running for {seconds} s. "
+                    + "Check whether the disk or the program of backup-to hangs";
+            }
+
+            return _failure is [_, ..] failure ? $"the last attempt failed: {failure}" : null;
+        }
+    }
 
     public void Begin() => Volatile.Write(ref _beganAt, Platform.TickCount);
 

@@ -64,8 +64,10 @@ internal sealed class DebugPopulate
     {
         populate = null;
         long size = 0;
-        if (!Numbers.TryParseInteger(args[2], out long count) || count < 0
-            || (args.Count > 4 && (!Numbers.TryParseInteger(args[4], out size) || size is < 0 or > int.MaxValue)))
+        bool isValid = Numbers.TryParseInteger(args[2], out long count) && count >= 0;
+        if (isValid && args.Count > 4)
+            isValid = Numbers.TryParseInteger(args[4], out size) && size is >= 0 and <= int.MaxValue;
+        if (!isValid)
         {
             reply.Error(Errors.NotPositive);
             return false;

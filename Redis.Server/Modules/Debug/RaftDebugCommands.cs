@@ -60,8 +60,10 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
                 WriteSpecification(commands.Find(args[2]), reply);
                 return LocalResult.Replied;
             case ("disable_apply", 3):
-                SetFaultOption("raft.log-disable-apply",
-                    args.Is(2, "0"u8) ? "no" : args.Is(2, "1"u8) ? "yes" : Encoding.Latin1.GetString(args[2]), reply);
+                string value = args.Is(2, "0"u8) ? "no"
+                    : args.Is(2, "1"u8) ? "yes"
+                    : Encoding.Latin1.GetString(args[2]);
+                SetFaultOption("raft.log-disable-apply", value, reply);
                 return LocalResult.Replied;
             case ("delay_apply", 3):
                 SetFaultOption("raft.log-delay-apply", Encoding.Latin1.GetString(args[2]), reply);

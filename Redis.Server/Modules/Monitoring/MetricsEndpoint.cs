@@ -107,11 +107,17 @@ internal sealed class MetricsEndpoint(PrometheusText metrics, ClusterPage page, 
         }
     }
 
-    private async ValueTask<(string Status, HttpResource Answer)> RouteAsync(string method, string path) =>
-        method is not ("GET" or "HEAD") ? ("405 Method Not Allowed", Text("Only GET and HEAD are supported\n"))
-        : path == "/ready" ? Verdict(readiness())
-        : await FindAsync(path).ConfigureAwait(false) is { } found ? ("200 OK", found)
-        : ("404 Not Found", Text("Metrics are at /metrics, readiness is at /ready, and the cluster page is at /\n"));
+    private async ValueTask<(string Status, HttpResource Answer)> RouteAsync(string method, string path)
+    {
+        if (method is not ("GET" or "HEAD"))
+            return ("405 Method Not Allowed", Text("Only GET and HEAD are supported\n"));
+        if (path == "/ready")
+            return Verdict(readiness());
+        if (await FindAsync(path).ConfigureAwait(false) is { } found)
+            return ("200 OK", found);
+        return ("404 Not Found",
+            Text("Metrics are at /metrics, readiness is at /ready, and the cluster page is at /\n"));
+    }
 
     private async ValueTask<HttpResource?> FindAsync(string path) => path == "/metrics"
         ? new HttpResource("text/plain; version=0.0.4; charset=utf-8", Encoding.UTF8.GetBytes(metrics.Scrape()))

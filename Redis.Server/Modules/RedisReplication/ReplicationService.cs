@@ -151,9 +151,14 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
             return new Reading(0);
 
         // A copy that keeps failing spends most of its time in the next attempt.
-        string failure = source.StopReason.Length > 0 ? source.StopReason
-            : _group.State.Role == RaftRole.Leader && _connector.Link?.State != SourceLinkState.Connected
-                ? _connector.LastFailure : "";
+        string failure;
+        if (source.StopReason.Length > 0)
+            failure = source.StopReason;
+        else if (_group.State.Role == RaftRole.Leader && _connector.Link?.State != SourceLinkState.Connected)
+            failure = _connector.LastFailure;
+        else
+            failure = "";
+
         return Reading.Count(failure.Length > 0 ? $"{source.Host}:{source.Port} is not followed: {failure}" : "");
     }
 

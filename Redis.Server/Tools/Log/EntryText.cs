@@ -157,8 +157,10 @@ internal sealed class EntryText(string command, byte[] text)
             frames = frames[length..];
         }
 
-        return found == 0 && (IsSearch || HiddenCommand is not null) ? null
-            : prefix + string.Join("; ", lines) + (found > MaxCommands ? $"; and {found - MaxCommands} more" : "");
+        if (found == 0 && (IsSearch || HiddenCommand is not null))
+            return null;
+        string omitted = found > MaxCommands ? $"; and {found - MaxCommands} more" : "";
+        return prefix + string.Join("; ", lines) + omitted;
     }
 
     private bool IsMatch(CommandArgs args)

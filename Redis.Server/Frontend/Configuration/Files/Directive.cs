@@ -19,8 +19,14 @@ internal readonly record struct Directive(string Source, int Line, string Text, 
     /// argument is split at spaces (--bind "127.0.0.1 ::1"). No argument, or a literal pair of quotes (--save '""'),
     /// gives one empty string.
     /// </summary>
-    public IReadOnlyList<string> ArgumentsFor(Option option) => Words.Count > 2 || !option.Has(OptionFlags.MultiWord)
-        ? Arguments : Words.Count == 1 || Words[1] is "\"\"" or "''" ? [""] : Words[1].Split(' ');
+    public IReadOnlyList<string> ArgumentsFor(Option option)
+    {
+        if (Words.Count > 2 || !option.Has(OptionFlags.MultiWord))
+            return Arguments;
+        if (Words.Count == 1 || Words[1] is "\"\"" or "''")
+            return [""];
+        return Words[1].Split(' ');
+    }
 
     /// <summary>Whether the line has unbalanced quotes and therefore could not be split into words.</summary>
     public bool HasUnbalancedQuotes => Words.Count == 0;

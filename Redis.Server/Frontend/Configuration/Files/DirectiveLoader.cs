@@ -71,11 +71,13 @@ internal static class DirectiveLoader
         given.Add((option, shown));
     }
 
-    private static string FormatSuggestion(ServerOptions options, string name) =>
-        options.Table.Find(name) is not null ? ". Write a space between an option and its value"
-        : NameSuggestion.Find(name, options.Table.All.Select(option => option.Name).Concat(SpecialDirectives))
-            is { } suggestion
-            ? $". Did you mean {suggestion}?" : "";
+    private static string FormatSuggestion(ServerOptions options, string name)
+    {
+        if (options.Table.Find(name) is not null)
+            return ". Write a space between an option and its value";
+        IEnumerable<string> known = options.Table.All.Select(option => option.Name).Concat(SpecialDirectives);
+        return NameSuggestion.Find(name, known) is { } suggestion ? $". Did you mean {suggestion}?" : "";
+    }
 
     private static bool TryApplySpecial(ServerOptions options, Directive directive)
     {

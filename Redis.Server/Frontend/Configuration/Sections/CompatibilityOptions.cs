@@ -290,9 +290,14 @@ internal sealed class CompatibilityOptions
         Func<IReadOnlyList<string>, string?>? check = null) =>
         _table.Add(new WordsOption(name, initial, ' ', "words", flags, "", check));
 
-    private static string? CheckScores(IReadOnlyList<string> words) => words.Count != 3 ? "wrong number of arguments"
-        : words.All(word => int.TryParse(word, out int score) && score is >= -2000 and <= 2000) ? null
-        : "Invalid oom-score-adj-values, elements must be between -2000 and 2000.";
+    private static string? CheckScores(IReadOnlyList<string> words)
+    {
+        if (words.Count != 3)
+            return "wrong number of arguments";
+        if (words.All(word => int.TryParse(word, out int score) && score is >= -2000 and <= 2000))
+            return null;
+        return "Invalid oom-score-adj-values, elements must be between -2000 and 2000.";
+    }
 
     private static string? CheckShutdown(IReadOnlyList<string> words) =>
         words.Contains("save", StringComparer.OrdinalIgnoreCase)
@@ -311,10 +316,14 @@ internal sealed class CompatibilityOptions
             ? "template format is invalid or contains unknown variables" : null;
     }
 
-    private static string? CheckHostName(string name) =>
-        name.Length > 255 ? "Hostnames must be less than 256 characters"
-        : name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.') ? null
-        : "Hostnames may only contain alphanumeric characters, hyphens or dots";
+    private static string? CheckHostName(string name)
+    {
+        if (name.Length > 255)
+            return "Hostnames must be less than 256 characters";
+        if (name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.'))
+            return null;
+        return "Hostnames may only contain alphanumeric characters, hyphens or dots";
+    }
 
     private static string? CheckNodeName(string name) =>
         name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.') ? null

@@ -14,9 +14,12 @@ internal sealed class DataSection(OptionTable table)
     public long MaxMemory => _maxMemory.Bytes;
 
     /// <summary>maxmemory for the group. A default that follows this node's container must not limit others.</summary>
-    public long MaxMemoryIn(int groupVersion) =>
-        !_maxMemory.IsDefault || groupVersion < GroupVersion.OldestPeer ? MaxMemory // no group, or a new one
-        : groupVersion >= GroupVersion.MajorityMemory ? 0 : _earlierDefault;
+    public long MaxMemoryIn(int groupVersion)
+    {
+        if (!_maxMemory.IsDefault || groupVersion < GroupVersion.OldestPeer) // no group, or a new one
+            return MaxMemory;
+        return groupVersion >= GroupVersion.MajorityMemory ? 0 : _earlierDefault;
+    }
 
     /// <summary>Sets the default, and the lower one for a group with members of releases up to 0.5.0.</summary>
     public void SetDefaultMaxMemory(long bytes, long earlierBytes)

@@ -36,12 +36,13 @@ internal static class UnblockEntry
     /// </summary>
     public static byte[]? Rewrite(ClientRegistry clients, IGroupView group, CommandArgs args)
     {
-        return args.Count <= 4 && ReasonOf(args, 3) is not null
-            && Numbers.TryParseInteger(args[2], out long id)
-            && clients.Find(id)?.Requests.UnblockableEntry is { } entry
-            && (group.State.Role == RaftRole.Leader || group.ForwardsRequests)
-            ? FrameRewriting.Build([Name, Digits(entry.Term), Digits(entry.Index)], args, 2)
-            : null;
+        if (args.Count > 4 || ReasonOf(args, 3) is null || !Numbers.TryParseInteger(args[2], out long id))
+            return null;
+        if (clients.Find(id)?.Requests.UnblockableEntry is not { } entry)
+            return null;
+        if (group.State.Role != RaftRole.Leader && !group.ForwardsRequests)
+            return null;
+        return FrameRewriting.Build([Name, Digits(entry.Term), Digits(entry.Index)], args, 2);
     }
 
     /// <summary>
@@ -65,8 +66,9 @@ internal static class UnblockEntry
 
     /// <summary>Parses the optional last argument of CLIENT UNBLOCK; null if it is neither TIMEOUT nor ERROR.</summary>
     public static UnblockReason? ReasonOf(CommandArgs args, int at) =>
-        args.Count == at || args.Is(at, "timeout"u8) ? UnblockReason.TimedOut : args.Is(at, "error"u8)
-            ? UnblockReason.Error : null;
+        args.Count == at || args.Is(at, "timeout"u8) ? UnblockReason.TimedOut
+        : args.Is(at, "error"u8) ? UnblockReason.Error
+        : null;
 
     private static byte[] Digits(long number) => Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
 

@@ -194,9 +194,11 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     {
         lock (_lock)
         {
-            return _answers.TryGetValue((entry, number), out Answer answer) ? answer
-                : _isAbandoned ? new Answer(ScriptVerdict.Abandoned, null)
-                : null;
+            if (_answers.TryGetValue((entry, number), out Answer answer))
+                return answer;
+            if (_isAbandoned)
+                return new Answer(ScriptVerdict.Abandoned, null);
+            return null;
         }
     }
 

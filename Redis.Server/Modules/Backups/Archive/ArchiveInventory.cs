@@ -137,16 +137,16 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
             Files.Where(file => file.Last <= verified || (file.First <= verified && IsIntact(file))));
 
         // Times settle the usual case. To find its index in a backup, a group may have to download all other groups.
-        if (ranges is [.., var last] && last.Last >= verified && (last.First == 1 || _backups.Exists(backup =>
-            backup.Time > last.From + ClockTolerance && backup.Contains(group) && backup.IsComplete)))
-        {
+        if (ranges is [.., var last] && last.Last >= verified && (last.First == 1 || HasBackupAfter(last.From)))
             return (last.Last, last.To);
-        }
 
         (long index, long time) = NewestStart() is { } start ? (start.Index, start.Time) : (0, 0);
         return ranges.Find(range => range.First <= index + 1 && range.Last > index) is { } reached
             ? (reached.Last, reached.To) : (index, time);
     }
+
+    private bool HasBackupAfter(long time) =>
+        _backups.Exists(backup => backup.Time > time + ClockTolerance && backup.Contains(group) && backup.IsComplete);
 
     /// <summary>
     /// Deletes the oldest files up to the next start, so that all remaining entries can still be replayed. The start is
@@ -180,8 +180,12 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
             while (hasMore && ArchiveListing.Order.Compare(known.Current.Name, file) < 0)
                 hasMore = known.MoveNext();
 
-            yield return new SizedFile(file, _storedSizes.TryGetValue(file, out long size) ? size
-                : hasMore && known.Current.Name == file ? known.Current.Size : null);
+            if (_storedSizes.TryGetValue(file, out long size))
+                yield return new SizedFile(file, size);
+            else if (hasMore && known.Current.Name == file)
+                yield return new SizedFile(file, known.Current.Size);
+            else
+                yield return new SizedFile(file, null);
         }
     }
 

@@ -84,12 +84,21 @@ internal sealed class ArchiveTerm : IDisposable
     public long RetainAfter => Volatile.Read(ref _retainAfter);
 
     /// <summary>Evidence that the nodes do not share their destination, or null. Thread-safe.</summary>
-    public string? Warning =>
-        _lacksBackup ? "backup-to lacks the last scheduled backup: check that all nodes share it"
-        : _node.Group.Time - Volatile.Read(ref _lackedFilesAt) < TimeSpan.MillisecondsPerDay
-            ? "backup-to lacked entries that had been archived: check that it is mounted, and that all nodes share it"
-                + ". This warning stays for a day"
-        : null;
+    public string? Warning
+    {
+        get
+        {
+            if (_lacksBackup)
+                return "backup-to lacks the last scheduled backup: check that all nodes share it";
+            if (_node.Group.Time - Volatile.Read(ref _lackedFilesAt) < TimeSpan.MillisecondsPerDay)
+            {
+                return "backup-to lacked entries that had been archived: check that it is mounted, "
+                    + "and that all nodes share it. This warning stays for a day";
+            }
+
+            return null;
+        }
+    }
 
     /// <summary>Whether to upload now. The space that a backup has freed in a full store is left to it.</summary>
     public bool IsDue => (HasElapsed(_uploadedAt, intervals: 1) || HasLargeBacklog())
@@ -212,9 +221,15 @@ internal sealed class ArchiveTerm : IDisposable
 
     public void Dispose() => _writer.Dispose();
 
-    private bool AgreesWithAllVoters() => _node.Group.Status?.Configuration.Members is { } members
-        && (members.Count == 1 || (_node.Control.Digests.Latest is { } latest
-            && members.All(member => !member.IsVoter || latest.Agreeing.Contains(member.Id))));
+    private bool AgreesWithAllVoters()
+    {
+        if (_node.Group.Status?.Configuration.Members is not { } members)
+            return false;
+        if (members.Count == 1)
+            return true;
+        return _node.Control.Digests.Latest is { } latest
+            && members.All(member => !member.IsVoter || latest.Agreeing.Contains(member.Id));
+    }
 
     private bool HasElapsed(long? since, int intervals) =>
         since is not { } timestamp || Platform.ElapsedSince(timestamp) >= Interval * intervals;

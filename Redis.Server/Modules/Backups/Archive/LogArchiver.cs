@@ -119,7 +119,10 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     {
         lock (_lock)
         {
-            Volatile.Write(ref _enabledAt, !IsEnabled ? 0 : _enabledAt > 0 ? _enabledAt : node.Group.Time);
+            if (!IsEnabled)
+                Volatile.Write(ref _enabledAt, 0);
+            else if (_enabledAt <= 0)
+                Volatile.Write(ref _enabledAt, node.Group.Time);
             if (_thread is null && IsEnabled)
                 _thread = BackgroundThread.Start(ThreadName, Run);
         }

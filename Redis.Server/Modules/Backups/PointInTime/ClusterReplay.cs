@@ -177,9 +177,13 @@ internal sealed class ClusterReplay(
 
         // A cluster that is empty now may have been flushed. Its backups show that, unless they are another cluster's,
         // which this group had left or not yet joined.
-        return clusters.ConvertAll(cluster => !cluster.MayHaveKeys && BackupsOf(cluster.Id) is { MayHaveKeys: true } all
-            && !clusters.Exists(other => other.MayHaveKeys && other.Groups.Overlaps(all.Groups))
-            ? cluster with { MayHaveKeys = true } : cluster);
+        return clusters.ConvertAll(cluster =>
+        {
+            if (cluster.MayHaveKeys || BackupsOf(cluster.Id) is not { MayHaveKeys: true } all)
+                return cluster;
+            bool areOfAnother = clusters.Exists(other => other.MayHaveKeys && other.Groups.Overlaps(all.Groups));
+            return areOfAnother ? cluster : cluster with { MayHaveKeys = true };
+        });
     }
 
     /// <summary>Describes a group's cluster at the target, or at the end of its log if that is earlier.</summary>

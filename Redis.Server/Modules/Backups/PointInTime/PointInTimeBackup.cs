@@ -13,11 +13,18 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
     private readonly List<IHistorySource> _sources = [];
 
     /// <summary>Adds a backup store, or a node's data directory.</summary>
-    public void AddSource(string path, DownloadOptions downloads) => _sources.Add(DirectoryHistory.IsDataDirectory(path)
-        ? new DirectoryHistory(path, NewDirectory($"source{_sources.Count}"), stop)
-        : BackupStores.Find(path, downloads.Timeout, stop).Name is not null
-        ? throw new FormatException("with --until or --before, --from names the directory, not one backup in it")
-        : new StoreHistory(downloads.Open(path, context.Error, stop), stop) { Output = context.Report });
+    public void AddSource(string path, DownloadOptions downloads)
+    {
+        if (DirectoryHistory.IsDataDirectory(path))
+        {
+            _sources.Add(new DirectoryHistory(path, NewDirectory($"source{_sources.Count}"), stop));
+            return;
+        }
+
+        if (BackupStores.Find(path, downloads.Timeout, stop).Name is not null)
+            throw new FormatException("with --until or --before, --from names the directory, not one backup in it");
+        _sources.Add(new StoreHistory(downloads.Open(path, context.Error, stop), stop) { Output = context.Report });
+    }
 
     /// <param name="target">The moment to restore.</param>
     /// <param name="cluster">

@@ -60,5 +60,7 @@ internal sealed record RecoveryTarget(long MaxTime, long MaxIndex)
     public bool IsReachedBy(long index, long time) => index >= MaxIndex || time >= MaxTime;
 
     public override string ToString() =>
-        IsLatest ? "the end of its log" : IsIndex ? $"entry {MaxIndex}" : LogPoint.Format(MaxTime);
+        IsLatest ? "the end of its log"
+        : IsIndex ? $"entry {MaxIndex}"
+        : LogPoint.Format(MaxTime);
 }

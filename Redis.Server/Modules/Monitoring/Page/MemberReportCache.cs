@@ -81,7 +81,9 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
             }
 
             bool isKnown = _latest.TryGetValue(member.Id, out (NodeReport Report, long At, double ClockAhead) latest);
-            string role = member.IsVoter ? "voter" : member.Role == MemberRole.Learner ? "learner" : "joining";
+            string role = member.IsVoter ? "voter"
+                : member.Role == MemberRole.Learner ? "learner"
+                : "joining";
             return new MemberReport(member.Id, member.Address, role, trouble, isKnown ? (now - latest.At) / 1000.0 : 0,
                 latest.ClockAhead, isKnown ? latest.Report : null, null);
         }

@@ -42,12 +42,15 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
         }
 
         string[] parts = [.. bases, .. increments];
-        return Array.Find(parts, part => !File.Exists(part)) is { } missing
-            ? throw new StorageException(
-                $"'{manifest}' names '{missing}', which is not there. Copy the whole directory '{folder}'.")
-            : parts.Length == 0
-            ? throw new StorageException($"'{manifest}' names no files. Copy it again.")
-            : new AppendOnlyFiles(manifest, parts);
+        if (Array.Find(parts, part => !File.Exists(part)) is { } missing)
+        {
+            throw new StorageException(
+                $"'{manifest}' names '{missing}', which is not there. Copy the whole directory '{folder}'.");
+        }
+
+        if (parts.Length == 0)
+            throw new StorageException($"'{manifest}' names no files. Copy it again.");
+        return new AppendOnlyFiles(manifest, parts);
     }
 
     private static string ValueOf(List<string> words, string name) =>

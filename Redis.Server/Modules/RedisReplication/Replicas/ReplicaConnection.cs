@@ -30,9 +30,17 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     public ReplicaDescription Description => _description;
 
     /// <summary>The host that the replica announced, or that of its connection.</summary>
-    public string Host => _description.Host.Length > 0 ? _description.Host
-        : HostPort.TryParse(client.Session.Address, out string host, out _) ? host
-        : client.Session.Address;
+    public string Host
+    {
+        get
+        {
+            if (_description.Host.Length > 0)
+                return _description.Host;
+            if (HostPort.TryParse(client.Session.Address, out string host, out _))
+                return host;
+            return client.Session.Address;
+        }
+    }
 
     /// <summary>When the replica's last message arrived (<see cref="Platform.TickCount"/>).</summary>
     public long LastReceivedAt { get; private set; } = Platform.TickCount;

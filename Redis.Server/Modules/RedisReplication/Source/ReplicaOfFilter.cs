@@ -39,9 +39,11 @@ internal sealed class ReplicaOfFilter(
         }
 
         string master = $"{ByteText.Decode(args[1])}:{ByteText.Decode(args[2])}";
-        return isSentinel ? RefuseSentinel(client, master)
-            : IsMember(master) ? ByteText.Encode($"-ERR {master} is a member of this cluster\r\n")
-            : null;
+        if (isSentinel)
+            return RefuseSentinel(client, master);
+        if (IsMember(master))
+            return ByteText.Encode($"-ERR {master} is a member of this cluster\r\n");
+        return null;
     }
 
     private byte[] RefuseSentinel(ClientConnection client, string master)
@@ -85,8 +87,12 @@ internal sealed class ReplicaOfFilter(
     /// Whether an address is recognizably that of a cluster member. A member under another name is detected later, in
     /// the replication handshake (<see cref="LoopDetection"/>).
     /// </summary>
-    private bool IsMember(string address) =>
-        group.Members.LeaderFirst.Any(member => HostPort.AreSame(member.Address, address))
-        || (HostPort.TryParse(address, out string host, out int port) && LocalAddresses.IsLoopback(host)
-            && (port == options.Port || port == options.Tls.Port));
+    private bool IsMember(string address)
+    {
+        if (group.Members.LeaderFirst.Any(member => HostPort.AreSame(member.Address, address)))
+            return true;
+        if (!HostPort.TryParse(address, out string host, out int port) || !LocalAddresses.IsLoopback(host))
+            return false;
+        return port == options.Port || port == options.Tls.Port;
+    }
 }

@@ -52,11 +52,12 @@ internal sealed class CoordinatorCommands(IGroupView group, IReadBarrier readBar
     public async Task<string?> SupersedeAsync(string ownId, string address)
     {
         GroupDigest? theirs = await sharding.Finder.TryFetchDigestAsync(address).ConfigureAwait(false);
-        return sharding.State.IsRestored ? ShardState.RestoredError
-            : !sharding.State.Coordination.Position.HasDivergedFrom(theirs?.Position)
-                ? $"ERR no shard group whose users and functions have diverged from this one's answers at {address}"
-            : await sharding.Proposals.RunAsync(
-                new ShardWriter(ShardAction.Supersede).Text(ownId).Position(theirs!.Position!)).ConfigureAwait(false);
+        if (sharding.State.IsRestored)
+            return ShardState.RestoredError;
+        if (!sharding.State.Coordination.Position.HasDivergedFrom(theirs?.Position))
+            return $"ERR no shard group whose users and functions have diverged from this one's answers at {address}";
+        return await sharding.Proposals.RunAsync(
+            new ShardWriter(ShardAction.Supersede).Text(ownId).Position(theirs!.Position!)).ConfigureAwait(false);
     }
 
     /// <summary>TAKEOVER: makes this group the coordinator in place of a lost one.</summary>
@@ -81,12 +82,15 @@ internal sealed class CoordinatorCommands(IGroupView group, IReadBarrier readBar
         GroupDigest[] digests = await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
         // Refuse if the coordinator still answers, or if another group has later metadata. Otherwise begin an epoch
         // above every epoch that the other groups report.
-        return digests.Any(digest => digest.Group == own.Coordinator)
-                ? $"ERR the coordinator {own.Coordinator} answers: send it RAFT.SHARDGROUP HANDOVER"
-            : digests.Any(digest =>
-                digest.Position is { } theirs && theirs.Lineage == own.Lineage && theirs.IsAfter(own))
-                ? "TRYAGAIN this shard group is catching up with another one"
-            : await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.TakeOver).Text(group.Id).Position(own)
-                .Number(digests.Max(digest => digest.Position?.Epoch) ?? 0)).ConfigureAwait(false);
+        if (digests.Any(digest => digest.Group == own.Coordinator))
+            return $"ERR the coordinator {own.Coordinator} answers: send it RAFT.SHARDGROUP HANDOVER";
+        if (digests.Any(digest =>
+            digest.Position is { } theirs && theirs.Lineage == own.Lineage && theirs.IsAfter(own)))
+        {
+            return "TRYAGAIN this shard group is catching up with another one";
+        }
+
+        return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.TakeOver).Text(group.Id).Position(own)
+            .Number(digests.Max(digest => digest.Position?.Epoch) ?? 0)).ConfigureAwait(false);
     }
 }

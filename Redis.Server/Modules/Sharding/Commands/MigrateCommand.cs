@@ -25,7 +25,14 @@ internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
     {
         int option = FirstOption;
         while (option < args.Count && !args.Is(option, "keys"u8))
-            option += args.Is(option, "auth2"u8) ? 3 : args.Is(option, "auth"u8) ? 2 : 1;
+        {
+            if (args.Is(option, "auth2"u8))
+                option += 3;
+            else if (args.Is(option, "auth"u8))
+                option += 2;
+            else
+                option++;
+        }
 
         if (option + 1 >= args.Count || !args[SingleKeyIndex].IsEmpty)
             keys.Add(new KeyPosition(SingleKeyIndex, MigratedKeyFlags));
@@ -91,8 +98,9 @@ internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
             }
             else if (args.Is(i, "auth2"u8) && left >= 2)
             {
-                string? tooLong = args[i + 1].Length > MaxLoginLength ? "username" : args[i + 2].Length > MaxLoginLength
-                    ? "password" : null;
+                string? tooLong = args[i + 1].Length > MaxLoginLength ? "username"
+                    : args[i + 2].Length > MaxLoginLength ? "password"
+                    : null;
                 if (tooLong is not null)
                     return $"ERR {tooLong} is too long: limited to 255 characters";
 

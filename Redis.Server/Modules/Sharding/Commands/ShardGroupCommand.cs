@@ -149,9 +149,10 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         migration.Hold();
         return ShardCommands.Read(readBarrier, client, reply, answer =>
         {
-            string? error = atStart.Role != RaftRole.Leader || group.State.Term != atStart.Term
-                ? Refusal.NoLeader.Text
-                : state.MigrationRefusal ?? (migration.IsBusy ? KeyMigration.BusyError : null);
+            bool isStillLeader = atStart.Role == RaftRole.Leader && group.State.Term == atStart.Term;
+            string? error = isStillLeader ? state.MigrationRefusal : Refusal.NoLeader.Text;
+            if (error is null && migration.IsBusy)
+                error = KeyMigration.BusyError;
             if (error is not null)
             {
                 answer.Error(error);
@@ -180,10 +181,11 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
     {
         long versionToExceed = 0;
         string[] numbers = words.Count > 2 ? words[2].Split('/') : [];
-        return numbers.Length is 1 or 2 && ShardGroupParser.TryParseDigits(numbers[0], out long revision)
-            && (numbers.Length == 1 || ShardGroupParser.TryParseDigits(numbers[1], out versionToExceed))
-            ? Replace(client, [.. words[..2], .. words[3..]], revision, versionToExceed, reply)
-            : reply.Fail(BadCount);
+        if (numbers.Length is not (1 or 2) || !ShardGroupParser.TryParseDigits(numbers[0], out long revision))
+            return reply.Fail(BadCount);
+        if (numbers.Length == 2 && !ShardGroupParser.TryParseDigits(numbers[1], out versionToExceed))
+            return reply.Fail(BadCount);
+        return Replace(client, [.. words[..2], .. words[3..]], revision, versionToExceed, reply);
     }
 
     private LocalResult Replace(
@@ -205,10 +207,11 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             error = "ERR invalid shard group message (extra arguments)";
 
         string ownId = group.Self.ClusterId;
-        return error.Length > 0 || ShardTable.TryCreate(ownId, groups, out error) is null
-            ? reply.Fail(error)
-            : revision is { } expected ? ShardCommands.Defer(client, ReplaceIfAsync(expected))
-            : ShardCommands.Defer(client, ReplaceAsync());
+        if (error.Length > 0 || ShardTable.TryCreate(ownId, groups, out error) is null)
+            return reply.Fail(error);
+        if (revision is { } expected)
+            return ShardCommands.Defer(client, ReplaceIfAsync(expected));
+        return ShardCommands.Defer(client, ReplaceAsync());
 
         // Fetch the other groups' slot versions first, so that this change gets a higher version than any earlier
         // REPLACE in any group.

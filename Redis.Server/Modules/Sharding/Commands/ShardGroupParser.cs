@@ -26,18 +26,21 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
         string id = "";
         int ranges = 0;
         int nodes = 0;
-        error = words.Count - position < 3 ? ShardGroupCommand.WrongArity
-            : (id = words[position]).Length != ShardGroup.IdLength
-                ? $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})"
-            : !ConfigTokenizer.IsSingleWord(id)
-                ? $"ERR shard group id must have no spaces or control characters ({ArgumentLabel(position)})"
-            : !TryParseDigits(words[position + 1], out ranges)
-                ? $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})"
-            : !TryParseDigits(words[position + 2], out nodes)
-                ? $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})"
-            : ((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3
-                ? ShardGroupCommand.WrongArity
-            : "";
+        if (words.Count - position < 3)
+            error = ShardGroupCommand.WrongArity;
+        else if ((id = words[position]).Length != ShardGroup.IdLength)
+            error = $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})";
+        else if (!ConfigTokenizer.IsSingleWord(id))
+            error = $"ERR shard group id must have no spaces or control characters ({ArgumentLabel(position)})";
+        else if (!TryParseDigits(words[position + 1], out ranges))
+            error = $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})";
+        else if (!TryParseDigits(words[position + 2], out nodes))
+            error = $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})";
+        else if (((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3)
+            error = ShardGroupCommand.WrongArity;
+        else
+            error = "";
+
         position += 3;
         List<SlotRange> slots = [];
         for (; ranges > 0 && error.Length == 0; ranges--, position += RangeLength)
@@ -51,13 +54,15 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
         List<ShardNode> members = [];
         for (; nodes > 0 && error.Length == 0; nodes--, position += NodeLength)
         {
-            error = words[position].Length != ShardGroup.NodeIdLength
-                ? $"ERR node id must be 40 characters ({ArgumentLabel(position)})"
-                : !ConfigTokenizer.IsSingleWord(words[position])
-                    ? $"ERR node id must have no spaces or control characters ({ArgumentLabel(position)})"
-                : !HostPort.TryParse(words[position + 1], out _, out _)
-                    ? $"ERR failed to parse node address ({ArgumentLabel(position + 1)})"
-                : "";
+            if (words[position].Length != ShardGroup.NodeIdLength)
+                error = $"ERR node id must be 40 characters ({ArgumentLabel(position)})";
+            else if (!ConfigTokenizer.IsSingleWord(words[position]))
+                error = $"ERR node id must have no spaces or control characters ({ArgumentLabel(position)})";
+            else if (!HostPort.TryParse(words[position + 1], out _, out _))
+                error = $"ERR failed to parse node address ({ArgumentLabel(position + 1)})";
+            else
+                error = "";
+
             members.Add(new ShardNode(words[position], words[position + 1]));
         }
 

@@ -151,12 +151,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
         // A messenger briefly outlives the removal of its group from the table. Send no metadata to a removed group:
         // the removal may have begun a new branch of the metadata history that excludes the group.
-        if (_sentChanges != _state.Changes && _state.Table is { } table && table.Find(group) is not null
-            && (SendTable(client, table) ?? (_state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table)))
-                is { } sending)
-        {
+        if (_sentChanges != _state.Changes && SendMetadata(client) is { } sending)
             return sending;
-        }
 
         _sentChanges = _state.Changes;
         long after = _sentMessages;
@@ -168,11 +164,23 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         return SendEntryAsync(client, entry, () => _sentMessages = after + batch.Count);
     }
 
+    /// <summary>Sends the table or the other metadata; returns null if there is nothing to send.</summary>
+    private Task? SendMetadata(RespClient client)
+    {
+        if (_state.Table is not { } table || table.Find(group) is null)
+            return null;
+        if (SendTable(client, table) is { } sending)
+            return sending;
+        return _state.Coordination.IsGossiping ? Gossip(client) : Sync(client, table);
+    }
+
     private Task OnDigest(RespReply reply, long refreshNumber)
     {
+        if (reply.IsFromNonLeader)
+            throw new IOException(reply.Text);
+
         // A group that knows no other group yet replies with an error instead of a digest.
-        GroupDigest digest = reply.IsFromNonLeader ? throw new IOException(reply.Text)
-            : reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
+        GroupDigest digest = reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
         if (digest.Group != group)
             return AdoptSuccessorAsync(digest);
 
@@ -201,9 +209,13 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     /// </summary>
     private async Task AdoptSuccessorAsync(GroupDigest found)
     {
-        string? failure = !node.Options.Sharding.IsExternal && _state.Table is { } table
-            && table.Find(group) is { } old && found.Succeeds(group, table.Successors)
-            ? await finder.ReplaceAsync(old, found.Group).ConfigureAwait(false) : null;
+        string? failure = null;
+        if (!node.Options.Sharding.IsExternal && _state.Table is { } table
+            && table.Find(group) is { } old && found.Succeeds(group, table.Successors))
+        {
+            failure = await finder.ReplaceAsync(old, found.Group).ConfigureAwait(false);
+        }
+
         throw new IOException(
             $"its addresses belong to shard group {found.Group}{(failure is null ? "" : $": {failure}")}");
     }

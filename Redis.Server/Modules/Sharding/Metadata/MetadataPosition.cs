@@ -40,10 +40,18 @@ internal sealed record MetadataPosition(
     public bool Includes(MetadataPosition other) => IsSameEpoch(other) && Version >= other.Version;
 
     /// <summary>Whether a group at this position may overwrite the metadata of a group at the other position.</summary>
-    public bool IsAfter(MetadataPosition other) => IsOnOtherBranch(other)
-        ? Superseded.Any(last => last.Branch == other.Branch && !other.IsAfter(last))
-        : IsOrdered && (IsSameEpoch(other) ? Version > other.Version
-            : Epoch != other.Epoch ? Epoch > other.Epoch : string.CompareOrdinal(Author, other.Author) > 0);
+    public bool IsAfter(MetadataPosition other)
+    {
+        if (IsOnOtherBranch(other))
+            return Superseded.Any(last => last.Branch == other.Branch && !other.IsAfter(last));
+        if (!IsOrdered)
+            return false;
+        if (IsSameEpoch(other))
+            return Version > other.Version;
+        if (Epoch != other.Epoch)
+            return Epoch > other.Epoch;
+        return string.CompareOrdinal(Author, other.Author) > 0;
+    }
 
     /// <summary>Whether each position may include acknowledged changes that the other one lacks.</summary>
     public bool HasDivergedFrom(MetadataPosition? other) =>

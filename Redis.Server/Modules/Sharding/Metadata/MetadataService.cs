@@ -159,13 +159,12 @@ internal sealed class MetadataService : IDisposable
         // With raft.external-sharding, groups do not exchange tables, and this group cannot check that its table is
         // current: the operator must resume a restored group.
         bool isExternal = _node.Options.Sharding.IsExternal;
-        if ((_state.IsRestored && !isExternal && HasCaughtUpWithAllGroups(table))
-            || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
-        {
+        bool hasRecovered = _state.IsRestored && !isExternal && HasCaughtUpWithAllGroups(table);
+        if (hasRecovered || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
             return new ShardWriter(ShardAction.Resume).Flag(false);
-        }
 
-        if (Coordination.MayBeStale && !_state.IsCatchingUp && HasCaughtUpWithAllGroups(table)
+        bool hasCaughtUp = Coordination.MayBeStale && !_state.IsCatchingUp && HasCaughtUpWithAllGroups(table);
+        if (hasCaughtUp
             && _messengers.All(peer => peer.Digest is null || (peer.IsFresh && WaitsForThisGroup(peer.Digest, table))))
         {
             return new ShardWriter(ShardAction.CaughtUp).Text(table.Own.Id);
@@ -194,11 +193,12 @@ internal sealed class MetadataService : IDisposable
             return next is null ? null : HandOverTo(next.Group);
         }
 
-        return table.Find(own.Owner) is null && !Coordination.MayBeStale && Candidate()?.Id == table.Own.Id
-            && _messengers.All(AllowsTakeOver)
-            ? new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own)
-                .Number(_messengers.Max(peer => peer.Digest?.Position?.Epoch ?? 0))
-            : null;
+        bool isVacant = table.Find(own.Owner) is null;
+        bool isCandidate = isVacant && !Coordination.MayBeStale && Candidate()?.Id == table.Own.Id;
+        if (!isCandidate || !_messengers.All(AllowsTakeOver))
+            return null;
+        return new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own)
+            .Number(_messengers.Max(peer => peer.Digest?.Position?.Epoch ?? 0));
 
         static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
 
@@ -223,11 +223,20 @@ internal sealed class MetadataService : IDisposable
     /// </summary>
     private bool HasCaughtUpWithAllGroups(ShardTable table)
     {
-        return _messengers.All(peer => peer.Digest is { } theirs
-            ? theirs.Nodes.ContainsKey(table.Own.Id) && theirs.Position?.IsAfter(Coordination.Position) != true
-                && !Coordination.Position.HasDivergedFrom(theirs.Position)
-                && !_state.SharedItems.IsBehind(theirs) && !HasLaterTable(theirs, table)
-            : peer.IsExempt && _messengers.Any(other => HasRemoved(other.Digest, peer.Group)));
+        return _messengers.All(HasCaughtUpWith);
+
+        bool HasCaughtUpWith(GroupMessenger peer)
+        {
+            if (peer.Digest is not { } theirs)
+                return peer.IsExempt && _messengers.Any(other => HasRemoved(other.Digest, peer.Group));
+            if (!theirs.Nodes.ContainsKey(table.Own.Id))
+                return false;
+
+            bool lacksChanges = theirs.Position?.IsAfter(Coordination.Position) == true
+                || Coordination.Position.HasDivergedFrom(theirs.Position)
+                || _state.SharedItems.IsBehind(theirs);
+            return !lacksChanges && !HasLaterTable(theirs, table);
+        }
 
         bool HasRemoved(GroupDigest? digest, string group) =>
             digest is { IsRestored: false, Nodes.Count: > 0 } && !digest.Nodes.ContainsKey(group);
@@ -251,8 +260,8 @@ internal sealed class MetadataService : IDisposable
             from source in _messengers
             from id in source.Digest?.GroupsWithSlots ?? []
             where id.Length > 0 && id != table.Own.Id
-                && !_messengers.Any(peer => peer.Group == id && peer.HasReached(position))
-                && (HasLaterTable(source.Digest!, table) || (!source.IsExempt && table.Find(id) is null))
+            where !_messengers.Any(peer => peer.Group == id && peer.HasReached(position))
+            where HasLaterTable(source.Digest!, table) || (!source.IsExempt && table.Find(id) is null)
             select $"{id} (it has slots according to another group)";
         return string.Join(", ", groups.Distinct()) is { Length: > 0 } list ? list : null;
     }
@@ -262,11 +271,18 @@ internal sealed class MetadataService : IDisposable
     /// every acknowledged change. Also, the coordinator must know to wait for this group before acknowledging further
     /// changes.
     /// </summary>
-    private bool HasJoined(ShardTable table) => Coordination.IsGossiping
-        ? _messengers.All(peer => peer.IsExempt || peer.Digest is { IsGossiping: true })
-        : IsUndisputedCoordinator() || _messengers.Any(peer => peer is { IsFresh: true, Digest.Position: { } theirs }
-            && theirs.Owner == peer.Group && Coordination.Position.Includes(theirs)
-            && peer.Digest.GroupsWithSlots.Contains(table.Own.Id));
+    private bool HasJoined(ShardTable table)
+    {
+        if (Coordination.IsGossiping)
+            return _messengers.All(peer => peer.IsExempt || peer.Digest is { IsGossiping: true });
+        return IsUndisputedCoordinator() || _messengers.Any(ConfirmsAsCoordinator);
+
+        bool ConfirmsAsCoordinator(GroupMessenger peer) =>
+            peer is { IsFresh: true, Digest.Position: { } theirs }
+            && theirs.Owner == peer.Group
+            && Coordination.Position.Includes(theirs)
+            && peer.Digest.GroupsWithSlots.Contains(table.Own.Id);
+    }
 
     /// <summary>A coordinator that was removed while it was down does not know that another has taken over.</summary>
     private bool IsUndisputedCoordinator() => Coordination.IsCoordinator && _messengers.All(peer => peer.IsExempt
@@ -282,7 +298,11 @@ internal sealed class MetadataService : IDisposable
                 _node.Group.Members.Leader?.Address ?? throw new IOException("no leader is known"),
                 ["RAFT.SHARDGROUP", "AWAIT", new ShardWriter().Position(position).ToBase64()], timeout.Token)
                 .ConfigureAwait(false);
-            return reply.IsError ? throw new IOException(reply.Text) : reply.Text.Length > 0 ? reply.Text : null;
+            if (reply.IsError)
+                throw new IOException(reply.Text);
+            if (reply.Text.Length > 0)
+                return reply.Text;
+            return null;
         }
         catch (IOException exception)
         {
@@ -311,10 +331,16 @@ internal sealed class MetadataService : IDisposable
         string[] groups = [.. _messengers.Where(isMissing).Select(peer => $"{peer.Group} ({ReasonOf(peer)})")];
         return groups.Length == 0 ? null : string.Join(", ", groups);
 
-        string ReasonOf(GroupMessenger peer) => peer.Failure.Length > 0 ? peer.Failure
-            : peer.Digest is { Position: null } && Coordination.IsOrdered ? "it must be upgraded"
-            : Coordination.Position.HasDivergedFrom(peer.Digest?.Position) ? Coordination.DivergedReason
-            : "it does not answer";
+        string ReasonOf(GroupMessenger peer)
+        {
+            if (peer.Failure.Length > 0)
+                return peer.Failure;
+            if (peer.Digest is { Position: null } && Coordination.IsOrdered)
+                return "it must be upgraded";
+            if (Coordination.Position.HasDivergedFrom(peer.Digest?.Position))
+                return Coordination.DivergedReason;
+            return "it does not answer";
+        }
     }
 
     private void UpdateMessengers()

@@ -68,9 +68,14 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         // After an operator has split this group off, the group must begin its own branch of the metadata history
         // before it records changes. Only a change of a user or library begins that branch, so a script that is loaded
         // before such a change is not recorded.
-        if (Coordination.IsOrdered ? Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch)
-            : state.HasOthers && Coordination.IsGossiping
-                && (kind != SharedItemKind.Script || !_changes.ContainsKey(key)))
+        bool isKnownScript = kind == SharedItemKind.Script && _changes.ContainsKey(key);
+        bool shouldRecord;
+        if (Coordination.IsOrdered)
+            shouldRecord = Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch);
+        else
+            shouldRecord = state.HasOthers && Coordination.IsGossiping && !isKnownScript;
+
+        if (shouldRecord)
         {
             Record(key, context.Now, repeats: Coordination.IsOrdered ? (state.Table?.Groups.Count ?? 1) - 1 : 0);
             if (Coordination.IsOrdered && ForgetsTombstones && Latest % Period == 0)
@@ -194,8 +199,14 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public string Sync(List<SharedItem> items, long version, bool isComplete, bool listsTombstones)
     {
         Latest = version;
-        IEnumerable<string> known = isComplete ? AllKeys.Where(key => !IsScript(key))
-            : listsTombstones && ForgetsTombstones ? _changes.Keys.Where(IsTombstone) : [];
+        IEnumerable<string> known;
+        if (isComplete)
+            known = AllKeys.Where(key => !IsScript(key));
+        else if (listsTombstones && ForgetsTombstones)
+            known = _changes.Keys.Where(IsTombstone);
+        else
+            known = [];
+
         foreach (string key in known.Except(items.Select(item => KeyOf(item))).ToArray())
         {
             _changes.Remove(key);

@@ -61,12 +61,17 @@ internal static class ImportRequest
     {
         long session = -1;
         ImportNumber number = default;
-        error = (args.Count - FirstKey) % 2 != 0 ? "ERR wrong number of arguments for 'raft.import' command"
-            : !TryParseNumber(args[1], out number) ? "ERR failed to parse raft term"
-            : !Numbers.TryParseInteger(args[2], out session) || session < 0
-                ? "ERR failed to parse import migration session key"
-            : number.Chunk > 0 && args.Count != FirstKey + 2 ? "ERR a part can hold one key only"
-            : "";
+        if ((args.Count - FirstKey) % 2 != 0)
+            error = "ERR wrong number of arguments for 'raft.import' command";
+        else if (!TryParseNumber(args[1], out number))
+            error = "ERR failed to parse raft term";
+        else if (!Numbers.TryParseInteger(args[2], out session) || session < 0)
+            error = "ERR failed to parse import migration session key";
+        else if (number.Chunk > 0 && args.Count != FirstKey + 2)
+            error = "ERR a part can hold one key only";
+        else
+            error = "";
+
         if (error.Length > 0)
             return null;
 
@@ -111,9 +116,10 @@ internal static class ImportRequest
         int count = 0;
         foreach (Range range in text.Split((byte)':'))
         {
-            if (count == numbers.Length || !Numbers.TryParseInteger(text[range], out numbers[count])
-                || numbers[count] < (count == 0 ? 0 : 1)
-                    || numbers[count] > (count == 2 ? int.MaxValue : long.MaxValue))
+            long min = count == 0 ? 0 : 1;
+            long max = count == 2 ? int.MaxValue : long.MaxValue;
+            bool isNumber = count < numbers.Length && Numbers.TryParseInteger(text[range], out numbers[count]);
+            if (!isNumber || numbers[count] < min || numbers[count] > max)
             {
                 number = default;
                 return false;

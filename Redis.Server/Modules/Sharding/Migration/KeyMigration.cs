@@ -287,10 +287,14 @@ internal sealed class KeyMigration(
         if (keys.Count == 0)
             return ImportOutcome.Imported;
 
-        ImportOutcome outcome = request is null ? ImportOutcome.Refused("ERR a value is too large to be moved")
-            : InjectedFailure == MigrationFailure.Import
-                ? ImportOutcome.Refused("ERR failed to submit RAFT.IMPORT command, try again")
-            : await SendAsync(link, target, request).ConfigureAwait(false);
+        ImportOutcome outcome;
+        if (request is null)
+            outcome = ImportOutcome.Refused("ERR a value is too large to be moved");
+        else if (InjectedFailure == MigrationFailure.Import)
+            outcome = ImportOutcome.Refused("ERR failed to submit RAFT.IMPORT command, try again");
+        else
+            outcome = await SendAsync(link, target, request).ConfigureAwait(false);
+
         if (outcome.IsImported && InjectedFailure == MigrationFailure.Unlock)
             outcome = new ImportOutcome(false, IsInDoubt: true, UnlockError);
 

@@ -45,9 +45,14 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         }
 
         // A null slot keeps the request in this group: the request has no keys, or follows ASKING.
-        int? slot = client.IsAsking ? null
-            : isExec && SlotOfQueued() is { } queued ? queued
-            : _commands.FirstSlot(command, args);
+        int? slot;
+        if (client.IsAsking)
+            slot = null;
+        else if (isExec && SlotOfQueued() is { } queued)
+            slot = queued;
+        else
+            slot = _commands.FirstSlot(command, args);
+
         ShardGroup group = GroupOf(slot, table);
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
         ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);

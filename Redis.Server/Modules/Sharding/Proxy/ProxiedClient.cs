@@ -86,7 +86,8 @@ internal sealed class ProxiedClient : IRequester
         }
 
         return _probe.IsAnswered ? ClientPresence.Present
-            : Platform.TickCount < _probe.Deadline ? ClientPresence.Pending : ClientPresence.Gone;
+            : Platform.TickCount < _probe.Deadline ? ClientPresence.Pending
+            : ClientPresence.Gone;
     }
 
     /// <summary>Called on the apply thread when the client's node has confirmed that the client waits.</summary>

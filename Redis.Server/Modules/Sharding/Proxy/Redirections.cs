@@ -94,11 +94,18 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             return;
 
         ShardTable? groups = shards.Table;
-        ShardGroup? group = groups is null ? null
-            : state.IsForCoordinator
-                ? (shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator)
-            : address is not null ? groups.GroupAt(address) ?? groups.Own
-            : _commands.FirstSlot(head.Payload.Span) is { } slot ? groups.Serving(slot) : groups.Own;
+        ShardGroup? group;
+        if (groups is null)
+            group = null;
+        else if (state.IsForCoordinator)
+            group = shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator;
+        else if (address is not null)
+            group = groups.GroupAt(address) ?? groups.Own;
+        else if (_commands.FirstSlot(head.Payload.Span) is { } slot)
+            group = groups.Serving(slot);
+        else
+            group = groups.Own;
+
         if (group is null || !queue.Lifecycle.MayPropose
             || proxy.LinkTo(group, address ?? (group == groups!.Own ? ownLeader() : null)) is not { } link)
         {

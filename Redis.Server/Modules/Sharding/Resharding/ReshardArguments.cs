@@ -40,15 +40,21 @@ internal sealed record ReshardArguments(string Command)
         Lazy<IReadOnlyList<int[]>> slots = syntax.Values("--slots", "0-99,200", "The slots to move.", ParseSlots);
         Lazy<string?> to = syntax.Text("--to", "group", "Their new group: a prefix of its id, or a node's address.");
         Lazy<bool> back = syntax.Flag("--back", "Undo the moves that are in progress.");
-        Define(syntax, () => (slots.Value.Count > 0) == string.IsNullOrEmpty(to.Value)
-            ? throw syntax.Invalid("--slots and --to must be given together")
-            : slots.Value.Count > 0 && back.Value ? throw syntax.Invalid("--back cannot be combined with --slots")
-            : new("reshard")
+        Define(syntax, () =>
+        {
+            bool hasSlots = slots.Value.Count > 0;
+            bool hasTarget = !string.IsNullOrEmpty(to.Value);
+            if (hasSlots != hasTarget)
+                throw syntax.Invalid("--slots and --to must be given together");
+            if (hasSlots && back.Value)
+                throw syntax.Invalid("--back cannot be combined with --slots");
+            return new("reshard")
             {
                 Slots = slots.Value is [.., var last] ? last : [],
                 To = to.Value ?? "",
                 Reverts = back.Value,
-            });
+            };
+        });
     }
 
     private static void DefineRebalance(SubcommandSyntax syntax)

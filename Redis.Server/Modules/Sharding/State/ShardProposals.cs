@@ -21,8 +21,9 @@ internal sealed class ShardProposals(IProposer proposer, NodeIdentity self, Shar
 
         void OnOutcome(ProposalFate fate, EntryId id)
         {
-            string? refusal = fate != ProposalFate.Committed ? Refusal.InDoubt.Text : state.Refusal.Length > 0
-                ? state.Refusal : null;
+            string? refusal = fate != ProposalFate.Committed ? Refusal.InDoubt.Text
+                : state.Refusal.Length > 0 ? state.Refusal
+                : null;
             if (refusal is null)
                 applied?.Invoke(id);
 

@@ -115,24 +115,39 @@ internal sealed class ShardTable : ITopology
     }
 
     /// <summary>This table with a group's new node list, unless the table has a later version of it.</summary>
-    public ShardTable WithNodes(string id, IReadOnlyList<ShardNode> nodes, EntryId version) =>
-        Find(id) is not { } known || (version <= known.Version && version != EntryId.None)
-            || (version == EntryId.None && known.Version != EntryId.None)
-            ? this
-            : new(Own.Id, [.. _groups.Select(group => group.Id == id
-                ? group with { Nodes = nodes, Version = version } : group)], _owners)
-            { Successors = Successors };
+    public ShardTable WithNodes(string id, IReadOnlyList<ShardNode> nodes, EntryId version)
+    {
+        if (Find(id) is not { } known)
+            return this;
+        bool isOutdated = version == EntryId.None ? known.Version != EntryId.None : version <= known.Version;
+        if (isOutdated)
+            return this;
+
+        IEnumerable<ShardGroup> groups =
+            _groups.Select(group => group.Id == id ? group with { Nodes = nodes, Version = version } : group);
+        return new ShardTable(Own.Id, [.. groups], _owners) { Successors = Successors };
+    }
 
     /// <summary>
     /// Copies this table, taking the node lists and their versions from <paramref name="other"/>. A REPLACE that
     /// repeats a known list thus does not reset the list's version. However, if this table (the operator's) lists
     /// different nodes for a group other than this node's group, that list is kept.
     /// </summary>
-    public ShardTable WithKnownNodes(ShardTable? other) => other is null ? this
-        : new(Own.Id, [.. _groups.Select(group => other.Find(group.Id) is { } known
-            && (group.Id == Own.Id || known.Nodes.ToHashSet().SetEquals(group.Nodes))
-                ? group with { Nodes = known.Nodes, Version = known.Version } : group)], _owners)
-        { Successors = other.Successors };
+    public ShardTable WithKnownNodes(ShardTable? other)
+    {
+        if (other is null)
+            return this;
+        return new ShardTable(Own.Id, [.. _groups.Select(Update)], _owners) { Successors = other.Successors };
+
+        ShardGroup Update(ShardGroup group)
+        {
+            if (other.Find(group.Id) is not { } known)
+                return group;
+            if (group.Id != Own.Id && !known.Nodes.ToHashSet().SetEquals(group.Nodes))
+                return group;
+            return group with { Nodes = known.Nodes, Version = known.Version };
+        }
+    }
 
     public ShardGroup? Find(string id) => _groups.Find(group => group.Id == id);
 
@@ -154,8 +169,13 @@ internal sealed class ShardTable : ITopology
     /// The <see cref="VersionStamp"/> of a slot's last change. A slot that never changed has version 1 in its owner's
     /// table and 0 in other tables, so that the owner's table wins a merge.
     /// </summary>
-    public long VersionOf(int slot) =>
-        _owners.Versions[slot] is not 0 and long version ? version : Serves(slot) ? 1 : 0;
+    public long VersionOf(int slot)
+    {
+        long version = _owners.Versions[slot];
+        if (version != 0)
+            return version;
+        return Serves(slot) ? 1 : 0;
+    }
 
     public bool Serves(int slot) => PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating;
 

@@ -142,8 +142,11 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     public string? RefusalOfChannels(IReadOnlyList<byte[]> channels)
     {
         int slot = KeySlot.Of(channels[0]);
-        return channels.Any(channel => KeySlot.Of(channel) != slot) ? CrossSlot
-            : state.Table is { } table && !table.Serves(slot) ? Redirection(table, slot) : null;
+        if (channels.Any(channel => KeySlot.Of(channel) != slot))
+            return CrossSlot;
+        if (state.Table is { } table && !table.Serves(slot))
+            return Redirection(table, slot);
+        return null;
     }
 
     private static string Redirection(ShardTable table, int slot) => table.Serving(slot) is { Address: { } address }
@@ -166,10 +169,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     {
         _isAsking |= command.Has(CommandFlags.Asking);
         _writes |= command.IsWrite;
-        _kinds |= IsScriptLoad(command) ? CommandKinds.Script : command.IsForAllGroups ? CommandKinds.UserOrFunction
-            : (command.Categories & (AclCategories.Keyspace | AclCategories.Scripting)) != 0 && command.Name != "dbsize"
-                ? CommandKinds.Data
-            : command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
+        _kinds |= KindOf(command);
         _keyPositions.Clear();
         if (!KeyFinder.TryFind(command, args, _keyPositions, context.Version))
             return; // the command reports the syntax error itself
@@ -190,6 +190,17 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             if (command.Has(CommandFlags.NoMandatoryKeys))
                 _declaredKeys.Add(key.ToArray()); // a script may delete a declared key and create it again
         }
+    }
+
+    private static CommandKinds KindOf(Command command)
+    {
+        if (IsScriptLoad(command))
+            return CommandKinds.Script;
+        if (command.IsForAllGroups)
+            return CommandKinds.UserOrFunction;
+        if ((command.Categories & (AclCategories.Keyspace | AclCategories.Scripting)) != 0 && command.Name != "dbsize")
+            return CommandKinds.Data;
+        return command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
     }
 
     private bool IsAdmitted()
@@ -251,10 +262,11 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (_writesLockedKey || (_hasPresentKey && _hasAbsentKey))
             return Refusal.KeysMigrating.Text;
 
-        return !_hasAbsentKey ? null
-            : Table.Owner(_slot, SlotRole.Importing) is { Address: { } address }
-                ? Refusal.Ask.To(_slot, HostPort.WithoutBrackets(address)).Text
-            : "ERR no importing shard group to ask";
+        if (!_hasAbsentKey)
+            return null;
+        if (Table.Owner(_slot, SlotRole.Importing) is { Address: { } address })
+            return Refusal.Ask.To(_slot, HostPort.WithoutBrackets(address)).Text;
+        return "ERR no importing shard group to ask";
     }
 
     private static bool IsScriptLoad(Command command) => command is { IsForAllGroups: true, FullName: "script|load" };

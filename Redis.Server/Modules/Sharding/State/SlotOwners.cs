@@ -63,8 +63,10 @@ internal sealed class SlotOwners(SlotOwners? original = null)
         List<SlotRange> ranges = [];
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            SlotRole role = _stable[slot] == group ? SlotRole.Stable : _migrating[slot] == group ? SlotRole.Migrating
-                : _importing[slot] == group ? SlotRole.Importing : default;
+            SlotRole role = _stable[slot] == group ? SlotRole.Stable
+                : _migrating[slot] == group ? SlotRole.Migrating
+                : _importing[slot] == group ? SlotRole.Importing
+                : default;
             if (role != default)
                 SlotRange.Add(ranges, slot, role, role == SlotRole.Stable ? 0 : sessionOf(slot));
         }

@@ -60,8 +60,11 @@ internal static class TableMerge
                 // A merge never unassigns a slot that this group serves. If the received table shows no owner, the
                 // group keeps the slot and raises the slot's version.
                 long version = received.VersionOf(slot);
-                return version <= known.VersionOf(slot) ? (false, known.VersionOf(slot))
-                    : received.Serving(slot) is null && known.Serves(slot) ? (false, version + 1) : (true, version);
+                if (version <= known.VersionOf(slot))
+                    return (false, known.VersionOf(slot));
+                if (received.Serving(slot) is null && known.Serves(slot))
+                    return (false, version + 1);
+                return (true, version);
             });
     }
 
@@ -88,11 +91,17 @@ internal static class TableMerge
         successors[id] = successor;
         ShardGroup? known = table.Find(successor);
         // Rename the group. If the table already lists the new id, move the old group's slots there instead.
-        List<ShardGroup> groups = [.. table.Groups.Where(group => known is null || group.Id != id).Select(
-            group => group.Id == id
-                ? group with { Id = successor, Version = resetsNodes ? EntryId.None : group.Version }
-                : group == known && table.Find(id) is { } old ? group with { Ranges = [.. old.Ranges, .. group.Ranges] }
-                : group)];
+        List<ShardGroup> groups = [];
+        foreach (ShardGroup group in table.Groups.Where(group => known is null || group.Id != id))
+        {
+            if (group.Id == id)
+                groups.Add(group with { Id = successor, Version = resetsNodes ? EntryId.None : group.Version });
+            else if (group == known && table.Find(id) is { } old)
+                groups.Add(group with { Ranges = [.. old.Ranges, .. group.Ranges] });
+            else
+                groups.Add(group);
+        }
+
         return ShardTable.Restore(table.Own.Id == id ? successor : table.Own.Id, groups,
             [.. Enumerable.Range(0, KeySlot.Count).Select(table.VersionOf)], successors);
     }
