@@ -160,6 +160,8 @@ internal sealed class StoredFileTests
         "log segment" => new([1, 2, 3, 4, 5], EntryWriter, files => OpenLog(files).Last.Index),
         "raft.refusals" => new([1], files => index => Refuse(files, index), files => IsRefused(files, 1) ? 1 : 0),
         "raft.applying" => new([1], files => index => Apply(files, index), files => ApplyMark.Read(files).Passed),
+        "raft.durable" => new([1], files => _ => WriteNote(files),
+            files => DurableNote.Read(files.Directory.Disk, files.Directory.PathOf(name), 0)?.Segment ?? 0),
         "raft.stamp" => new([1], files => _ => SnapshotStamp.Maintain(files),
             files => SnapshotStamp.SnapshotNameIn(files.Path) is null ? 0 : 1),
         _ => throw new ArgumentException($"Say here how '{name}' is written and read.", nameof(name)),
@@ -263,11 +265,19 @@ internal sealed class StoredFileTests
     private static Action<int> EntryWriter(ReplicaFiles files)
     {
         RaftLog log = OpenLog(files);
+        files.SaveTermAndVote(1, votedFor: 0);
         return index =>
         {
             log.Append(StorageNode.Entry(new EntryId(1, index), 1500));
             log.Syncer.SyncOnce();
         };
+    }
+
+    private static void WriteNote(ReplicaFiles files)
+    {
+        OpenLog(files);
+        files.OnStarting();
+        files.Close();
     }
 
     private static void Refuse(ReplicaFiles files, int index)

@@ -81,6 +81,28 @@ internal sealed class FaultyDisk : IDisk
         return copy;
     }
 
+    /// <summary>A copy of each file's content, by path.</summary>
+    public Dictionary<string, byte[]> Contents() => Paths.ToDictionary(path => path, path => _names[path].Content());
+
+    /// <summary>The paths that were created, changed or deleted since a call of <see cref="Contents"/>.</summary>
+    public IEnumerable<string> ChangedSince(Dictionary<string, byte[]> before) => Paths.Union(before.Keys).Where(path =>
+        !Exists(path) || !before.TryGetValue(path, out byte[]? old) || !old.SequenceEqual(this[path].Content()));
+
+    /// <summary>Durably sets a file's content from outside the node. Null deletes the file.</summary>
+    public void Put(string path, byte[]? content)
+    {
+        path = Key(path);
+        _names.Remove(path);
+        if (content is not null)
+        {
+            _names[path] = new FaultyFile();
+            _names[path].Replace(content);
+        }
+
+        _unsyncedNames.Clear();
+        _durableNames = new Dictionary<string, FaultyFile>(_names);
+    }
+
     public bool Exists(string path) => _names.ContainsKey(Key(path));
 
     public void CreateDirectory(string path)

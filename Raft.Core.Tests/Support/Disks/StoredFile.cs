@@ -45,6 +45,7 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
         new("snapshot from before a join", Durability.Durable, $@"{Snapshot}\.before-join"),
         new("raft.refusals", Durability.Advisory),
         new("raft.applying", Durability.Advisory),
+        new("raft.durable", Durability.Advisory),
         new("raft.stamp", Durability.Advisory),
         new("raft.lock", Durability.Scratch),
         new("raft.staging", Durability.Scratch),

@@ -72,6 +72,31 @@ public static class RaftNode
         options.Validate();
         return NodeBackup.RestoreAsync(options, backup, cancellationToken);
     }
+
+    /// <summary>
+    /// Lets a stopped node start although it has lost its log, the end of it, or its latest vote. Use it only for the
+    /// last node of a cluster: start the node afterwards, and call <see cref="RaftNode{TResult}.RecoverAloneAsync"/>.
+    /// If its former peers return, it can destroy acknowledged writes on them too.
+    /// </summary>
+    /// <param name="options">The node's settings.</param>
+    /// <param name="cancellationToken">Cancels the wait, but not work that has begun.</param>
+    /// <returns>A description of what is missing; null if nothing is known to be.</returns>
+    /// <exception cref="StorageException">The directory is in use, or its remaining files are damaged.</exception>
+    public static async Task<string?> AcceptLossAsync(
+        RaftNodeOptions options, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+        options.Validate();
+        string? loss = null;
+        await Platform.Run(Accept, cancellationToken).ConfigureAwait(false);
+        return loss;
+
+        void Accept()
+        {
+            using ReplicaFiles files = options.OpenFiles();
+            loss = files.AcceptLoss();
+        }
+    }
 }
 
 /// <summary>

@@ -1,3 +1,5 @@
+using Raft.Storage.Disk;
+
 namespace Raft.Storage;
 
 /// <summary>
@@ -5,6 +7,11 @@ namespace Raft.Storage;
 /// </summary>
 public class StorageException : Exception
 {
+    /// <summary>What to do with a node that cannot start from its files.</summary>
+    internal const string Remedy =
+        "Keep the files. If the other nodes are a majority, replace the node: remove it from the cluster, and let a "
+        + "new one join with an empty directory. Otherwise recover from a surviving node's files, or restore a backup.";
+
     /// <inheritdoc/>
     public StorageException(string message)
         : base(message)
@@ -41,24 +48,36 @@ public sealed class ForeignFileException(string file, string belongsTo, string e
 /// Durable data is corrupt or missing. Continuing could lose acknowledged entries, so the files are left unchanged and
 /// the node must not start.
 /// </summary>
-public sealed class LogDamagedException(string file, long offset, string what) : StorageException(
-    $"'{file}' is damaged at offset {offset}: {what} Entries that this node acknowledged may be lost, so it does "
-    + "not start, and nothing was changed. Check the disk. Then replace the node: remove it from the cluster, and let "
-    + "a new one join with an empty directory. This needs a majority of the other nodes.")
+public sealed class LogDamagedException : StorageException
 {
+    /// <summary>Creates the exception for a file that cannot be read at an offset.</summary>
+    public LogDamagedException(string file, long offset, string what)
+        : base($"'{file}' is damaged at offset {offset}: {what} Entries that this node acknowledged may be lost, so it "
+            + $"does not start, and nothing was changed. Check the disk. {Remedy}")
+    {
+        File = file;
+        Offset = offset;
+    }
+
+    internal LogDamagedException(Loss loss)
+        : base($"{loss.Text} Entries or a vote that this node acknowledged may be lost, so it does not start, and "
+            + $"nothing was changed. Put back what is missing, if you have it. {Remedy}")
+    {
+        File = loss.File;
+        Offset = loss.Offset;
+    }
+
     /// <summary>The path of the damaged file.</summary>
-    public string File { get; } = file;
+    public string File { get; }
 
     /// <summary>Byte offset of the damage.</summary>
-    public long Offset { get; } = offset;
+    public long Offset { get; }
 }
 
 /// <summary>The snapshot file is corrupt, or inconsistent with the log.</summary>
 public sealed class SnapshotDamagedException : StorageException
 {
-    private const string Advice =
-        " Nothing was changed. Put the right file back, if you have it. Otherwise replace the node: remove it from the "
-        + "cluster, and let a new one join with an empty directory. This needs a majority of the other nodes.";
+    private const string Advice = $" Nothing was changed. Put the right file back, if you have it. {Remedy}";
 
     /// <summary>Creates the exception for a snapshot whose content cannot be read.</summary>
     public SnapshotDamagedException(string file, Exception cause)

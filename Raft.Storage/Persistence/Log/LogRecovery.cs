@@ -59,22 +59,34 @@ internal sealed class LogRecovery
 
     public LogTail Tail { get; private set; }
 
+    /// <summary>The position after the last valid record.</summary>
+    public LogPosition End => _end;
+
+    /// <summary>The position after the last record that is not a mark.</summary>
+    public LogPosition EndOfChanges { get; private set; } = new(1, SegmentFile.HeaderSize);
+
     /// <summary>Recovers a log for use, or creates it.</summary>
-    public static LogRecovery Run(DataDirectory directory, RaftLogOptions options)
+    /// <param name="directory">The data directory.</param>
+    /// <param name="options">The log's settings.</param>
+    /// <param name="verify">Gets the replayed log, or null if there is none. It may throw: no file has changed.</param>
+    public static LogRecovery Run(DataDirectory directory, RaftLogOptions options, Action<LogRecovery?>? verify)
     {
         LogRecovery recovery = new(directory.Disk, directory.Path, options.FileName, options);
         try
         {
-            recovery.RemoveUnfinished();
             recovery.OpenSegments(DiskOpen.ReadWrite);
             if (recovery._segments.Count == 0)
             {
+                verify?.Invoke(null);
+                recovery.RemoveUnfinished();
                 recovery._segments.Add(SegmentFile.Create(directory, options, 1));
                 recovery.Tail = new LogTail(new LogPosition(1, SegmentFile.HeaderSize), []);
                 return recovery;
             }
 
             recovery.Replay();
+            verify?.Invoke(recovery);
+            recovery.RemoveUnfinished();
             recovery.Finish();
             return recovery;
         }
@@ -156,6 +168,9 @@ internal sealed class LogRecovery
                 Replay(segment, reader, record);
                 offset += record.Size;
                 _end = record.End;
+                if (record.Kind != RecordKind.Mark)
+                    EndOfChanges = record.End;
+
                 _provenDurable = record.Durable > _provenDurable ? record.Durable : _provenDurable;
             }
 
@@ -207,7 +222,7 @@ internal sealed class LogRecovery
             _warnings.Add(
                 $"The log ends in a record that was not completely written: '{_segments[at].File.Path}' was cut "
                 + $"off at offset {stop.Offset}. The last entry is {_entries.Last}. "
-                + "Nothing that was acknowledged is lost.");
+                + "A crash during a write leaves such a record.");
         }
 
         return true;

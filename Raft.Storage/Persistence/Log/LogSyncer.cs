@@ -29,6 +29,7 @@ internal sealed class LogSyncer : IDisposable
     private readonly LogWriter _writer;
     private readonly SegmentSet _segments;
     private readonly FreeSpaceTracker _freeSpace;
+    private readonly ILogObserver? _observer;
     private readonly Wakeup? _wakeup;
     private readonly Func<bool> _hasWork;
     private readonly Thread? _thread;
@@ -38,6 +39,7 @@ internal sealed class LogSyncer : IDisposable
     private WriteBatch _batch = new();
     private SegmentFile? _segment;
     private LogPosition _written;
+    private LogPosition _changed; // the end of the last batch that changed the log
     private LogPosition _synced; // the end of what was really fsynced
     private ulong _durable; // a packed LogPosition; with fsync off, it is ahead of _synced
     private bool _isMarked; // whether a mark record (see MarkIdle) follows the last change to the log
@@ -53,8 +55,12 @@ internal sealed class LogSyncer : IDisposable
     private volatile ExceptionDispatchInfo? _maintenanceFault;
 
     public LogSyncer(DataDirectory directory, RaftLogOptions options, LogWriter writer, SegmentSet segments,
-        FreeSpaceTracker freeSpace, LogPosition next)
+        FreeSpaceTracker freeSpace, LogRecovery recovery, ILogObserver? observer)
     {
+        LogPosition next = recovery.Tail.Next;
+        _changed = recovery.EndOfChanges;
+        _observer = observer;
+        observer?.OnRecovered(_changed);
         _freeSpace = freeSpace;
         _directory = directory;
         _options = options;
@@ -218,6 +224,9 @@ internal sealed class LogSyncer : IDisposable
         {
         }
 
+        if (_synced < _written)
+            _isMarked = false; // with fsync off, only a further batch syncs the earlier ones
+
         MarkIdle();
     }
 
@@ -353,11 +362,22 @@ internal sealed class LogSyncer : IDisposable
     {
         Invariant.Check(_synced <= _written && Durable <= _written, "only written records are synced or durable");
         Invariant.Check(_writtenBytes <= _writer.Appended, "only appended records are written");
-        if (DoesSync)
+        if (NeedsSync())
             SyncSegment();
 
+        if (_batch.ChangesLog)
+            _changed = _written;
+
+        _observer?.OnWritten(_synced < _changed ? _synced : _changed, _written.Segment, isIdle: !_batch.ChangesLog);
         Volatile.Write(ref _durable, _written.Packed);
     }
+
+    /// <summary>
+    /// Even with fsync off, a compaction is synced before its segments are removed, or a power cut would leave a log
+    /// whose first files seem lost. So is the end of the log at a stop, so that the next start can insist on it.
+    /// </summary>
+    private bool NeedsSync() =>
+        DoesSync || _stop || (_batch.FreeBelow > 1 && _segments.Find(_batch.FreeBelow - 1) is not null);
 
     private void SyncSegment()
     {

@@ -18,6 +18,9 @@ public sealed class MetadataFile : IDisposable
     /// <summary>The file's name in the data directory.</summary>
     public const string FileName = "raft.meta";
 
+    /// <summary>The offset of the member's <see cref="Driver.DurableNote"/>, which has a page of its own.</summary>
+    internal const int NoteOffset = 2 * CopyOffset;
+
     // The file offset of the second copy.
     private const int CopyOffset = 4096;
 
@@ -51,6 +54,9 @@ public sealed class MetadataFile : IDisposable
         _file = file;
         (Current, _areBothCopiesValid) = Load(file, out _generation);
     }
+
+    /// <summary>Raised when the file has been written and synced, before the caller learns of that.</summary>
+    internal event Action? Saved;
 
     /// <summary>The metadata that was last loaded or saved.</summary>
     public Metadata Current { get; private set; }
@@ -118,6 +124,28 @@ public sealed class MetadataFile : IDisposable
         }
     }
 
+    /// <summary>Writes the note without a sync. It does not wait for a save in progress.</summary>
+    /// <exception cref="ObjectDisposedException"><see cref="Rewrite"/> is replacing the file.</exception>
+    internal void WriteNote(ReadOnlySpan<byte> note) => Volatile.Read(ref _file).Write(note, NoteOffset);
+
+    /// <summary>Makes a note durable before it returns.</summary>
+    /// <exception cref="StorageException">The disk failed.</exception>
+    internal void SaveNote(ReadOnlySpan<byte> note)
+    {
+        lock (_writing)
+        {
+            try
+            {
+                WriteNote(note);
+                _file.Sync();
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                throw new StorageException($"The metadata file '{_file.Path}' could not be written: {e.Message}", e);
+            }
+        }
+    }
+
     /// <summary>Closes the file.</summary>
     public void Dispose()
     {
@@ -165,6 +193,7 @@ public sealed class MetadataFile : IDisposable
                 });
                 _file = _directory.Disk.Open(path, DiskOpen.ReadWrite);
                 Damage = null;
+                Saved?.Invoke();
             }
             catch (Exception e) when (isOldClosed && e is IOException or UnauthorizedAccessException)
             {
@@ -208,6 +237,7 @@ public sealed class MetadataFile : IDisposable
         }
 
         Current = metadata;
+        Saved?.Invoke();
     }
 
     /// <summary>The content of a whole file.</summary>

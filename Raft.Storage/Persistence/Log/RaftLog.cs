@@ -32,14 +32,14 @@ public sealed class RaftLog : IRaftLog, IDisposable
     private long _appliedIndex;
     private long _durableIndex;
 
-    private RaftLog(DataDirectory directory, RaftLogOptions options, LogRecovery recovery)
+    private RaftLog(DataDirectory directory, RaftLogOptions options, LogRecovery recovery, ILogObserver? observer)
     {
         _entries = recovery.Entries;
         _freeSpace = new FreeSpaceTracker(directory, options);
         _segments = new SegmentSet(directory, options, _freeSpace, recovery.Segments);
         _reader = new EntryReader(_segments, _entries);
         _writer = new LogWriter(options, recovery.Tail, _entries.Last, _entries.Base, _entries.FirstPosition);
-        _syncer = new LogSyncer(directory, options, _writer, _segments, _freeSpace, recovery.Tail.Next);
+        _syncer = new LogSyncer(directory, options, _writer, _segments, _freeSpace, recovery, observer);
         _largeEntryBytes = options.LargeEntryBytes;
         _maxCacheBytes = options.MaxCacheBytes;
         _durableIndex = _entries.Last.Index;
@@ -175,12 +175,17 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// <exception cref="LogDamagedException">Entries that were durable are damaged or missing.</exception>
     /// <exception cref="ForeignFileException">The log belongs to another node or cluster.</exception>
     /// <exception cref="StorageException">The files cannot be read or written.</exception>
-    public static RaftLog Open(DataDirectory directory, RaftLogOptions options)
+    public static RaftLog Open(DataDirectory directory, RaftLogOptions options) =>
+        Open(directory, options, verify: null, observer: null);
+
+    /// <summary>Opens the log of a member, which checks it first (<see cref="LogRecovery.Run"/>).</summary>
+    internal static RaftLog Open(
+        DataDirectory directory, RaftLogOptions options, Action<LogRecovery?>? verify, ILogObserver? observer)
     {
         options.Validate();
         try
         {
-            return new RaftLog(directory, options, LogRecovery.Run(directory, options));
+            return new RaftLog(directory, options, LogRecovery.Run(directory, options, verify), observer);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -139,6 +139,21 @@ internal sealed class SegmentFile : IDisposable
         static string Owner(string cluster, int node) => $"node {node} of cluster '{cluster}'";
     }
 
+    public static bool TryReadHeader(IDisk disk, string path, out SegmentHeader header)
+    {
+        try
+        {
+            using IDiskFile file = disk.Open(path, DiskOpen.Read);
+            header = ReadHeader(file);
+            return true;
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or StorageException)
+        {
+            header = default;
+            return false;
+        }
+    }
+
     public static SegmentHeader ReadHeader(IDiskFile file)
     {
         Span<byte> header = stackalloc byte[UsedHeaderSize];

@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Digests;
+using Raft.Storage.Disk;
 using Raft.Storage.Driver;
 using Raft.Storage.Holds;
 using Raft.Storage.Log;
@@ -20,7 +21,7 @@ public sealed class ReplicaFiles : IDisposable
     internal const string ResultsName = "raft.results";
     internal const string RefusalsName = "raft.refusals";
     internal const string VersionName = "raft.version";
-    private const string WitnessName = "raft.witness";
+    internal const string WitnessName = "raft.witness";
 
     // The files that are written with DataDirectory.Replace.
     private static readonly string[] ReplacedNames =
@@ -31,7 +32,7 @@ public sealed class ReplicaFiles : IDisposable
     [
         .. ReplacedNames, .. ReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
-        ApplyMark.FileName, SnapshotStamp.FileName,
+        ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName,
     ];
 
     private readonly DataDirectory _directory;
@@ -40,6 +41,7 @@ public sealed class ReplicaFiles : IDisposable
     // Set only if the metadata file is damaged: the identity as read from the log, and the error to throw later.
     private readonly (Metadata Owner, LogDamagedException Cause) _lostMetadata;
     private readonly string _logName;
+    private DurableNoteWriter? _note;
     private bool _isClosed;
 
     /// <summary>Opens the directory of a member, or an empty one.</summary>
@@ -59,6 +61,9 @@ public sealed class ReplicaFiles : IDisposable
         _directory = DataDirectory.Open(path, disk ?? Platform.Simulation?.Disk ?? new PosixDisk());
         try
         {
+            if (!_directory.Disk.Exists(_directory.PathOf(MetadataFile.FileName)))
+                EnsureNoLog(); // before the file is created
+
             try
             {
                 _metadata = MetadataFile.Open(_directory);
@@ -68,14 +73,10 @@ public sealed class ReplicaFiles : IDisposable
                 _lostMetadata = (owner, damage);
             }
 
+            if (!IsMember)
+                EnsureNoLog();
+
             Snapshots = SnapshotStore.Open(_directory, snapshotName);
-            if (!IsMember && RaftLog.Exists(_directory, logName))
-            {
-                throw new StorageException(
-                    $"There is a log in '{_directory.Path}' but no '{MetadataFile.FileName}', which says whose it is and how "
-                    + "this node voted. Put the file back, if you have it. Otherwise replace the node: remove it from the cluster, "
-                    + "and let a new one join with an empty directory.");
-            }
         }
         catch
         {
@@ -160,8 +161,41 @@ public sealed class ReplicaFiles : IDisposable
         MetadataFile.Update(saved => saved with { RequiredProtocol = version });
 
     /// <summary>Durably records the term and the vote.</summary>
-    public void SaveTermAndVote(long term, int votedFor) =>
+    public void SaveTermAndVote(long term, int votedFor)
+    {
+        // Otherwise a term without a log would mean that the log is lost.
+        if (Log is null && Identity.Term == 0 && !RaftLog.Exists(_directory, _logName))
+            DurableNoteWriter.Reset(_directory, MetadataFile);
+
         MetadataFile.Update(saved => saved with { Term = term, VotedFor = votedFor });
+    }
+
+    /// <summary>
+    /// Lets a member start although it has lost its log, the end of it, or its latest vote. Call it before the log is
+    /// opened, and only to recover from the loss of the majority: in its old cluster, such a member can destroy
+    /// acknowledged writes on the other members too.
+    /// </summary>
+    /// <returns>A description of what is missing; null if nothing is known to be.</returns>
+    /// <exception cref="StorageException">The remaining files are damaged, or do not fit together.</exception>
+    public string? AcceptLoss()
+    {
+        if (Log is not null)
+            throw new InvalidOperationException("The log is open already.");
+
+        if (!IsMember)
+            return null;
+
+        Loss? loss = null;
+        RaftLogOptions options = LogOptions() with { HasThread = false, SegmentBytes = RaftLogOptions.MinSegmentBytes };
+        using RaftLog log = RaftLog.Open(_directory, options, found => loss = FindLoss(found), observer: null);
+        if (log.Last.Term > Identity.Term)
+            SaveTermAndVote(log.Last.Term, votedFor: 0);
+
+        if (loss is not null)
+            DurableNoteWriter.Reset(_directory, MetadataFile);
+
+        return loss?.Text;
+    }
 
     /// <summary>Recovers the log, or creates it.</summary>
     /// <param name="settings">Adjusts the log's settings.</param>
@@ -169,15 +203,19 @@ public sealed class ReplicaFiles : IDisposable
     /// <exception cref="StorageException">The log is damaged, belongs to another node, or cannot be used.</exception>
     internal RaftLog OpenLog(Func<RaftLogOptions, RaftLogOptions> settings, ILogger logger)
     {
-        (string clusterId, int nodeId) = (MetadataFile.Current.ClusterId, MetadataFile.Current.NodeId);
-        RaftLogOptions options = new() { ClusterId = clusterId, NodeId = nodeId, FileName = _logName };
-        options = settings(options);
-        Log = RaftLog.Open(_directory, Platform.Simulation?.Configure(options) ?? options);
+        DurableNoteWriter note = new(_directory, MetadataFile);
+        RaftLogOptions options = settings(LogOptions());
+        Log = RaftLog.Open(_directory, Platform.Simulation?.Configure(options) ?? options, EnsureComplete, note);
+        _note = note;
+        MetadataFile.Saved += note.WriteBoth;
         foreach (string warning in Log.Warnings)
             logger.LogWarning("{Warning}", warning);
 
         return Log;
     }
+
+    /// <summary>Called when all files have been accepted, before the member acknowledges what they hold.</summary>
+    internal void OnStarting() => _note!.WriteBoth();
 
     /// <summary>The persistent state from which a server starts.</summary>
     /// <param name="snapshot">The snapshot that was loaded.</param>
@@ -189,6 +227,12 @@ public sealed class ReplicaFiles : IDisposable
             string found = snapshot is null ? "is missing" : $"ends with entry {snapshot.Id.Last}";
             throw new SnapshotDamagedException(
                 Snapshots.Path, $"{found}, but the log begins only after entry {Log.Base}");
+        }
+
+        if (snapshot?.Id.Last.Term > Identity.Term)
+        {
+            throw new SnapshotDamagedException(Snapshots.Path,
+                $"ends with entry {snapshot.Id.Last}, but '{MetadataFile.FileName}' has only term {Identity.Term}");
         }
 
         return new RaftRestart(Identity.StoreId, Identity.Term, Identity.VotedFor, snapshot)
@@ -209,6 +253,7 @@ public sealed class ReplicaFiles : IDisposable
         {
             _isClosed = true;
             Log?.Dispose();
+            _note?.Dispose();
             _metadata?.Dispose();
             Snapshots?.Dispose();
         }
@@ -255,6 +300,48 @@ public sealed class ReplicaFiles : IDisposable
         _directory.Dispose();
     }
 
+    private RaftLogOptions LogOptions() =>
+        new() { ClusterId = MetadataFile.Current.ClusterId, NodeId = MetadataFile.Current.NodeId, FileName = _logName };
+
+    private void EnsureNoLog()
+    {
+        if (RaftLog.Exists(_directory, _logName))
+        {
+            throw new StorageException(
+                $"There is a log in '{Path}' but no '{MetadataFile.FileName}' that says whose it is and how this node "
+                + $"voted. Put the file back, if you have it. {StorageException.Remedy}");
+        }
+    }
+
+    private void EnsureComplete(LogRecovery? log)
+    {
+        if (FindLoss(log) is { } loss)
+            throw new LogDamagedException(loss);
+
+        if (log?.Entries.Base.Index > 0 && !Snapshots.Exists)
+        {
+            throw new SnapshotDamagedException(
+                Snapshots.Path, $"is missing, but the log begins only after entry {log.Entries.Base}");
+        }
+    }
+
+    /// <exception cref="StorageException">
+    /// The log's name seems mistyped. That is no damage, so the member must not archive its files and join again.
+    /// </exception>
+    private Loss? FindLoss(LogRecovery? log)
+    {
+        LossCheck check = new(_directory.Disk, Path, _logName);
+        Loss? loss = check.Find(Identity, log, Snapshots.Exists);
+        if (loss is not null && check.FindOtherLogName(Identity) is { } other)
+        {
+            throw new StorageException(
+                $"{loss.Text} The directory has a log of this node named '{other}'. If the name is mistyped, start "
+                + "the node with that one. Nothing was changed.");
+        }
+
+        return loss;
+    }
+
     private bool IsLog(string name) => SegmentFile.TryParseName(_logName,
         System.IO.Path.GetExtension(name) is SegmentFile.SpareSuffix or SegmentFile.UnfinishedSuffix
             ? System.IO.Path.GetFileNameWithoutExtension(name) : name, out _);
@@ -265,21 +352,15 @@ public sealed class ReplicaFiles : IDisposable
     /// </summary>
     private Metadata? ReadOwnerOfLog()
     {
-        try
+        foreach (string name in _directory.Disk.List(Path))
         {
-            if (_directory.Disk.List(Path).FirstOrDefault(name => SegmentFile.TryParseName(_logName, name, out _))
-                is not { } segment)
+            if (SegmentFile.TryParseName(_logName, name, out _)
+                && SegmentFile.TryReadHeader(_directory.Disk, _directory.PathOf(name), out SegmentHeader header))
             {
-                return null;
+                return new Metadata(0, 0, header.NodeId, header.ClusterId, 0);
             }
+        }
 
-            using IDiskFile file = _directory.Disk.Open(_directory.PathOf(segment), DiskOpen.Read);
-            SegmentHeader header = SegmentFile.ReadHeader(file);
-            return new Metadata(0, 0, header.NodeId, header.ClusterId, 0);
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or StorageException)
-        {
-            return null;
-        }
+        return null;
     }
 }

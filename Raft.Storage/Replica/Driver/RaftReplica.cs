@@ -202,6 +202,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
 
         Holds?.Open();
+        Files.OnStarting();
         RecordLease(restart.GrantedLease, options.LeaseReads ? options.ElectionTimeout : TimeSpan.Zero);
         _stopTimeout = options.ElectionTimeout;
         using (Steps.Lock())

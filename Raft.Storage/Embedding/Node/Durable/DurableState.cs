@@ -89,7 +89,7 @@ internal sealed class DurableState<TResult>(
     /// The recorded result of a replayed entry with an idempotency token; null if the entry was refused.
     /// </summary>
     public byte[]? ResultOf(long index) => _journal!.TryFind(index, out byte[]? result)
-        ? result : throw Mismatch($"the result of entry {index} is not in the node's directory");
+        ? result : throw Mismatch($"the result of entry {index} is not in '{ReplicaFiles.ResultsName}'");
 
     /// <summary>Commits the database's transaction, if entries were applied since the last checkpoint.</summary>
     public void Commit(EntryId last)
@@ -139,7 +139,8 @@ internal sealed class DurableState<TResult>(
     public void Dispose() => _journal?.Dispose();
 
     private static InvalidOperationException Mismatch(string reason) => new(
-        $"The state machine's database does not match the log: {reason}. Delete the database; the node rebuilds it.");
+        $"The state machine's database does not match the log: {reason}. Move the database aside, and the node "
+        + "rebuilds it from its snapshot and log. Keep the old one: it may have writes that they lack.");
 
     private bool ThrowMismatch(EntryId entry) =>
         throw Mismatch($"it ends with entry {_checkpoint}, but the log has entry {entry}");

@@ -64,9 +64,12 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     {
         if (Files.IsMember && Files.IsWitness != (_options.Role == MemberRole.Witness))
         {
+            string finding = Files.IsWitness
+                ? $"is the directory of a witness, according to its file '{ReplicaFiles.WitnessName}'"
+                : $"is not the directory of a witness, or has lost its file '{ReplicaFiles.WitnessName}'";
             throw new StorageException(
-                $"'{Files.Path}' is {(Files.IsWitness ? "" : "not ")}the directory of a witness, but "
-                + $"{nameof(RaftNodeOptions.Role)} is {_options.Role}. To change that, join with an empty directory.");
+                $"'{Files.Path}' {finding}, but {nameof(RaftNodeOptions.Role)} is {_options.Role}. "
+                + "To change that, join with an empty directory.");
         }
 
         try

@@ -93,7 +93,7 @@ internal static class NodeBackup
                 file, clusterId, new StateCopy(last, taken.Time, alone, content, state.CopyTo)));
         }
 
-        files.SaveTermAndVote(last.Term, votedFor: 0);
+        files.MetadataFile.Update(saved => saved with { Term = last.Term });
         if (version > 0)
         {
             files.RequireProtocol(NodeCodec.ApplicationVersionsVersion);

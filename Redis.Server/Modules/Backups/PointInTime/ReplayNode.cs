@@ -1,5 +1,4 @@
 using Raft.Core;
-using Raft.Storage;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Modules.Backups;
@@ -21,6 +20,7 @@ internal sealed class ReplayNode : IDisposable
     private const int NodeId = 2_000_000_001;
     private const int LeaderId = 2_000_000_002;
 
+    private const string LogName = "redisraft.db";
     private const int BatchBytes = 1 << 20;
     private const int EntryOverhead = 64;
     private const int MaxUnappliedBatches = 16;
@@ -47,9 +47,11 @@ internal sealed class ReplayNode : IDisposable
     public ReplayNode(ToolContext context, string directory, string groupId, EntryId start, List<EntryPart> skips,
         CancellationToken stop)
     {
-        using (DataDirectory opened = DataDirectory.Open(directory, new PosixDisk()))
-        using (MetadataFile metadata = MetadataFile.Open(opened))
-            metadata.Save(metadata.Current with { ClusterId = groupId, NodeId = NodeId, Term = start.Term });
+        using (ReplicaFiles files = new(directory, LogName, SnapshotName))
+        {
+            files.SaveIdentity(groupId, NodeId, isFounding: false);
+            files.SaveTermAndVote(start.Term, votedFor: 0);
+        }
 
         (_modules, _sent, _skips, _stop) = (context.Modules, start, skips, stop);
         _node = context.CreateIsolatedNode(CommandLine.Parse(_modules,

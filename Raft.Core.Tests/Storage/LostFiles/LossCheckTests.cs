@@ -1,0 +1,271 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using NUnit.Framework;
+using Raft.Storage;
+
+namespace Raft.Core.Tests.Storage.LostFiles;
+
+/// <summary>What counts as evidence that a member has forgotten something, and what must not.</summary>
+internal sealed class LossCheckTests
+{
+    private const string Meta = "/data/raft.meta", Note = "/data/raft.durable", First = "/data/log.0000000001";
+
+    [Test]
+    [LongInGate]
+    public void APowerCutAtAnyStep_IsNoLoss([Values] CrashKind crash, [Values] bool syncs)
+    {
+        bool isCut = true;
+        for (int step = 1; isCut; step++)
+        {
+            FaultyDisk disk = new() { CutAt = step };
+            try
+            {
+                ChangeEverything(Start(disk, syncs));
+                isCut = false;
+            }
+            catch (PowerCutException)
+            {
+                // The restart follows.
+            }
+
+            disk.Crash(crash, new Random(step));
+            Assert.That(() => Start(disk, syncs), Throws.Nothing, $"step {step}");
+            disk.Crash(CrashKind.Torn, new Random(step));
+            Assert.That(() => Start(disk, syncs), Throws.Nothing, $"step {step}, and a second cut");
+        }
+    }
+
+    [Test]
+    public void ALogCutAtARecord_IsRefused_EvenWithOnlyOneCopyOfTheNote([Values(Meta, Note)] string lost)
+    {
+        FaultyDisk disk = new();
+        ReplicaFiles files = StartWithEntries(disk, 1);
+        int end = (int)files.Log!.Syncer.Durable.Offset;
+        Append(files.Log, 1);
+        files.Dispose();
+        disk.Put(First, disk[First].Content()[..end]);
+        disk.Put(lost, lost == Meta ? disk[Meta].Content()[..MetadataFile.NoteOffset] : null);
+        AssertRefused(disk, $"no valid record at offset {end}");
+    }
+
+    [Test]
+    public void ALogThatLacksOnlyItsLastMark_Starts()
+    {
+        FaultyDisk disk = new();
+        ReplicaFiles files = StartWithEntries(disk, 1);
+        int end = (int)files.Log!.Syncer.Durable.Offset;
+        files.Dispose();
+        Start(disk).Dispose();
+        disk.Put(First, disk[First].Content()[..end]);
+        Assert.That(Start(disk).Log!.Last.Index, Is.EqualTo(1));
+    }
+
+    [Test]
+    public void WithoutSyncs_ACutAfterACleanStop_IsRefused()
+    {
+        FaultyDisk disk = new();
+        ReplicaFiles files = StartWithEntries(disk, 2, syncs: false);
+        files.Log!.Syncer.MarkIdle();
+        files.Dispose();
+        disk.Put(First, disk[First].Content()[..5000]);
+        AssertRefused(disk, "The end of the log is missing");
+    }
+
+    [Test]
+    public void WithoutSyncs_AMissingSegmentAfterAKill_IsRefused()
+    {
+        FaultyDisk disk = new();
+        StartWithEntries(disk, 4, syncs: false);
+        disk.Restart();
+        DeleteSegments(disk, except: First);
+        AssertRefused(disk, "log.0000000002' is missing");
+    }
+
+    [Test]
+    public void MetadataFromBeforeAVote_IsRefused([Values(1, 2)] int term)
+    {
+        FaultyDisk disk = new();
+        ReplicaFiles files = StartWithEntries(disk, 1);
+        byte[] older = disk[Meta].Content();
+        files.SaveTermAndVote(term, votedFor: 3);
+        disk.Restart();
+        disk.Put(Meta, older);
+        AssertRefused(disk, "is older than the node's other files");
+    }
+
+    [Test]
+    public void RewrittenMetadata_KeepsTheNote()
+    {
+        FaultyDisk disk = new();
+        ReplicaFiles files = StartWithEntries(disk, 2);
+        disk[Meta].Corrupt(25);
+        files.MetadataFile.Scrub();
+        files.MetadataFile.Rewrite();
+        disk.Restart();
+        disk.Put(First, disk[First].Content()[..5000]);
+        AssertRefused(disk, "The end of the log is missing");
+    }
+
+    [Test]
+    public void ALogThatAnEarlierReleaseHasTruncatedSince_Starts()
+    {
+        FaultyDisk disk = new();
+        StartWithEntries(disk, 5).Dispose();
+        using (DataDirectory directory = DataDirectory.Open("/data", disk))
+        using (RaftLog log = RaftLog.Open(directory, StorageNode.Options))
+            log.TruncateFrom(2);
+
+        Assert.That(Start(disk).Log!.Last.Index, Is.EqualTo(1));
+    }
+
+    [Test]
+    public void TheNoteOfAnArchivedMember_IsIgnored()
+    {
+        FaultyDisk disk = new();
+        StartWithEntries(disk, 5).Dispose();
+        DeleteSegments(disk);
+        disk.Put(Meta, null);
+        Assert.That(() => Start(disk), Throws.Nothing);
+    }
+
+    [Test]
+    public void WithoutANote_AMissingLog_IsRefused()
+    {
+        FaultyDisk disk = OfEarlierRelease(entries: 1);
+        DeleteSegments(disk);
+        AssertRefused(disk, "log.*' is missing");
+    }
+
+    [Test]
+    public void WithoutANote_AScratchFileRevealsAMissingSegment([Values("3.tmp", "1.spare")] string name)
+    {
+        FaultyDisk disk = OfEarlierRelease(entries: 5);
+        DeleteSegments(disk, except: First);
+        disk.Put($"/data/log.000000000{name}", []);
+        AssertRefused(disk, "log.0000000002' is missing");
+    }
+
+    [Test]
+    public void ScratchFilesFromBeforeARecovery_AreNoLoss()
+    {
+        FaultyDisk disk = OfEarlierRelease(entries: 1);
+        DeleteSegments(disk, except: First);
+        disk.Put("/data/log.0000000009.tmp", []);
+        disk.Put("/data/log.0000000005.spare", []);
+        Assert.That(() => Start(disk), Throws.Nothing);
+    }
+
+    [Test]
+    public void ADiskWithoutSpaceForTheNote_Starts()
+    {
+        FaultyDisk disk = OfEarlierRelease(entries: 1);
+        disk.Capacity = 0;
+        RaftLog log = Start(disk).Log!;
+        Append(log, 1);
+        Assert.That(log.Durable.Index, Is.EqualTo(2));
+    }
+
+    [Test]
+    public void ATermThatWasSavedBeforeTheFirstLog_IsNoLoss()
+    {
+        FaultyDisk disk = new();
+        Open(disk).SaveTermAndVote(7, votedFor: 1);
+        disk.Crash(CrashKind.Lost, new Random(1));
+        Assert.That(Start(disk).Identity.Term, Is.EqualTo(7));
+    }
+
+    [Test]
+    public void AnotherLogName_IsRefused_ButNotAsDamage()
+    {
+        FaultyDisk disk = new();
+        StartWithEntries(disk, 1).Dispose();
+        using ReplicaFiles files = new("/data", "typo", "snapshot", disk);
+        Assert.That(() => files.OpenLog(static options => options, NullLogger.Instance),
+            Throws.TypeOf<StorageException>().With.Message.Contains("named 'log'"));
+        Assert.That(files.AcceptLoss, Throws.TypeOf<StorageException>());
+    }
+
+    private static ReplicaFiles Open(FaultyDisk disk) => new("/data", "log", "snapshot", disk);
+
+    private static ReplicaFiles Start(FaultyDisk disk, bool syncs = true)
+    {
+        ReplicaFiles files = Open(disk);
+        if (!files.IsMember)
+            files.SaveIdentity(StorageNode.Options.ClusterId, 1, isFounding: false);
+
+        files.OpenLog(_ => StorageNode.Options with { Fsync = syncs }, NullLogger.Instance);
+        files.OnStarting();
+        return files;
+    }
+
+    private static ReplicaFiles StartWithEntries(FaultyDisk disk, int count, bool syncs = true)
+    {
+        ReplicaFiles files = Start(disk, syncs);
+        files.SaveTermAndVote(1, votedFor: 0);
+        Append(files.Log!, count);
+        return files;
+    }
+
+    private static FaultyDisk OfEarlierRelease(int entries)
+    {
+        FaultyDisk disk = new();
+        StartWithEntries(disk, entries).Dispose();
+        disk.Put(Meta, disk[Meta].Content()[..MetadataFile.NoteOffset]);
+        disk.Put(Note, null);
+        return disk;
+    }
+
+    /// <summary>Three entries fill a segment.</summary>
+    private static void Append(RaftLog log, int count, long term = 1)
+    {
+        for (int i = 0; i < count; i++)
+        {
+            log.Append(StorageNode.Entry(new EntryId(term, log.Last.Index + 1), 1100));
+            log.Syncer.SyncOnce();
+        }
+    }
+
+    private static void ChangeEverything(ReplicaFiles files)
+    {
+        RaftLog log = files.Log!;
+        files.SaveTermAndVote(1, votedFor: 2);
+        Append(log, 8);
+        log.Syncer.MarkIdle();
+        files.SaveTermAndVote(2, votedFor: 0);
+        log.TruncateFrom(6);
+        Append(log, 2, term: 2);
+        log.CompactThrough(Snapshot(new EntryId(2, 6)));
+        Append(log, 4, term: 2);
+        log.ResetTo(Snapshot(new EntryId(2, 50)));
+        Append(log, 2, term: 2);
+        files.Dispose();
+
+        EntryId Snapshot(EntryId last)
+        {
+            SnapshotStream file = files.Snapshots.Create(last);
+            file.Write([1]);
+            file.Commit(0);
+            return last;
+        }
+    }
+
+    private static void DeleteSegments(FaultyDisk disk, string? except = null)
+    {
+        foreach (string path in disk.Paths.ToArray())
+        {
+            if (path.StartsWith("/data/log.", StringComparison.Ordinal) && path != except)
+                disk.Put(path, null);
+        }
+    }
+
+    private static void AssertRefused(FaultyDisk disk, string text)
+    {
+        Dictionary<string, byte[]> before = disk.Contents();
+        Assert.That(() => Start(disk), Throws.TypeOf<LogDamagedException>().With.Message.Contains(text));
+        Assert.That(disk.ChangedSince(before), Is.Empty);
+
+        disk.Restart();
+        Assert.That(Open(disk).AcceptLoss(), Does.Contain(text));
+        disk.Crash(CrashKind.Lost, new Random(1));
+        Assert.That(() => Start(disk), Throws.Nothing, "once the loss is accepted");
+    }
+}

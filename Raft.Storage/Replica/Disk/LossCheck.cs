@@ -1,0 +1,136 @@
+using Raft.Storage.Disk;
+using Raft.Storage.Holds;
+using Raft.Storage.Log;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// Finds out whether a member has forgotten entries or a vote, although each of its remaining files is valid. Such a
+/// member could help to elect a leader that lacks an acknowledged write, or two leaders in one term.
+/// </summary>
+/// <remarks>
+/// It changes no file, and uses only evidence that no crash can produce. That rules out the last applied entry, which
+/// may not have been synced, and a segment's size, because some segments grow as they are written. The constructor
+/// reads the evidence. If the member runs, read its metadata and its log afterwards.
+/// </remarks>
+internal sealed class LossCheck(IDisk disk, string directory, string logName)
+{
+    private static readonly LogPosition EmptyLog = new(1, SegmentFile.HeaderSize);
+
+    private readonly IReadOnlyList<string> _names = disk.List(directory);
+
+    private readonly DurableNote?[] _notes =
+    [
+        DurableNote.Read(disk, Path.Combine(directory, MetadataFile.FileName), MetadataFile.NoteOffset),
+        DurableNote.Read(disk, Path.Combine(directory, DurableNote.FileName), 0),
+    ];
+
+    /// <summary>Returns null if nothing is known to be lost.</summary>
+    /// <param name="metadata">The member's metadata.</param>
+    /// <param name="log">Its replayed log; null if it has no segment.</param>
+    /// <param name="hasSnapshot">Whether it has a snapshot file.</param>
+    public Loss? Find(Metadata metadata, LogRecovery? log, bool hasSnapshot)
+    {
+        // An earlier release leaves the note's file behind when it archives a member.
+        DurableNote[] notes = [.. _notes.OfType<DurableNote>().Where(note => note.StoreId == metadata.StoreId)];
+        if (log is not null)
+            return FindMissingSegment(notes, log) ?? FindMissingTail(notes, log) ?? FindOldVote(notes, metadata, log);
+
+        if (!HasHadLog(notes, metadata, hasSnapshot))
+            return null;
+
+        string path = Path.Combine(directory, logName);
+        return new Loss(path, 0,
+            $"The log '{path}.*' is missing, although '{MetadataFile.FileName}' says that this is node "
+            + $"{metadata.NodeId} in term {metadata.Term}.");
+    }
+
+    /// <summary>Another name under which the directory has a log of this member, or null.</summary>
+    public string? FindOtherLogName(Metadata metadata)
+    {
+        foreach (string name in _names.Order(StringComparer.Ordinal))
+        {
+            string other = Path.GetFileNameWithoutExtension(name);
+            if (other != logName && SegmentFile.TryParseName(other, name, out _)
+                && SegmentFile.TryReadHeader(disk, Path.Combine(directory, name), out SegmentHeader header)
+                && header.ClusterId == metadata.ClusterId && header.NodeId == metadata.NodeId)
+            {
+                return other;
+            }
+        }
+
+        return null;
+    }
+
+    private bool HasHadLog(DurableNote[] notes, Metadata metadata, bool hasSnapshot)
+    {
+        if (notes.Any(note => note.Synced > EmptyLog))
+            return true;
+
+        // A member creates its log before it learns of a term. Only a restored backup has a term earlier...
+        if (metadata.Term == 0 || (metadata.IsFounding && hasSnapshot))
+            return false;
+
+        // ...and a directory that a program has prepared, unless an earlier release has run in it since.
+        bool isPrepared = notes.Length > 0 && notes.All(note => note.Synced == default);
+        return !isPrepared || _names.Contains(ApplyMark.FileName);
+    }
+
+    private Loss? FindMissingSegment(DurableNote[] notes, LogRecovery log)
+    {
+        uint newest = log.Segments[^1].Sequence;
+        bool isNoted = notes.Any(note => note.Segment > newest);
+
+        // The server's recovery leaves the old log's scratch files beside a new log, until that is first opened.
+        bool mayBeNew = newest == 1 && log.End.Offset - SegmentFile.HeaderSize < log.Segments[0].Length / 4;
+        bool isImplied = !mayBeNew && _names.Any(name => SegmentProvenBy(name) > newest);
+        if (!isNoted && !isImplied)
+            return null;
+
+        string path = PathOf(newest + 1);
+        return new Loss(path, 0, $"The log's file '{path}' is missing. The others end with entry {log.Entries.Last}.");
+    }
+
+    /// <summary>The number of a segment that was durable before a file got this name, or 0.</summary>
+    private uint SegmentProvenBy(string name)
+    {
+        if (!SegmentFile.TryParseName(logName, Path.GetFileNameWithoutExtension(name), out uint sequence))
+            return 0;
+
+        return Path.GetExtension(name) switch
+        {
+            SegmentFile.UnfinishedSuffix => sequence - 1,
+            SegmentFile.SpareSuffix => sequence + 1,
+            _ => 0,
+        };
+    }
+
+    private Loss? FindMissingTail(DurableNote[] notes, LogRecovery log)
+    {
+        LogPosition synced = notes.Select(note => note.Synced).DefaultIfEmpty().Max();
+        if (synced <= log.End)
+            return null;
+
+        string path = PathOf(synced.Segment);
+        uint end = synced.Segment == log.End.Segment ? log.End.Offset : SegmentFile.HeaderSize;
+        return new Loss(path, end,
+            $"The end of the log is missing or damaged: '{path}' was synced up to offset {synced.Offset}, but has no "
+            + $"valid record at offset {end}. The last readable entry is {log.Entries.Last}.");
+    }
+
+    private Loss? FindOldVote(DurableNote[] notes, Metadata metadata, LogRecovery log)
+    {
+        string path = Path.Combine(directory, MetadataFile.FileName);
+        string old = $"'{path}' is older than the node's other files";
+        long term = notes.Select(note => note.Term).Append(log.Entries.Last.Term).Max();
+        if (term > metadata.Term)
+            return new Loss(path, 0, $"{old}: it has term {metadata.Term}, but the node has been in term {term}.");
+
+        if (metadata.VotedFor == 0 && notes.Any(note => note.Term == metadata.Term && note.VotedFor != 0))
+            return new Loss(path, 0, $"{old}: the node's vote in term {term} is missing.");
+
+        return null;
+    }
+
+    private string PathOf(uint segment) => Path.Combine(directory, SegmentFile.NameOf(logName, segment));
+}
