@@ -18,6 +18,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
     {
         _world = world;
         Clients = new SimulatedCallers(world, this);
+        DamagedStart = new DamagedStart(world, this);
         ConfigureNode = WithTinyLimits;
         CreateStateMachine = _ => Settings.IsDurable ? new DurableListMachine(id, world.Ledger, _database)
             : Settings.IsTyped ? new TypedListMachine(id, world.Ledger) : new ListMachine(id, world.Ledger);
@@ -29,6 +30,8 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
     public int TickCount { get; private set; }
 
     public SimulatedCallers Clients { get; }
+
+    public DamagedStart DamagedStart { get; }
 
     public IListMachine Machine => (IListMachine)StateMachine;
 
@@ -100,6 +103,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
         {
             _watches = new SimulatedWatches(this, _world.Ledger);
             ReportSyncsLate(Log!, Process!);
+            DamagedStart.OnStarted(Replica.Files!);
         }
 
         _watches.Follow();
@@ -119,6 +123,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
     protected override void CleanUp(SimulatedProcess process, CrashKind kind)
     {
         base.CleanUp(process, kind);
+        DamagedStart.OnProcessEnded();
         Incarnation++;
         Clients.Died();
         Interlocked.Exchange(ref _watches, null)?.End();
@@ -140,6 +145,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
 
     private RaftNodeOptions WithTinyLimits(RaftNodeOptions options) => options with
     {
+        Members = DamagedStart.IsPending ? [] : options.Members, // or it would join again under another id
         Timeout = Settings.Timeout,
         SnapshotInterval = Settings.SnapshotInterval,
         ScrubInterval = TimeSpan.FromSeconds(1),

@@ -18,6 +18,7 @@ internal enum NodeFaultKind
     Stop,
     SlowDisk,
     NarrowLink,
+    DamageFile,
 }
 
 /// <summary>A fault of a <see cref="NodeWorld"/>.</summary>

@@ -151,6 +151,9 @@ internal sealed class NodeWorld : SimulatedWorld
             case NodeFaultKind.FailDisk:
                 node.Disk.FailAt = node.Disk.Steps + Random.Next(1, 30);
                 break;
+            case NodeFaultKind.DamageFile:
+                node.DamagedStart.Inject(this[other]);
+                break;
             case NodeFaultKind.SlowDisk:
                 node.SyncTime = TimeSpan.FromMilliseconds(Random.Next(20, 1000));
                 After(Random.Next(50, 2000), () => node.SyncTime = TimeSpan.Zero);

@@ -33,6 +33,9 @@ internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : Simula
     /// <summary>Whether the node may fail, also while it opens. Its process then continues.</summary>
     public bool MayFail { get; set; }
 
+    /// <summary>The size of its log's files; null for the simulator's usual size.</summary>
+    public int? SegmentBytes { get; set; }
+
     public bool IsLeader => IsUp && Node.IsLeader;
 
     /// <summary>Whether it knows a leader, and every machine is a member in its intended role.</summary>
@@ -88,6 +91,9 @@ internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : Simula
         World.Scheduler.Invoke(() => tool.Run(() => restoring = RaftNode.RestoreAsync(OptionsIn(tool), backup), ""));
         World.Await(restoring);
     }
+
+    public override RaftLogOptions Configure(RaftLogOptions options) =>
+        options with { SegmentBytes = SegmentBytes ?? options.SegmentBytes };
 
     public override void AfterEvent()
     {
