@@ -455,7 +455,15 @@ public sealed class RaftServer
     {
         ArgumentOutOfRangeException.ThrowIfNegative(bytes);
         Enter();
-        _state.Leadership?.Find(nodeId)?.MaxUnsyncedBytes = bytes;
+        if (_state.Leadership?.Find(nodeId) is { } peer)
+        {
+            peer.MaxUnsyncedBytes = bytes;
+
+            // The member may be waiting for committed entries that could not be sent until now.
+            if (bytes > 0 && peer.Next <= _state.Committed)
+                peer.AwaitsCommitIndex = true;
+        }
+
         _isBusy = false;
     }
 

@@ -83,6 +83,63 @@ internal sealed class SlowDiskTests
         Assert.That(cluster[1].Propose(Increment), Is.EqualTo(2));
     }
 
+    [Test]
+    public void BesideAHungDisk_OnlyItsOwnNodeIsRemoved([Values] bool hasWitness)
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness);
+        cluster[3].SyncTime = Timeout.InfiniteTimeSpan;
+        cluster[1].Propose(Increment);
+
+        Assert.That(
+            () => cluster[2].Call(node => node.RemoveAsync(cluster[1].Node.NodeId)),
+            Throws.Exception.Message.Contains("no majority"));
+
+        cluster[2].Call(node => node.RemoveAsync(cluster[3].Node.NodeId));
+        Assert.That(cluster[2].Propose(Increment), Is.EqualTo(2));
+    }
+
+    /// <summary>A snapshot acknowledges entries too, although they still wait for the log's thread.</summary>
+    [Test]
+    [LongInGate]
+    public void ADiskSlowerThanTheCallers_DoesNotFillTheHeap(
+        [Values(1, 2)] int slow, [Values(200_000, 100_000_000)] int snapshotInterval)
+    {
+        using SimulatedNodes<long> cluster = StartWithSmallQueues(snapshotInterval);
+        cluster[slow].DiskRate = 500_000;
+        byte[] entry = [.. Increment, .. new byte[50_000]];
+        for (int count = 1; count <= 200; count++)
+        {
+            Assert.That(cluster[3].Propose(entry), Is.EqualTo(count));
+            Assert.That(cluster[slow].Node.Member.Replica.Files!.Log!.UnwrittenBytes, Is.LessThan(2_500_000));
+            cluster.RunFor(25);
+        }
+
+        Assert.That(cluster.Leader.Id, Is.Not.EqualTo(slow));
+    }
+
+    [Test]
+    public void OneLargeEntryOnTheLeadersSlowDisk_DelaysAndDeposesNobody()
+    {
+        using SimulatedNodes<long> cluster = StartWithSmallQueues(snapshotInterval: 100_000_000);
+        cluster[1].DiskRate = 300_000;
+        cluster[1].Propose([.. Increment, .. new byte[800_000]]);
+        cluster[1].Propose([.. Increment, .. new byte[1_500_000]]);
+        TimeSpan began = cluster.Now;
+
+        cluster[1].Propose(Increment);
+
+        Assert.That((cluster.Now - began).TotalMilliseconds, Is.LessThan(50));
+        cluster.RunFor(9000);
+        Assert.That(cluster[1].IsLeader);
+    }
+
+    private static SimulatedNodes<long> StartWithSmallQueues(int snapshotInterval) => SimulatedNodes.Start(
+        3, _ => new TestCounters(), options => options with
+        {
+            SnapshotInterval = snapshotInterval,
+            Raft = options.Raft with { MaxUnappliedBytes = 500_000 },
+        });
+
     private static long TermOf(SimulatedRaftNode<long> node) => node.Node.Member.State.Term;
 
     private static SimulatedNodes<long> Start(bool hasWitness) => SimulatedNodes.Start(3, _ => new TestCounters(),

@@ -590,8 +590,13 @@ internal sealed class NodeMember
     }
 
     /// <summary>The admission check for every proposal.</summary>
-    private ProposalRefusal Admit(int length) => IsBootstrapping ? ProposalRefusal.Deferred
-        : Replica.Disk.HasSpaceFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
+    private ProposalRefusal Admit(int length)
+    {
+        if (IsBootstrapping || Replica.Steps.Backlog.IsFull)
+            return ProposalRefusal.Deferred;
+
+        return Replica.Disk.HasSpaceFor(length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
+    }
 
     private void PublishView(RaftServer server) =>
         Events.Update(server.Role, server.Term, server.Leader, server.Configuration.Members);

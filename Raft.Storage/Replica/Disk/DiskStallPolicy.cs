@@ -3,8 +3,9 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// Decides when a long sync of the log is reported to Raft (<see cref="RaftServer.DiskStalled"/>), which makes a leader
-/// step down and keeps other members from campaigning. Used under the consensus lock.
+/// Decides when a long sync of the log, or a lasting backlog, is reported to Raft
+/// (<see cref="RaftServer.DiskStalled"/>). That makes a leader step down, and keeps other members from campaigning.
+/// Used under the consensus lock.
 /// </summary>
 /// <remarks>
 /// A leader steps down only if the other voters could commit without it, and their disks are clearly faster. Otherwise
@@ -16,40 +17,73 @@ internal sealed class DiskStallPolicy
     // The election timeouts for which a stall is tolerated if it delays nobody.
     private const int HarmlessTimeouts = 5;
 
-    private const long MaxUnwrittenBytes = 64 << 20;
+    // The election timeouts for which a leader may have too large a backlog. Its clients are slowed meanwhile.
+    private const int BacklogTimeouts = 2;
+
+    private long? _backlogSince;
 
     // A measurement of how long the other voters take to sync the log up to an index.
     private (long Term, long Index) _target;
     private long? _measuredSince;
     private TimeSpan _othersTime;
 
-    public void OnTick(RaftServer server, RaftLog log)
+    public void OnTick(RaftServer server, RaftLog log, LogBacklog backlog)
+    {
+        if (server.Role == RaftRole.Leader)
+        {
+            JudgeLeader(server, log, backlog);
+            return;
+        }
+
+        _measuredSince = null;
+        _backlogSince = null;
+        ReportLongSync(server, log, isUrgent: server.Cursors.Last > server.Cursors.Synced);
+    }
+
+    private void JudgeLeader(RaftServer server, RaftLog log, LogBacklog backlog)
+    {
+        TimeSpan running = log.Statistics.Running;
+        TimeSpan backlogTime = TimeOverLimit(backlog);
+        bool isSuspect = running > server.Options.HeartbeatInterval || backlog.IsOverLimit;
+        if (!isSuspect && _measuredSince is null)
+            return;
+
+        LogCursors own = server.Cursors;
+        long others = SyncedByOthers(server);
+        TimeSpan clearlySlower = 2 * Measure(server, others);
+        bool isBacklogLasting = backlogTime > BacklogTimeouts * server.Options.ElectionTimeout;
+        if (isBacklogLasting && others >= own.Committed && backlogTime > clearlySlower)
+        {
+            server.DiskStalled($"the disk is slower than the writes, of which {log.UnwrittenBytes} bytes wait for it");
+        }
+        else if (others > own.Synced && running > clearlySlower)
+        {
+            // A witness gets only what the leader has synced, and so the commit can lag.
+            bool delaysCommits = own.Committed <= own.Synced;
+            bool takesMemory = log.UnwrittenBytes > LogBacklog.LimitOf(server.Options);
+            ReportLongSync(server, log, isUrgent: delaysCommits || takesMemory);
+        }
+    }
+
+    private static void ReportLongSync(RaftServer server, RaftLog log, bool isUrgent)
     {
         TimeSpan running = log.Statistics.Running;
         TimeSpan timeout = server.Options.ElectionTimeout;
-        LogCursors own = server.Cursors;
-        bool isUrgent = own.Last > own.Synced;
-        if (server.Role != RaftRole.Leader)
-        {
-            _measuredSince = null;
-        }
-        else
-        {
-            if (running <= server.Options.HeartbeatInterval && _measuredSince is null)
-                return;
-
-            long others = SyncedByOthers(server);
-            TimeSpan othersTime = Measure(server, others);
-            if (others <= own.Synced || running <= 2 * othersTime)
-                return;
-
-            // A witness gets only what the leader has synced, and so the commit can lag. Unsynced entries take memory.
-            isUrgent = own.Committed <= own.Synced
-                || log.UnwrittenBytes > Math.Min(MaxUnwrittenBytes, server.Options.MaxUnappliedBytes);
-        }
-
-        if (running > (isUrgent ? timeout : HarmlessTimeouts * timeout) && log.Load.IsOverdueBy(timeout))
+        TimeSpan tolerated = isUrgent ? timeout : HarmlessTimeouts * timeout;
+        if (running > tolerated && log.Load.IsOverdueBy(timeout))
             server.DiskStalled($"a write to disk has taken {running.TotalMilliseconds:0} ms so far");
+    }
+
+    private TimeSpan TimeOverLimit(LogBacklog backlog)
+    {
+        if (!backlog.IsOverLimit)
+        {
+            _backlogSince = null;
+            return TimeSpan.Zero;
+        }
+
+        _backlogSince ??= Platform.Timestamp;
+        return Platform.ElapsedSince(_backlogSince.Value);
     }
 
     /// <summary>

@@ -29,33 +29,52 @@ internal sealed class FollowerSyncTimes(TimeProvider time)
         if (follower.Term != request.Term)
             follower = new Follower { Term = request.Term };
 
+        follower.SentThrough = request.Previous.Index + request.Entries.Length;
         if (follower.TimedIndex == 0)
-        {
-            follower.TimedIndex = request.Previous.Index + request.Entries.Length;
-            follower.SentAt = time.GetTimestamp();
-        }
+            StartTiming(ref follower);
     }
 
     public void OnReply(RaftServer server, int from, in AppendReply reply)
     {
         ref Follower follower = ref CollectionsMarshal.GetValueRefOrAddDefault(_followers, from, out _);
-        if (follower.TimedIndex == 0 || reply.Term != follower.Term)
+        if (reply.Term != follower.Term)
             return;
+
+        // The disk may hang on a request that was sent while another was timed, and then no further one is sent.
+        bool isStuck = reply.Success && reply.Match == follower.Match && reply.Match < follower.SentThrough;
+        follower.Match = reply.Match;
+        if (follower.TimedIndex == 0)
+        {
+            if (isStuck && !follower.IsSlow)
+                StartTiming(ref follower);
+
+            return;
+        }
 
         bool isAnswered = !reply.Success || reply.Match >= follower.TimedIndex;
         bool isSlow = time.GetElapsedTime(follower.SentAt) > SlowSync || (follower.IsSlow && !isAnswered);
-        follower.TimedIndex = isAnswered ? 0 : follower.TimedIndex;
+        if (isAnswered)
+            follower.TimedIndex = 0;
+
         if (isSlow != follower.IsSlow)
         {
             follower.IsSlow = isSlow;
-            server.SetMaxUnsyncedBytes(
-                from, isSlow ? Math.Min(MaxUnsyncedBytes, server.Options.MaxUnappliedBytes) : 0);
+            long limit = Math.Min(MaxUnsyncedBytes, LogBacklog.LimitOf(server.Options));
+            server.SetMaxUnsyncedBytes(from, isSlow ? limit : 0);
         }
+    }
+
+    private void StartTiming(ref Follower follower)
+    {
+        follower.TimedIndex = follower.SentThrough;
+        follower.SentAt = time.GetTimestamp();
     }
 
     private struct Follower
     {
         public long Term;
+        public long SentThrough;
+        public long Match;
         public long TimedIndex; // 0 while no request is timed
         public long SentAt;
         public bool IsSlow;

@@ -366,6 +366,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Affinity.Require(ThreadRole.Consensus);
         Invariant.Check(entry.Index > _delivered, "the host gets each entry once, in order");
         _delivered = entry.Index;
+        Steps.Backlog.OnCommitted(entry.Payload.Length);
         Holds?.OnDelivering(entry);
         bool hasWaiter = false;
         TWaiter waiter = default!;

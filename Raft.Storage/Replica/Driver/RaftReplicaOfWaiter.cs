@@ -69,7 +69,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
         : base(options, host, loop, format)
     {
         _packer = new PayloadPacker(options.PoolsPayloads, options.IsolatesPayloads);
-        Driver = new RaftDriver<TWaiter>(host, admission ?? new DiskAdmission(Disk), new DriverParts(
+        Driver = new RaftDriver<TWaiter>(host, admission ?? new DiskAdmission(this), new DriverParts(
             this, links, new StatusExchange(Clocks, Disk, Rotation), _packer, options.ProposalHeader,
             options.TimeProvider, options.Tracing, options.Logger));
         _steps = Driver.Steps;
@@ -295,11 +295,16 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
         return _steps.Server ?? throw new InvalidOperationException("The replica does not run.");
     }
 
-    private sealed class DiskAdmission(DiskBudget disk) : IProposalAdmission<TWaiter>
+    private sealed class DiskAdmission(RaftReplica replica) : IProposalAdmission<TWaiter>
     {
         public ProposalRefusal Admit(
-            RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
-            disk.HasSpaceFor(payload.Length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
+            RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload)
+        {
+            if (replica.Steps.Backlog.IsFull)
+                return ProposalRefusal.Deferred;
+
+            return replica.Disk.HasSpaceFor(payload.Length) ? ProposalRefusal.None : ProposalRefusal.DiskIsFull;
+        }
     }
 
     private sealed class NoLinks : IPeerLinks

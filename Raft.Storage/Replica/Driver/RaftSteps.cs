@@ -55,6 +55,9 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Saves the server's term and vote. Set it before <see cref="Start"/>.</summary>
     public TermWriter? Terms { get; set; }
 
+    /// <summary>The committed entries that wait for this member's disk.</summary>
+    public LogBacklog Backlog { get; } = new();
+
     /// <summary>How long the running sync of the log, or of the term and vote, has taken so far. Thread-safe.</summary>
     public TimeSpan DiskWait => new(Math.Max(Log?.Statistics.Running.Ticks ?? 0, Terms?.Running.Ticks ?? 0));
 
@@ -115,7 +118,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     public void Periodic() => Run(
         static (server, steps) =>
         {
-            steps._diskStalls.OnTick(server, steps.Log!);
+            steps._diskStalls.OnTick(server, steps.Log!, steps.Backlog);
             steps._isClockAsleep = false;
             steps.AdvanceTime(server);
         },
@@ -180,6 +183,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
         if (_isClockAsleep)
             AdvanceTime(server);
 
+        Backlog.Update(server, Log!);
         host.OnStepCompleted(server);
         if (_isClockAsleep && !TrySleep(server))
             WakeClock!();

@@ -216,6 +216,10 @@ public sealed class SnapshotManager
         if (_replica.Digests.IsDiverged)
             return Urgency.None; // this node's state has diverged, so keep the old snapshot and log, which may be right
 
+        // A snapshot acknowledges its entries, so the leader would send more although those still wait for the disk.
+        if (_replica.Steps.Backlog.IsFull && _replica.State.Role != RaftRole.Leader)
+            return Urgency.None;
+
         long size = _replica.Files!.Log!.FileSize;
         Urgency urgency = _options.SnapshotInterval is { } interval
             ? UrgencyByGrowth(interval(Volatile.Read(ref _latestSize)), size)

@@ -181,6 +181,36 @@ public sealed class SlowDiskTests
         _cluster.RunUntil(() => !_cluster[1].IsLeader, Milliseconds(1500));
     }
 
+    [Test]
+    public void ALoneClientAtAStalledFollower_GetsEveryReply([Values(0, 5)] int syncTimeBefore)
+    {
+        Start();
+        _cluster[2].SyncTime = Milliseconds(syncTimeBefore);
+        for (int i = 0; i < 5; i++)
+            _cluster[2].Call("INCR c");
+
+        _cluster[2].SyncTime = Hangs;
+        for (int i = 0; i < 5; i++)
+            Assert.That(TimeOf(_cluster[2], "INCR c"), Is.LessThan(Milliseconds(500)));
+    }
+
+    [Test]
+    [LongInGate]
+    public void ADiskSlowerThanTheClients_DoesNotFillTheHeap([Values(1, 2)] int slow, [Values(1, 3)] int writer)
+    {
+        Start(new ClusterSettings { QueueBytes = 500_000 });
+        _cluster[slow].DiskRate = 500_000;
+        string write = $"SET k {new string('v', 50_000)}";
+        for (int i = 0; i < 120; i++)
+        {
+            Assert.That(_cluster[writer].Call(write), Is.EqualTo("OK"));
+            Assert.That(_cluster[slow].Server.Host.Replica.Files!.Log!.UnwrittenBytes, Is.LessThan(1_500_000));
+            _cluster.RunFor(10);
+        }
+
+        Assert.That(_cluster.Leader.Id, Is.Not.EqualTo(slow));
+    }
+
     /// <summary>Node 2 is told to campaign, and can reach only node 3.</summary>
     [Test]
     public void AVote_LeavesOnlyOnceItIsDurable([Values(2, 3)] int hung)

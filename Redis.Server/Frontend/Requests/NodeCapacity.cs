@@ -142,7 +142,9 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         return Check(payload[PipelinePayload.Next(payload, ref offset)], payload.Length);
     }
 
-    /// <summary>Whether a write must wait for eviction or a snapshot. If not, it counts as the next entry.</summary>
+    /// <summary>
+    /// Whether a write must wait for the leader's disk, eviction or a snapshot. If not, it counts as the next entry.
+    /// </summary>
     /// <param name="lastIndex">The end of the leader's log.</param>
     /// <param name="payload">The entry, or its first request.</param>
     /// <param name="length">The length of the entry.</param>
@@ -150,8 +152,12 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public bool Defers(long lastIndex, ReadOnlySpan<byte> payload, int length, bool isQueued)
     {
         // The oldest groups have no queue in which a write could wait.
+        bool canWait = context.Version >= GroupVersion.OldestPeer;
+        if (canWait && replica().Steps.Backlog.IsFull)
+            return true;
+
         bool evicts = context.Budget.EvictsForWrites;
-        bool isPaced = Snapshot.IsActive && context.Version >= GroupVersion.OldestPeer;
+        bool isPaced = Snapshot.IsActive && canWait;
         if (!evicts && !isPaced && !Deferred.IsDeferring)
             return false;
 

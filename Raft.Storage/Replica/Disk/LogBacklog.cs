@@ -1,0 +1,44 @@
+using Raft.Core;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// Bounds the committed entries that wait in memory for this member's disk. The other voters commit without that disk,
+/// so nothing else would slow the clients down to its pace. Used under the consensus lock.
+/// </summary>
+internal sealed class LogBacklog
+{
+    private const long MaxLimit = 64 << 20;
+    private const long MinFullBytes = 1 << 20;
+
+    // The share of the heap that the server gives to each of its other queues of entries.
+    private const int HeapDivisor = 24;
+
+    private static readonly long ShareOfHeap = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / HeapDivisor;
+
+    private long _largestEntry;
+    private volatile bool _isFull;
+
+    /// <summary>Whether the backlog is above <see cref="LimitOf"/>. If that lasts, a leader gives way.</summary>
+    public bool IsOverLimit { get; private set; }
+
+    /// <summary>Whether it is above twice the limit. A leader then defers proposals. Thread-safe.</summary>
+    public bool IsFull => _isFull;
+
+    /// <summary>How many bytes of entries should wait for a disk at most.</summary>
+    public static long LimitOf(RaftOptions options) =>
+        Math.Min(Math.Min(MaxLimit, ShareOfHeap), options.MaxUnappliedBytes);
+
+    public void OnCommitted(int bytes) => _largestEntry = Math.Max(_largestEntry, bytes);
+
+    /// <summary>Called after each step. The largest entry is not counted, so one huge write delays no other.</summary>
+    public void Update(RaftServer server, RaftLog log)
+    {
+        long unwritten = log.UnwrittenBytes;
+        _largestEntry = Math.Min(_largestEntry, unwritten);
+        long backlog = unwritten - server.WaitingBytes - _largestEntry;
+        long fullBytes = Math.Max(MinFullBytes, 2 * LimitOf(server.Options));
+        IsOverLimit = backlog > fullBytes / 2;
+        _isFull = backlog > fullBytes;
+    }
+}
