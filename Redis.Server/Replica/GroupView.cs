@@ -1,5 +1,6 @@
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Driver;
 
 namespace Redis.Server.Replica;
 
@@ -96,6 +97,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public bool IsSilent(int nodeId) => State.Role == RaftRole.Leader
         ? Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true
         : nodeId != State.Leader && nodeStatus.SilentMembers.Contains(nodeId);
+
+    public Task<IReadOnlyDictionary<int, DiskState>> SurveyDisksAsync(IReadOnlyCollection<int> voters) =>
+        new DiskSurvey(Replica).RunAsync(voters);
 
     // A snapshot discards the configurations before it, so the index is read under the lock that guards them.
     public bool WasRemoved(int nodeId) => Replica.Read(

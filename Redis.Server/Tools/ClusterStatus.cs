@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Raft.Storage.Driver;
 using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server.Tools;
@@ -11,6 +12,7 @@ namespace Redis.Server.Tools;
 internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 {
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan VerdictTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
@@ -61,10 +63,51 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         if (QuerySeed(output, json: false) is not { } seed)
             return false;
         MemberStatus[] others = [.. QueryPeers(seed).Where(member => member.IsVoting)];
-        (bool canStop, string reason) = StopCheck.Decide(
-            seed.IsVoting, others.Length, others.Count(IsRunning), others.Count(IsReady));
+        MemberStatus[] ready = [.. others.Where(IsReady)];
+        Dictionary<int, DiskState> disks =
+            ready.ToDictionary(member => (int)member.Id, member => DiskOf(member.Address, member.Info));
+        disks[(int)seed.NodeId] = DiskOf($"{host}:{port}", seed);
+        int[] unable = StopCheck.FindUnable(disks, (int)seed.NodeId);
+        (bool canStop, string reason) =
+            StopCheck.Decide(seed.IsVoting, others.Length, others.Count(IsRunning), ready.Length, unable);
+        if (canStop && FindRefusalForDisks() is { } refusal)
+        {
+            output.WriteLine($"{host}:{port} {refusal}");
+            return false;
+        }
+
         output.WriteLine($"{host}:{port} {StopCheck.Describe((canStop, reason))}");
         return canStop;
+    }
+
+    /// <summary>The node also knows of full disks, and of one that has only just hung.</summary>
+    private string? FindRefusalForDisks()
+    {
+        try
+        {
+            using RespClient connection = access.Connect(host, port, VerdictTimeout);
+            string verdict = connection.Call("RAFT.NODE", "CANSTOP").Text;
+            return StopCheck.IsRefusalForDisks(verdict) ? verdict : null;
+        }
+        catch (Exception exception) when (exception is IOException or NodeRefusalException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>
+    /// Finds a stall from INFO, in case the given node runs 0.8.0, or this user may not send it RAFT.NODE. The time of
+    /// recent syncs grows without a new sync only while one is still running.
+    /// </summary>
+    private DiskState DiskOf(string address, RaftInfo? earlier)
+    {
+        if (earlier is null || earlier.SyncMicroseconds <= Acknowledgers.MinStallTime.TotalMicroseconds)
+            return DiskState.Healthy;
+
+        (string memberHost, int memberPort) = HostPort.Parse(address);
+        RaftInfo later = RaftInfo.Query(memberHost, memberPort, ReplyTimeout, access) ?? earlier;
+        bool hasSynced = later.Number("raft_fsync_count") != earlier.Number("raft_fsync_count");
+        return !hasSynced && later.SyncMicroseconds > earlier.SyncMicroseconds ? DiskState.Stalled : DiskState.Healthy;
     }
 
     /// <summary>While a new password is rolled out, the members that have it refuse this tool's login.</summary>

@@ -40,7 +40,7 @@ internal sealed class PeerClocksTests
         Assert.That(_clocks.Correction, Is.Zero, "who has not said may agree with this node");
         Hear(4, -Hour - 700);
         Assert.That(_clocks.MajorityTime, Is.EqualTo(_calendar - Hour).Within(1000));
-        Assert.That(_clocks.FindAccurateVoter(_members), Is.EqualTo(2));
+        Assert.That(_clocks.FindAccurateVoter([1, 2, 3]), Is.EqualTo(2));
     }
 
     [Test]
@@ -49,7 +49,7 @@ internal sealed class PeerClocksTests
         Hear(2, Hour);
         Hear(3, 0);
         Assert.That((_clocks.Correction, _clocks.OffsetOf(2), _clocks.OffsetOf(3)), Is.EqualTo((0L, Hour, 0L)));
-        Assert.That(_clocks.FindAccurateVoter(_members), Is.EqualTo(3));
+        Assert.That(_clocks.FindAccurateVoter([1, 2, 3]), Is.EqualTo(3));
     }
 
     [Test]

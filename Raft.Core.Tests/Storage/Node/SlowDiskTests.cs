@@ -94,6 +94,7 @@ internal sealed class SlowDiskTests
             () => cluster[2].Call(node => node.RemoveAsync(cluster[1].Node.NodeId)),
             Throws.Exception.Message.Contains("no majority"));
 
+        cluster[3].MayFail = true; // as a removed node does
         cluster[2].Call(node => node.RemoveAsync(cluster[3].Node.NodeId));
         Assert.That(cluster[2].Propose(Increment), Is.EqualTo(2));
     }

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Driver;
 
 namespace Raft.Storage.LowLevel;
 
@@ -162,6 +163,9 @@ public sealed class DiskBudget
         return bytes <= small ? HasSpaceForChanges(bytes) : HasSpaceForData(bytes);
     }
 
+    /// <summary>On the leader: whether a follower has reported a full disk.</summary>
+    internal bool IsFullAt(int member) => _fullMembers.Contains(member);
+
     /// <summary>Records whether a follower's disk is full.</summary>
     internal void Record(int member, bool isFull)
     {
@@ -175,8 +179,9 @@ public sealed class DiskBudget
     /// Called periodically: measures the space, logs changes, and lets a leader with a full disk transfer leadership.
     /// </summary>
     /// <param name="server">This member's server.</param>
+    /// <param name="acknowledgers">Knows which members could take over.</param>
     /// <param name="canSave">Whether the last attempt to take a snapshot succeeded.</param>
-    internal void Check(RaftServer server, bool canSave)
+    internal void Check(RaftServer server, Acknowledgers acknowledgers, bool canSave)
     {
         _canSave = canSave;
         Measure();
@@ -209,7 +214,7 @@ public sealed class DiskBudget
         }
         else if (isFull && _time.Milliseconds() - _refusingSince > TransferDelay)
         {
-            TransferLeadership(server);
+            TransferLeadership(server, acknowledgers);
         }
     }
 
@@ -251,15 +256,16 @@ public sealed class DiskBudget
     }
 
     /// <summary>Transfers leadership to a member with disk space, if such members form a majority.</summary>
-    private void TransferLeadership(RaftServer server)
+    private void TransferLeadership(RaftServer server, Acknowledgers acknowledgers)
     {
-        bool HasSpace(int voter) => voter != server.NodeId && !_fullMembers.Contains(voter);
-        // Choose the most up-to-date voter that has space, has not lost its data, and has replied recently.
-        if (server.Role == RaftRole.Leader && server.Configuration.HasMajority(voter => HasSpace(voter.Id))
-            && server.Status().Peers
-            .Where(peer => HasSpace(peer.Id) && peer is { IsVoter: true, IsWiped: false }
-                && peer.Silence < server.Options.ElectionTimeout)
-            .MaxBy(peer => peer.Match) is { Id: > 0 and var successor })
+        if (server.Role != RaftRole.Leader || !acknowledgers.CanElect(server))
+            return;
+
+        if (!server.Configuration.HasMajority(voter => voter.Id != server.NodeId && !IsFullAt(voter.Id)))
+            return;
+
+        int successor = acknowledgers.Successors(server).FirstOrDefault(voter => !IsFullAt(voter));
+        if (successor != 0)
         {
             _logger.LogWarning("Node {NodeId} has room on its disk and is to lead", successor);
             server.TransferLeadership(successor);

@@ -7,13 +7,16 @@ namespace Raft.Storage.Driver;
 /// Counts the members that have synced an entry. The leader uses its match indexes; a follower requests them from the
 /// leader. Used under the consensus lock.
 /// </summary>
-internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
+internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowledgers, TimeProvider time)
 {
     // Milliseconds after which a request counts as lost.
     private const int RequestTimeout = 100;
 
     private (int Node, long Match)[] _matchIndexes = [];
     private long _requestedAt;
+
+    /// <summary>How many replies of a leader have arrived.</summary>
+    public long ReplyCount { get; private set; }
 
     /// <summary>
     /// How many other members are known to have synced an entry. A follower counts from the leader's last reply, and
@@ -38,19 +41,22 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
         (int Node, long Match)[] members =
             [(server.NodeId, log.Durable.Index), .. server.Status().Peers.Select(peer => (peer.Id, peer.Match))];
 
-        // The HeldReply frame: the number of members (4 bytes), then each member's id (4) and match index (8).
-        queue.Append(PeerCodec.HeaderSize + 4 + (members.Length * (4 + 8)), members, static (span, in m) =>
+        byte[] states = [.. members.Select(member => (byte)acknowledgers.StateOf(server, member.Node))];
+
+        // The number of members (4 bytes), each member's id (4) and match index (8), and then each one's DiskState (1).
+        int length = PeerCodec.HeaderSize + 4 + (members.Length * (4 + 8 + 1));
+        queue.Append(length, (members, states), static (span, in reply) =>
         {
-            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.HeldReply).Put(m.Length);
-            foreach ((int node, long match) in m)
+            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.HeldReply).Put(reply.members.Length);
+            foreach ((int node, long match) in reply.members)
                 writer = writer.Put(node).Put(match);
 
-            writer.End();
+            writer.Put(reply.states).End();
         });
     }
 
     /// <summary>Handles the leader's reply.</summary>
-    public void Receive(ref ByteReader reader)
+    public void Receive(RaftServer server, int from, ref ByteReader reader)
     {
         _requestedAt = 0;
         (int Node, long Match)[] members = new (int, long)[reader.Count(4 + 8)];
@@ -58,10 +64,20 @@ internal sealed class DurabilityTracker(IPeerLinks links, TimeProvider time)
             members[i] = (reader.Int(), reader.Long());
 
         _matchIndexes = members;
+        if (from != server.Leader)
+            return;
+
+        ReplyCount++;
+        foreach ((int node, long match) in members)
+        {
+            acknowledgers.OnSynced(server, node, match);
+            if (!reader.IsAtEnd) // releases before 0.9.0 send no states
+                acknowledgers.OnVerdict(server, node, (DiskState)reader.Byte());
+        }
     }
 
     /// <summary>Asks the leader (0 if unknown) for its match indexes, unless a request is outstanding.</summary>
-    private void Request(int leader)
+    public void Request(int leader)
     {
         long now = time.Milliseconds();
         if (leader != 0 && now - _requestedAt >= RequestTimeout && links.LinkTo(leader)?.Queue is { } queue)

@@ -41,7 +41,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly LogTrace _logTrace;
     private readonly PendingProposals<TWaiter> _pending = new();
     private readonly ForwardedProposalHandler<TWaiter> _forwardedProposalHandler;
-    private readonly DurabilityTracker _durability;
     private readonly ThriftyReadQuorum _readQuorum;
     private readonly CommitNotifier _commitNotifier;
     private readonly StallTimer _commitStall;
@@ -65,10 +64,11 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _frameHandler = host as IFrameHandler;
         _logTrace = new LogTrace(_tracing);
         _forwardedProposalHandler = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
-        _durability = new DurabilityTracker(_links, time);
         _roundTrips = new PeerRoundTrips(time, _tracing);
         _syncTimes = new FollowerSyncTimes(time);
         Steps = new RaftSteps(this, time);
+        Acknowledgers = new Acknowledgers(Steps, _status.Disk, time);
+        Durability = new DurabilityTracker(_links, Acknowledgers, time);
         // Under heavy read load, _readQuorum sends heartbeats to a majority only, and briefly holds back the others.
         Action<RaftServer> sendHeld = _ => SendHeldHeartbeats();
         _readQuorum = new ThriftyReadQuorum(time, () => Steps.Step(sendHeld));
@@ -94,6 +94,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public LeaderTime LeaderTime { get; }
 
     public OutageTimer Outage { get; }
+
+    public Acknowledgers Acknowledgers { get; }
+
+    public DurabilityTracker Durability { get; }
 
     public ReplicaCounters Counters { get; } = new();
 
@@ -235,7 +239,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public (bool IsLocal, int Others) CountCopies(long index)
     {
         (bool IsLocal, int Others) result = default;
-        Steps.Step(server => result = (Steps.Log!.Durable.Index >= index, _durability.CountOthers(server, index)));
+        Steps.Step(server => result = (Steps.Log!.Durable.Index >= index, Durability.CountOthers(server, index)));
         return result;
     }
 
@@ -453,6 +457,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _links.UpdateMembers(configuration, _files!.Identity.NodeId);
         _roundTrips.ForgetRemoved(configuration);
         _syncTimes.ForgetRemoved(configuration);
+        Acknowledgers.ForgetRemoved(configuration);
         _readQuorum.ForgetRemoved(configuration);
     }
 
@@ -532,6 +537,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 _readQuorum.OnReply(from, answer.Round);
                 _roundTrips.OnReply(server, from, answer.Term, answer.Round);
                 _syncTimes.OnReply(server, from, answer);
+                if (answer.Success && answer.Term == server.Term)
+                    Acknowledgers.OnSynced(server, from, answer.Match);
+
                 server.Receive(from, answer);
                 break;
             case PeerFrame.VoteReply:
@@ -571,10 +579,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
                 Limping?.Receive(server, from, kind, ref reader);
                 break;
             case PeerFrame.HeldRequest: // a follower asks how far each member has synced its log
-                _durability.Answer(server, Steps.Log!, from);
+                Durability.Answer(server, Steps.Log!, from);
                 break;
             case PeerFrame.HeldReply:
-                _durability.Receive(ref reader);
+                Durability.Receive(server, from, ref reader);
                 break;
             default:
                 Counters.SnapshotPartsReceived += kind == PeerFrame.SnapshotRequest ? 1 : 0;

@@ -137,6 +137,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     internal abstract RaftSteps Steps { get; }
 
+    internal abstract Acknowledgers Acknowledgers { get; }
+
+    internal abstract DurabilityTracker Durability { get; }
+
     long IDriverOwner.AppliedIndex => Loop.AppliedIndex;
 
     /// <summary>Takes ownership of the files in a data directory. They are closed by <see cref="Dispose"/>.</summary>
@@ -454,7 +458,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             new LeaseFile(Files!).Write(lease);
         }
 
-        Disk.Check(server, canSave: Snapshots.ConsecutiveFailures == 0);
+        Disk.Check(server, Acknowledgers, canSave: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)
             Rotation.Decide(server);
 

@@ -131,6 +131,10 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     internal override RaftSteps Steps => _steps;
 
+    internal override Acknowledgers Acknowledgers => Driver.Acknowledgers;
+
+    internal override DurabilityTracker Durability => Driver.Durability;
+
     /// <summary>
     /// Within a step, on a follower: whether the leader that appended an entry is known to have committed it. That
     /// leader then applies the entry, and does not get it in a snapshot.

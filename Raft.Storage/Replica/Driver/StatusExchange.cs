@@ -17,6 +17,8 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
     /// <summary>This member's wall clock.</summary>
     public long Time => clocks.LocalTime;
 
+    public DiskBudget Disk => disk;
+
     /// <summary>The flags that this member sends to its leader.</summary>
     public PeerStatusFlags OwnFlags => (disk.IsFull ? PeerStatusFlags.DiskIsFull : PeerStatusFlags.None)
         | (rotation is { IsRequesting: true } ? PeerStatusFlags.WantsToSave : PeerStatusFlags.None);

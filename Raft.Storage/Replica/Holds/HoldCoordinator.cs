@@ -43,6 +43,9 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         if (server.Role != RaftRole.Leader || report.Term != server.Term || !IsReady(server))
             return;
 
+        if (report.IsHeld)
+            replica.Acknowledgers.OnHeld(server, member);
+
         _isPollWanted |= report.WantsPolls;
         if (_attempt is { } attempt)
         {

@@ -1,4 +1,5 @@
 using Raft.Core;
+using Raft.Storage.Driver;
 
 namespace Raft.Storage.Membership;
 
@@ -18,16 +19,15 @@ internal sealed class LeadershipTransfer(MembershipContext context)
     /// <param name="patience">How long it may take to catch up, if longer than Raft's transfer timeout.</param>
     public Task<string?> TransferAsync(int target, TimeSpan patience = default)
     {
-        string? refusal = context.Read(
-            server => server.Role != RaftRole.Leader ? "not leader"
-                : target != 0 && server.Configuration.Find(target) is not { IsVoter: true } ? "invalid node id"
-                : server.Status().IsTransferring ? "transfer already in progress"
-                : target == server.NodeId ? "invalid node id"
-                : null,
-            "not leader");
-        return refusal is not null ? Task.FromResult<string?>(refusal)
-            : context.LeaderWork is { } work ? PauseAndRunAsync(work, target, patience)
-            : RunAsync(target, patience);
+        // Over a slow link, a successor that is receiving a backlog looks stalled. The caller's patience is for that.
+        string? refusal = context.Read(server => CheckTarget(server, target), "not leader");
+        if (refusal is null && patience == TimeSpan.Zero)
+            refusal = context.Read(server => CheckDisks(server, target), null);
+
+        if (refusal is not null)
+            return Task.FromResult<string?>(refusal);
+
+        return context.LeaderWork is { } work ? PauseAndRunAsync(work, target, patience) : RunAsync(target, patience);
     }
 
     /// <summary>Before a shutdown, transfers leadership if this node leads and another voter is reachable.</summary>
@@ -45,6 +45,33 @@ internal sealed class LeadershipTransfer(MembershipContext context)
             if (transfer.IsCompleted || Platform.TickCount >= deadline)
                 return;
         }
+    }
+
+    private static string? CheckTarget(RaftServer server, int target)
+    {
+        if (server.Role != RaftRole.Leader)
+            return "not leader";
+
+        if (target != 0 && server.Configuration.Find(target) is not { IsVoter: true })
+            return "invalid node id";
+
+        if (server.Status().IsTransferring)
+            return "transfer already in progress";
+
+        return target == server.NodeId ? "invalid node id" : null;
+    }
+
+    /// <summary>A transfer that cannot succeed would pause writes, or depose a leader that serves reads.</summary>
+    private string? CheckDisks(RaftServer server, int target)
+    {
+        Acknowledgers acknowledgers = context.Replica.Acknowledgers;
+        if (target != 0 && acknowledgers.StateOf(server, target) == DiskState.Stalled)
+            return $"the disk of node {target} has stalled";
+
+        if (!acknowledgers.Successors(server).Any())
+            return NoSuccessor;
+
+        return acknowledgers.CanElect(server) ? null : "no majority could save its votes: a disk has stalled";
     }
 
     private async Task<string?> PauseAndRunAsync(LeaderWork work, int target, TimeSpan patience)
@@ -78,7 +105,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
                 if (patience > options.TransferTimeout)
                     server.Options = options with { TransferTimeout = patience }; // read only as a transfer begins
 
-                hasStarted = server.TransferLeadership(target);
+                hasStarted = server.TransferLeadership(target == 0 ? BestSuccessor() : target);
                 server.Options = options;
                 timeout = patience + (options.ElectionTimeout * 2);
             });
@@ -108,14 +135,12 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         }
     }
 
-    /// <summary>The responsive voter with the longest log; 0 if there is none, or this node does not lead.</summary>
+    /// <summary>The voter that is best able to take over; 0 if there is none, or this node does not lead.</summary>
     /// <param name="target">The only voter to consider; 0 for all.</param>
     private int BestSuccessor(int target = 0) => context.Read(
-        server => server.Status().Peers
-            .Where(peer => target == 0 || peer.Id == target)
-            .Where(peer => !peer.IsWiped && peer.Silence < server.Options.ElectionTimeout)
-            .Where(peer => server.Configuration.Find(peer.Id)?.CanLead() == true && context.Mesh.IsConnected(peer.Id))
-            .MaxBy(peer => peer.Match)?.Id ?? 0,
+        server => context.Replica.Acknowledgers.Successors(server)
+            .Where(voter => target == 0 || voter == target)
+            .FirstOrDefault(context.Mesh.IsConnected),
         0);
 
     /// <summary>Whether Raft has abandoned the transfer, so that this node remains the leader.</summary>

@@ -60,7 +60,7 @@ internal sealed class MembershipRequestHandler(
             case MembershipChange.Replace:
                 int[] successors = [.. request.Replacements.Select(pair => pair.Successor)];
                 int[] voters = [.. request.Replacements.Select(pair => pair.Voter)];
-                Change(context.CheckVotersAsync(successors, voters),
+                Change(QuorumCheck.RunAsync(context, successors, voters),
                     (server, out entry) => server.ReplaceVoters(successors, voters, out entry));
                 break;
             case MembershipChange.TransferLeadership:

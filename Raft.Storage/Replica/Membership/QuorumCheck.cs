@@ -1,63 +1,144 @@
 using Raft.Core;
+using Raft.Storage.Driver;
 
 namespace Raft.Storage.Membership;
 
 /// <summary>
-/// Checks on the leader that a voter can safely be removed or demoted. A majority of the remaining voters must respond;
-/// otherwise nothing could be committed any more, not even an entry that reverts the change. The host may
-/// object too.
+/// Checks on the leader that voters can safely be removed, demoted or replaced. A majority of the remaining voters must
+/// be able to acknowledge; otherwise nothing could be committed any more, not even an entry that reverts the change.
+/// The host may object too.
 /// </summary>
 /// <remarks>
 /// A machine that has just failed still looks healthy, and its last replies may be in flight. So only replies to a new
-/// round of heartbeats count.
+/// round of heartbeats count. Those need no disk, so the disks are checked as well.
 /// </remarks>
-internal static class QuorumCheck
+internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[] losing, long round)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
-    /// <returns>The reason to refuse the change. Null if the change is safe, or if this node no longer leads.</returns>
-    public static async Task<string?> RunAsync(MembershipContext context, int nodeId)
+    private readonly DiskSurvey _disks = new(context.Replica);
+    private readonly long _began = Platform.Timestamp;
+
+    private enum Finding
     {
-        if (await context.CheckVotersAsync([], [nodeId]).ConfigureAwait(false) is { } refusal)
+        Open,
+        Acknowledges,
+        Silent,
+        BadDisk,
+    }
+
+    /// <returns>The reason to refuse the change. Null if the change is safe, or if this node no longer leads.</returns>
+    public static Task<string?> RunAsync(MembershipContext context, int nodeId) => RunAsync(context, [], [nodeId]);
+
+    /// <summary>The same for several members that gain and lose their votes together.</summary>
+    public static async Task<string?> RunAsync(MembershipContext context, int[] gaining, int[] losing)
+    {
+        if (await context.CheckVotersAsync(gaining, losing).ConfigureAwait(false) is { } refusal)
             return refusal;
 
-        long began = Platform.TickCount;
         long round = 0;
         context.Step(server => round = server.BeginRound());
-        // The round is 0 if this node is not the leader.
-        while (round > 0)
+        if (round == 0)
+            return null; // this node is not the leader
+
+        QuorumCheck check = new(context, gaining, losing, round);
+        while (true)
         {
-            (bool isSettled, string? objection) = context.Read(Evaluate, (true, null));
+            (bool isSettled, string? objection) = context.Read(check.Evaluate, (true, null));
             if (isSettled)
                 return objection;
 
             await Platform.Delay(PollInterval).ConfigureAwait(false);
         }
+    }
 
-        return null;
+    private (bool IsSettled, string? Objection) Evaluate(RaftServer server)
+    {
+        if (server.Role != RaftRole.Leader || !losing.All(id => server.Configuration.Find(id) is { IsVoter: true }))
+            return (true, null);
 
-        (bool IsSettled, string? Objection) Evaluate(RaftServer server)
+        ClusterConfiguration remaining = AfterChange(server.Configuration);
+        Dictionary<int, Finding> findings = remaining.Members.Where(member => member.IsVoter)
+            .ToDictionary(voter => voter.Id, voter => Examine(server, voter.Id));
+        if (remaining.HasMajority(voter => findings[voter.Id] == Finding.Acknowledges))
+            return (true, null);
+
+        if (remaining.HasMajority(voter => findings[voter.Id] is Finding.Acknowledges or Finding.Open))
+            return (false, null);
+
+        return (true, Describe(findings));
+    }
+
+    private ClusterConfiguration AfterChange(ClusterConfiguration members)
+    {
+        ClusterConfiguration remaining = members;
+        foreach (Member member in members.Members)
         {
-            if (server.Role != RaftRole.Leader || server.Configuration.Find(nodeId) is not { IsVoter: true })
-                return (true, null);
-
-            int remaining = server.Configuration.Members.Count(member => member.IsVoter && member.Id != nodeId);
-            PeerStatus[] silent =
-                [.. server.Status().Peers.Where(peer => peer.IsVoter && peer.Id != nodeId && !HasResponded(peer))];
-            if (2 * (remaining - silent.Length) > remaining)
-                return (true, null);
-
-            // No majority has replied yet. A silent voter counts as lost once it is disconnected or the election
-            // timeout has passed. Refuse if the lost voters rule out a majority; otherwise keep waiting.
-            bool hasTimedOut = Platform.TickCount - began > server.Options.ElectionTimeout.TotalMilliseconds;
-            int[] lost = [.. silent.Select(peer => peer.Id).Where(id => hasTimedOut || !context.Mesh.IsConnected(id))];
-            return (2 * (remaining - lost.Length) <= remaining, $"without node {nodeId} there would be no majority: "
-                + $"of {remaining} voting members {string.Join(", ", lost)} would not answer. "
-                + "Start or remove those first");
+            if (gaining.Contains(member.Id))
+                remaining = remaining.With(member with { IsVoter = true });
+            else if (losing.Contains(member.Id))
+                remaining = remaining.Without(member.Id);
         }
 
-        // A peer whose disk was wiped cannot vote, so its replies do not count.
-        bool HasResponded(PeerStatus peer) =>
-            !peer.IsWiped && context.Mesh.IsConnected(peer.Id) && peer.AnsweredRound >= round;
+        return remaining;
+    }
+
+    private Finding Examine(RaftServer server, int id)
+    {
+        if (PeerOf(server, id) is not { } peer)
+            return ExamineDisk(server, id); // this leader
+
+        if (gaining.Contains(id))
+        {
+            // Raft itself refuses a successor that does not answer, in a way that lets the request be repeated.
+            if (!IsInContact(server, peer))
+                return Finding.Acknowledges;
+        }
+        else if (!context.Mesh.IsConnected(id))
+        {
+            return Finding.Silent;
+        }
+        else if (peer.IsWiped || peer.AnsweredRound < round)
+        {
+            bool hasTimedOut = Platform.ElapsedSince(_began) > server.Options.ElectionTimeout;
+            return hasTimedOut ? Finding.Silent : Finding.Open;
+        }
+
+        // A member stores each part of a snapshot before it answers, so its disk works.
+        return peer.State == PeerState.Snapshot ? Finding.Acknowledges : ExamineDisk(server, id);
+    }
+
+    private Finding ExamineDisk(RaftServer server, int id) => _disks.StateOf(server, id) switch
+    {
+        null => Finding.Open,
+        DiskState.Healthy => Finding.Acknowledges,
+
+        // A full disk can commit the change, which makes nothing worse unless a healthy voter leaves.
+        DiskState.Full when !losing.Any(voter => IsHealthy(server, voter)) => Finding.Acknowledges,
+        _ => Finding.BadDisk,
+    };
+
+    private bool IsHealthy(RaftServer server, int id)
+    {
+        if (PeerOf(server, id) is { } peer && !IsInContact(server, peer))
+            return false;
+
+        return context.Replica.Acknowledgers.StateOf(server, id) == DiskState.Healthy;
+    }
+
+    private bool IsInContact(RaftServer server, PeerStatus peer) =>
+        context.Mesh.IsConnected(peer.Id) && peer.Silence < server.Options.ElectionTimeout;
+
+    private static PeerStatus? PeerOf(RaftServer server, int id) =>
+        server.Status().Peers.FirstOrDefault(peer => peer.Id == id);
+
+    private string Describe(Dictionary<int, Finding> findings)
+    {
+        string lost = string.Join(", ", findings.Keys.Where(id => findings[id] is Finding.Silent or Finding.BadDisk));
+        string cause = findings.ContainsValue(Finding.BadDisk)
+            ? "would not acknowledge writes, and a disk has stalled or is full. Repair or remove those first"
+            : "would not answer. Start or remove those first";
+        return $"without node {string.Join(", ", losing)} there would be no majority: "
+            + $"of {findings.Count} voting members {lost} {cause}";
     }
 }

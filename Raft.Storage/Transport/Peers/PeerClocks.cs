@@ -84,9 +84,9 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
         _comparison = new Comparison(ClusterConfiguration.Empty, 0, 0);
     }
 
-    /// <summary>Returns a voter whose clock agrees with the majority, or 0 if none is known.</summary>
-    internal int FindAccurateVoter(ClusterConfiguration members) =>
-        _epochs.Keys.Order().FirstOrDefault(id => members.Find(id)?.CanLead() == true && OffsetOf(id) == 0);
+    /// <summary>Returns the first of these voters whose clock is known to agree with the majority, or 0.</summary>
+    internal int FindAccurateVoter(IEnumerable<int> voters) =>
+        voters.FirstOrDefault(id => _epochs.ContainsKey(id) && OffsetOf(id) == 0);
 
     /// <summary>Returns the cached comparison, or a new one if this node's wall clock has been set since.</summary>
     private Comparison Compare(long localEpoch)

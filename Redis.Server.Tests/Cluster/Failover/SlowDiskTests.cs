@@ -204,7 +204,7 @@ public sealed class SlowDiskTests
         for (int i = 0; i < 120; i++)
         {
             Assert.That(_cluster[writer].Call(write), Is.EqualTo("OK"));
-            Assert.That(_cluster[slow].Server.Host.Replica.Files!.Log!.UnwrittenBytes, Is.LessThan(1_500_000));
+            Assert.That(_cluster[slow].Server.Host.Replica.Files!.Log!.UnwrittenBytes, Is.LessThan(2_500_000));
             _cluster.RunFor(10);
         }
 

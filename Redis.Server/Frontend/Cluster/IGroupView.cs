@@ -1,5 +1,6 @@
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Driver;
 
 namespace Redis.Server.Frontend.Cluster;
 
@@ -102,6 +103,9 @@ internal interface IGroupView
 
     /// <summary>Whether a member has stopped answering, even if it is connected. Followers notice it later.</summary>
     bool IsSilent(int nodeId);
+
+    /// <inheritdoc cref="DiskSurvey.RunAsync"/>
+    Task<IReadOnlyDictionary<int, DiskState>> SurveyDisksAsync(IReadOnlyCollection<int> voters);
 
     /// <summary>Whether an applied configuration has removed the node with this id.</summary>
     bool WasRemoved(int nodeId);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Raft.Storage.Driver;
 
 namespace Redis.Server.Modules.Sentinel;
 
@@ -26,7 +27,10 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
             Row("replicas", 3, self => self.ForMaster(self.Replicas)),
             Row("slaves", 3, self => self.ForMaster(self.Replicas)),
             Row("sentinels", 3, self => self.ForMaster(self.Sentinels)),
-            Row("ckquorum", 3, self => self.ForMaster(self.CheckQuorum)),
+            new LocalCommand<SentinelCommands>("ckquorum", 3, Flags, AclCategories.None, self => self.CheckQuorum)
+            {
+                InTransaction = self => self.ForMaster(self.CheckQuorumAtOnce),
+            },
             Row("myid", 2, self => self.MyId),
             HelpSubcommand.Create("SENTINEL"),
         ]),
@@ -135,9 +139,35 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
         }
     }
 
-    private void CheckQuorum(ClientConnection client, string name, RespWriter reply)
+    private LocalResult CheckQuorum(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        int usable = view.Group.LeaderFirst.Count(member => member.IsVoter && view.IsReachable(member));
+        if (!view.AcceptsName(Encoding.UTF8.GetString(args[2])))
+        {
+            reply.Error(NoSuchMaster);
+            return LocalResult.Replied;
+        }
+
+        _ = CheckQuorumAsync(client, ReachableVoters());
+        return LocalResult.Deferred;
+    }
+
+    /// <summary>A member whose disk has stalled cannot vote. One with a full disk can.</summary>
+    private async Task CheckQuorumAsync(ClientConnection client, int[] reachable)
+    {
+        IReadOnlyDictionary<int, DiskState> disks = await group.SurveyDisksAsync(reachable).ConfigureAwait(false);
+        int usable = reachable.Count(voter => disks.GetValueOrDefault(voter) != DiskState.Stalled);
+        client.Complete(reply => WriteQuorum(reply, usable));
+    }
+
+    /// <summary>EXEC cannot wait for the states of the disks.</summary>
+    private void CheckQuorumAtOnce(ClientConnection client, string name, RespWriter reply) =>
+        WriteQuorum(reply, ReachableVoters().Length);
+
+    private int[] ReachableVoters() =>
+        [.. view.Group.LeaderFirst.Where(member => member.IsVoter && view.IsReachable(member)).Select(one => one.Id)];
+
+    private void WriteQuorum(RespWriter reply, int usable)
+    {
         if (usable >= view.Majority)
         {
             string text = $"OK {usable} usable Sentinels. Quorum and failover authorization can be reached";

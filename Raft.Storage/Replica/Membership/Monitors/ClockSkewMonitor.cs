@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Raft.Storage.Driver;
 
 namespace Raft.Storage.Membership;
 
@@ -56,7 +57,10 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
         bool hasStarted = false;
         context.Step(server =>
         {
-            successor = clocks.FindAccurateVoter(server.Configuration);
+            Acknowledgers acknowledgers = context.Replica.Acknowledgers;
+            if (acknowledgers.CanElect(server))
+                successor = clocks.FindAccurateVoter(acknowledgers.Successors(server));
+
             hasStarted = successor != 0 && server.TransferLeadership(successor);
         });
         context.Logger.LogWarning(

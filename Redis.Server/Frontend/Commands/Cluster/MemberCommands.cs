@@ -1,5 +1,7 @@
 using System.Text;
 using Raft.Core;
+using Raft.Storage;
+using Raft.Storage.Driver;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
@@ -218,7 +220,8 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
 
         // Only the link proves that the node at a member's address is that member. It also outlasts a new certificate
         // authority, with which this node's next connection may be refused.
-        int running = 0, ready = 0;
+        int running = 0;
+        List<int> ready = [];
         foreach ((Member member, string? reply) in others.Zip(health))
         {
             bool isLinked = group.IsConnected(member.Id);
@@ -226,11 +229,18 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
                 running++;
 
             if (isLinked && reply?.EndsWith(" ready", StringComparison.Ordinal) == true)
-                ready++;
+                ready.Add(member.Id);
         }
 
         bool isVoter = others.Length < voters.Count;
-        string verdict = StopCheck.Describe(StopCheck.Decide(isVoter, others.Length, running, ready));
+        int[] unable = [];
+        if (isVoter && ready.Count >= Majority.Of(voters.Count))
+        {
+            IReadOnlyDictionary<int, DiskState> disks = await group.SurveyDisksAsync(ready).ConfigureAwait(false);
+            unable = StopCheck.FindUnable(disks, group.Self.NodeId);
+        }
+
+        string verdict = StopCheck.Describe(StopCheck.Decide(isVoter, others.Length, running, ready.Count, unable));
         client.Complete(reply => reply.BulkString(verdict));
 
         static bool IsLoading(string health) => health.EndsWith(" loading", StringComparison.Ordinal);

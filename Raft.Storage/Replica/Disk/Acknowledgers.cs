@@ -1,0 +1,135 @@
+using System.Runtime.InteropServices;
+using Raft.Core;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>How well a member can acknowledge entries, from best to worst. The values are sent to followers.</summary>
+internal enum DiskState : byte
+{
+    Healthy = 0,
+
+    /// <summary>It acknowledges, but a majority that needs it takes no more data.</summary>
+    Full = 1,
+
+    /// <summary>It may answer heartbeats and serve its clients, but acknowledges nothing and cannot vote.</summary>
+    Stalled = 2,
+}
+
+/// <summary>
+/// Knows which members can acknowledge entries. Every check that a majority remains asks <see cref="StateOf"/>,
+/// directly or through a <see cref="DiskSurvey"/>. Used under the consensus lock.
+/// </summary>
+/// <remarks>
+/// A stall is judged from the synced indexes, which members of every release report. The leader has them from each
+/// reply, and a follower only when it requests them (<see cref="DurabilityTracker"/>).
+/// </remarks>
+internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvider time)
+{
+    /// <summary>A write takes up to two syncs, so slower ones would use up most of its default timeout.</summary>
+    public static readonly TimeSpan MinStallTime = TimeSpan.FromSeconds(4);
+
+    private readonly Dictionary<int, Progress> _members = [];
+
+    /// <summary>A disk about as slow as this member's own has not stalled.</summary>
+    private TimeSpan StallTime => new(Math.Max(MinStallTime.Ticks, 2 * steps.Log!.Statistics.FsyncLast.Ticks));
+
+    /// <summary>The index that a member should have synced by now, or be syncing.</summary>
+    public static long ExpectedOf(RaftServer server, int member)
+    {
+        // A witness is sent only the entries that voters with data have synced.
+        if (server.Configuration.Find(member)?.Role == MemberRole.Witness)
+            return Math.Min(server.Cursors.Synced, server.Cursors.Committed);
+
+        return server.SyncTarget;
+    }
+
+    public DiskState StateOf(RaftServer server, int member)
+    {
+        Progress progress = ProgressOf(server, member);
+        bool isSelf = member == server.NodeId;
+        TimeSpan waited = isSelf ? steps.DiskWait : progress.Waited;
+        if (waited > StallTime || progress.LeadersVerdict == DiskState.Stalled)
+            return DiskState.Stalled;
+
+        bool isFull = isSelf ? space.IsFull : space.IsFullAt(member);
+        return isFull ? DiskState.Full : progress.LeadersVerdict;
+    }
+
+    /// <summary>The last index that a member is known to have synced.</summary>
+    public long SyncedBy(RaftServer server, int member) =>
+        member == server.NodeId ? server.Cursors.Synced : ProgressOf(server, member).Synced;
+
+    /// <summary>On the leader: whether a majority answers, and could save its votes for a successor.</summary>
+    public bool CanElect(RaftServer server)
+    {
+        int[] answering = [server.NodeId, .. AnsweringPeers(server).Select(peer => peer.Id)];
+        return server.Configuration.HasMajority(
+            voter => answering.Contains(voter.Id) && StateOf(server, voter.Id) != DiskState.Stalled);
+    }
+
+    /// <summary>On the leader: the ids of the voters that could take over, the best one first.</summary>
+    public IEnumerable<int> Successors(RaftServer server) => AnsweringPeers(server)
+        .Where(peer => server.Configuration.Find(peer.Id)!.CanLead() && StateOf(server, peer.Id) != DiskState.Stalled)
+        .OrderBy(peer => server.Configuration.Find(peer.Id)!.Vote == MemberVote.Outgoing)
+        .ThenBy(peer => IsHeld(server, peer.Id))
+        .ThenBy(peer => StateOf(server, peer.Id))
+        .ThenByDescending(peer => peer.Match)
+        .Select(peer => peer.Id);
+
+    /// <summary>Records how far a member has synced its log, by its own reply or the leader's.</summary>
+    public void OnSynced(RaftServer server, int member, long synced)
+    {
+        ref Progress progress = ref Track(server, member);
+        if (synced != progress.Synced || synced >= ExpectedOf(server, member))
+        {
+            progress.Synced = synced;
+            progress.WaitingSince = null;
+            progress.Waited = TimeSpan.Zero;
+            return;
+        }
+
+        TimeSpan now = time.Elapsed();
+        progress.WaitingSince ??= now;
+        progress.Waited = now - progress.WaitingSince.Value;
+    }
+
+    /// <summary>On a follower: records the leader's result of <see cref="StateOf"/>.</summary>
+    public void OnVerdict(RaftServer server, int member, DiskState state) =>
+        Track(server, member).LeadersVerdict = state;
+
+    /// <summary>Records a member's repeated report that it is held. It acknowledges, but would serve nobody.</summary>
+    public void OnHeld(RaftServer server, int member) => Track(server, member).HeldReportedAt = time.Elapsed();
+
+    public void ForgetRemoved(ClusterConfiguration members) => _members.ForgetRemoved(members);
+
+    private static IEnumerable<PeerStatus> AnsweringPeers(RaftServer server) =>
+        server.Status().Peers.Where(peer => !peer.IsWiped && peer.Silence < server.Options.ElectionTimeout);
+
+    private bool IsHeld(RaftServer server, int member) =>
+        time.Elapsed() - ProgressOf(server, member).HeldReportedAt < server.Options.ElectionTimeout;
+
+    private Progress ProgressOf(RaftServer server, int member)
+    {
+        Progress progress = _members.GetValueOrDefault(member);
+        return progress.Term == server.Term ? progress : default;
+    }
+
+    private ref Progress Track(RaftServer server, int member)
+    {
+        ref Progress progress = ref CollectionsMarshal.GetValueRefOrAddDefault(_members, member, out _);
+        if (progress.Term != server.Term)
+            progress = new Progress { Term = server.Term };
+
+        return ref progress;
+    }
+
+    private struct Progress
+    {
+        public long Term;
+        public long Synced;
+        public TimeSpan? WaitingSince;
+        public TimeSpan Waited; // as of the last report, because silence says nothing about a disk
+        public TimeSpan? HeldReportedAt;
+        public DiskState LeadersVerdict;
+    }
+}
