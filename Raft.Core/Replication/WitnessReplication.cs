@@ -19,7 +19,7 @@ internal sealed class WitnessReplication(RaftState state)
     {
         long limit = state.Synced;
         // The highest index that is committed, or is stored on a responsive full voter that is not being removed.
-        long heldByRemainingVoter = state.Committed;
+        long onRemainingVoter = state.Committed;
         foreach (Peer peer in state.Leadership!.Peers)
         {
             // IsWiped means that the peer has lost its disk.
@@ -28,7 +28,7 @@ internal sealed class WitnessReplication(RaftState state)
 
             bool isResponsive = peer.RespondedWithin(state.Now, state.Options.ElectionTimeout);
             if (isResponsive && peer.Vote != MemberVote.Outgoing)
-                heldByRemainingVoter = Math.Max(heldByRemainingVoter, peer.Match);
+                onRemainingVoter = Math.Max(onRemainingVoter, peer.Match);
 
             // Lag is measured in rounds. A round's target is the leader's last index when the round begins, and the
             // next round begins when the voter reaches that target. A voter is lagging if its current round has lasted
@@ -42,7 +42,7 @@ internal sealed class WitnessReplication(RaftState state)
 
         // A leader that is being removed cannot be re-elected, so a remaining voter must have the entry too.
         bool remainsVoter = state.Configuration.Find(state.NodeId) is { IsVoter: true, Vote: not MemberVote.Outgoing };
-        return remainsVoter ? limit : Math.Min(limit, heldByRemainingVoter);
+        return remainsVoter ? limit : Math.Min(limit, onRemainingVoter);
     }
 
     /// <summary>

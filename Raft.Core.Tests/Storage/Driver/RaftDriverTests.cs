@@ -255,7 +255,7 @@ internal sealed class RaftDriverTests
             _node.Lead();
 
         _node.Driver.Steps.Receive(from, request, new PeerFrameContext());
-        Assert.That(_node.Connection.Frames.Count(frame => PeerCodec.Kind(frame) == PeerFrame.HeldReply),
+        Assert.That(_node.Connection.Frames.Count(frame => PeerCodec.Kind(frame) == PeerFrame.SyncedReply),
             Is.EqualTo(leads && from == 2 ? 1 : 0), "there is no link to node 3");
     }
 

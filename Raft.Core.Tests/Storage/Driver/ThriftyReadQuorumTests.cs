@@ -64,14 +64,14 @@ public sealed class ThriftyReadQuorumTests
     public void NewInformation_IsSentImmediately_AndReplacesADeferredMessage([Values] bool hasEntries)
     {
         Ask(2);
-        Assert.That(_spare.TryHold(3, hasEntries
+        Assert.That(_spare.TryDelay(3, hasEntries
             ? Heartbeat(2) with { Entries = new LogEntry[1] } : Heartbeat(2) with { Committed = 5 }), Is.False);
         _time.Advance(2 * ThriftyReadQuorum.ReleaseDelay);
         Assert.That(_released, Is.Empty);
     }
 
     [Test]
-    public void AStoppedClock_DefersNothing() => Assert.That(_spare.TryHold(3, Heartbeat(2)), Is.False);
+    public void AStoppedClock_DefersNothing() => Assert.That(_spare.TryDelay(3, Heartbeat(2)), Is.False);
 
     [Test]
     public void Nothing_IsSentOnceTheTermIsOver()
@@ -91,6 +91,6 @@ public sealed class ThriftyReadQuorumTests
     private string Ask(long round)
     {
         _time.Advance(Soon);
-        return string.Join(' ', Enumerable.Range(2, 2).Where(node => !_spare.TryHold(node, Heartbeat(round))));
+        return string.Join(' ', Enumerable.Range(2, 2).Where(node => !_spare.TryDelay(node, Heartbeat(round))));
     }
 }

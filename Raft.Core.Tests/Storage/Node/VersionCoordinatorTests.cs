@@ -79,7 +79,7 @@ public sealed class VersionCoordinatorTests
         VersionCoordinator versions = Coordinator(lone, 2, id => id == 2 ? 2 : third);
         versions.Reports.Own = default;
         lone.Replica.Step(server => versions.FindNext(server, NodeCodec.Version));
-        Assert.That(versions.HoldsCalls, Is.EqualTo(third == 2));
+        Assert.That(versions.DefersCalls, Is.EqualTo(third == 2));
     }
 
     [Test]

@@ -65,7 +65,7 @@ internal sealed class VersionDeployTests
     }
 
     [Test]
-    public void AfterARestartOfAll_ASlowReplayHoldsCallsForOneElectionTimeout()
+    public void AfterARestartOfAll_ASlowReplayDefersCallsForOneElectionTimeout()
     {
         using SimulatedNodes<long> cluster = Start(3);
         cluster[1].Call(node => node.TakeSnapshotAsync());

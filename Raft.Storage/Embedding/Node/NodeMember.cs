@@ -176,7 +176,7 @@ internal sealed class NodeMember
     /// <summary>Whether this node has requested its own removal.</summary>
     public bool IsLeaving { get; set; }
 
-    private bool AwaitsVersion => Versions is { HoldsProposals: true };
+    private bool AwaitsVersion => Versions is { DefersProposals: true };
 
     /// <summary>Opens the directory anew, after a failed start whose files were archived.</summary>
     public void Reopen()
@@ -253,7 +253,7 @@ internal sealed class NodeMember
     /// </summary>
     public void Read(RaftServer server, Queue<Request> reads)
     {
-        if (Versions is { HoldsCalls: true } && !IsBootstrapping)
+        if (Versions is { DefersCalls: true } && !IsBootstrapping)
             return;
 
         _driver.Steps.AdvanceTime(server); // a lease must be checked against the current time
@@ -308,7 +308,7 @@ internal sealed class NodeMember
         if (ApplicationVersion == 0 || Versions is not { } versions)
             return;
 
-        if (versions.HoldsCalls && server.Leader != 0 && server.Role != RaftRole.Leader)
+        if (versions.DefersCalls && server.Leader != 0 && server.Role != RaftRole.Leader)
             versions.ReleaseCalls();
 
         if (versions.Reports.Own.Replayed == 0 && (_hasRecovered || CheckRecovery(server)))

@@ -47,7 +47,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
         int length = PeerCodec.HeaderSize + 4 + (members.Length * (4 + 8 + 1));
         queue.Append(length, (members, states), static (span, in reply) =>
         {
-            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.HeldReply).Put(reply.members.Length);
+            ByteWriter writer = PeerCodec.Begin(span, PeerFrame.SyncedReply).Put(reply.members.Length);
             foreach ((int node, long match) in reply.members)
                 writer = writer.Put(node).Put(match);
 
@@ -84,7 +84,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
         {
             _requestedAt = now;
             queue.Append(PeerCodec.HeaderSize, 0, static (span, in _) =>
-                PeerCodec.Begin(span, PeerFrame.HeldRequest).End());
+                PeerCodec.Begin(span, PeerFrame.SyncedRequest).End());
         }
     }
 }

@@ -10,7 +10,7 @@ namespace Raft.Storage.Driver;
 /// </summary>
 /// <remarks>
 /// Raft takes a save for durable at once, so nothing that depends on it may leave the process before it is. Raft's
-/// messages are held back until then, and the entries and snapshots of a term that is not saved are not given to Raft
+/// messages are delayed until then, and the entries and snapshots of a term that is not saved are not given to Raft
 /// (<see cref="MayStore"/>). To the other members, and to this one after a crash, that looks like a slow network.
 /// </remarks>
 internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps steps) : IFrameQueue
@@ -19,12 +19,12 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     public const string ThreadName = "term";
 
     // Beyond this, the oldest message is dropped, and Raft repeats it. Only a leader's heartbeats cause so many.
-    private const int MaxHeldFrames = 256;
+    private const int MaxDelayedFrames = 256;
 
     private const int MaxSilentTimeouts = 10;
 
     // Each frame waits for the last vote that was requested before it.
-    private readonly Queue<(Vote Needed, int To, byte[] Frame)> _held = new(0);
+    private readonly Queue<(Vote Needed, int To, byte[] Frame)> _delayed = new(0);
     private readonly bool _hasThread = files.Log!.Syncer.HasThread || Platform.IsSimulated;
     private Vote _requested = Vote.Of(files.Identity);
     private Vote _saved = Vote.Of(files.Identity);
@@ -66,7 +66,7 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     public bool MayStore(long term) => term <= _saved.Term || !_hasThread;
 
     /// <summary>A queue whose frames go to a member once the present term and vote are durable.</summary>
-    public IFrameQueue HoldFor(int node)
+    public IFrameQueue DelayFor(int node)
     {
         _receiver = node;
         return this;
@@ -96,10 +96,10 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     {
         byte[] frame = new byte[length];
         write(frame, state);
-        if (_held.Count == MaxHeldFrames)
-            _held.Dequeue();
+        if (_delayed.Count == MaxDelayedFrames)
+            _delayed.Dequeue();
 
-        _held.Enqueue((_requested, _receiver, frame));
+        _delayed.Enqueue((_requested, _receiver, frame));
     }
 
     private void StartThread()
@@ -131,7 +131,7 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         steps.Step(server =>
         {
-            failure?.Throw(); // fails the replica, so the held messages never leave
+            failure?.Throw(); // fails the replica, so the delayed messages never leave
             OnWritten(server, vote, took);
         });
     }
@@ -157,9 +157,9 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     private void OnDurable(Vote vote)
     {
         _saved = vote.Covers(_saved) ? vote : _saved;
-        while (_held.TryPeek(out (Vote Needed, int To, byte[] Frame) next) && _saved.Covers(next.Needed))
+        while (_delayed.TryPeek(out (Vote Needed, int To, byte[] Frame) next) && _saved.Covers(next.Needed))
         {
-            _held.Dequeue();
+            _delayed.Dequeue();
             links.LinkTo(next.To)?.Queue?.Append(
                 next.Frame.Length, next.Frame, static (span, in frame) => frame.CopyTo(span));
         }

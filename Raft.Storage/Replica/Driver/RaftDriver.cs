@@ -69,9 +69,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Steps = new RaftSteps(this, time);
         Acknowledgers = new Acknowledgers(Steps, _status.Disk, time);
         Durability = new DurabilityTracker(_links, Acknowledgers, time);
-        // Under heavy read load, _readQuorum sends heartbeats to a majority only, and briefly holds back the others.
-        Action<RaftServer> sendHeld = _ => SendHeldHeartbeats();
-        _readQuorum = new ThriftyReadQuorum(time, () => Steps.Step(sendHeld));
+        // Under heavy read load, _readQuorum sends heartbeats to a majority only, and briefly delays the others.
+        Action<RaftServer> sendDelayed = _ => SendDelayedHeartbeats();
+        _readQuorum = new ThriftyReadQuorum(time, () => Steps.Step(sendDelayed));
         Action<RaftServer> flushCommit = server => _commitNotifier!.Flush(server, _roundTrips);
         _commitNotifier = new CommitNotifier(time, () => Steps.Step(flushCommit));
         _commitStall = new StallTimer(time);
@@ -349,7 +349,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Affinity.Require(ThreadRole.Consensus);
         Counters.Appends += message.Entries.IsEmpty ? 0 : 1;
         Counters.AppendedEntries += message.Entries.Length;
-        if (!_readQuorum.TryHold(to, message, _roundTrips.IsPipelined(to)))
+        if (!_readQuorum.TryDelay(to, message, _roundTrips.IsPipelined(to)))
             Write(to, message);
     }
 
@@ -578,10 +578,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             case PeerFrame.Echo or PeerFrame.EchoReply:
                 Limping?.Receive(server, from, kind, ref reader);
                 break;
-            case PeerFrame.HeldRequest: // a follower asks how far each member has synced its log
+            case PeerFrame.SyncedRequest: // a follower asks how far each member has synced its log
                 Durability.Answer(server, Steps.Log!, from);
                 break;
-            case PeerFrame.HeldReply:
+            case PeerFrame.SyncedReply:
                 Durability.Receive(server, from, ref reader);
                 break;
             default:
@@ -633,7 +633,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _tracing.Write(
             RaftTrace.RaftLibrary,
             $"to node {node}: {kind}{(queue is null ? ", dropped: there is no connection" : "")}");
-        return queue is not null && Steps.Terms!.IsSaving ? Steps.Terms.HoldFor(node) : queue;
+        return queue is not null && Steps.Terms!.IsSaving ? Steps.Terms.DelayFor(node) : queue;
     }
 
     private static long TermOf(ByteReader request) => request.Long();
@@ -703,7 +703,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private LogEntry? FindEntry(EntryId id) => _files!.Log!.Last.Index >= id.Index
         && _files.Log.Slice(id.Index, 1, long.MaxValue).Span[0] is var entry && entry.Id == id ? entry : null;
 
-    private void SendHeldHeartbeats()
+    private void SendDelayedHeartbeats()
     {
         Affinity.Require(ThreadRole.Consensus);
         while (_readQuorum.TryRelease(out int to, out AppendRequest message))

@@ -259,13 +259,13 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// <summary>Holds the consensus lock, and with it <see cref="ThreadRole.Consensus"/>.</summary>
     internal ref struct LockScope(Lock gate)
     {
-        private Lock.Scope _held = gate.EnterScope();
+        private Lock.Scope _scope = gate.EnterScope();
         private readonly Affinity.Scope _role = Affinity.Enter(ThreadRole.Consensus);
 
         public void Dispose()
         {
             _role.Dispose();
-            _held.Dispose();
+            _scope.Dispose();
         }
     }
 }

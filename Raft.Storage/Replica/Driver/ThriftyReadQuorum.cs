@@ -9,20 +9,20 @@ namespace Raft.Storage.Driver;
 /// by at most <see cref="ReleaseDelay"/>, and the next round uses a different majority.
 /// </summary>
 /// <remarks>
-/// Used under the consensus lock. Holding heartbeats back cannot affect safety. To Raft it looks like a delayed
-/// message, or like a lost message if a newer heartbeat replaces the held one.
+/// Used under the consensus lock. Delaying heartbeats cannot affect safety. To Raft it looks like a slow
+/// network, or like a lost message if a newer heartbeat replaces the delayed one.
 /// </remarks>
 /// <param name="time">Monotonic clock.</param>
-/// <param name="onDue">Called outside the lock when the held heartbeats are due (<see cref="TryRelease"/>).</param>
+/// <param name="onDue">Called outside the lock when the delayed heartbeats are due (<see cref="TryRelease"/>).</param>
 internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 {
     /// <summary>
-    /// When held heartbeats are sent if no further round comes. The runtime's timers follow a clock that usually ticks
-    /// this often, so a shorter one would gain little, and wake the timer thread several times.
+    /// When delayed heartbeats are sent if no further round comes. The runtime's timers follow a clock that usually
+    /// ticks this often, so a shorter one would gain little, and wake the timer thread several times.
     /// </summary>
     public static readonly TimeSpan ReleaseDelay = TimeSpan.FromMilliseconds(4);
 
-    private static readonly TimeSpan HoldTime = TimeSpan.FromMilliseconds(1);
+    private static readonly TimeSpan MinSpacing = TimeSpan.FromMilliseconds(1);
 
     private readonly List<Voter> _voters = [];
     private readonly OneShotTimer _timer = new(time, onDue);
@@ -35,10 +35,10 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     /// caller must send the message. On a pipelined link it always must, because with several rounds in flight, the
     /// last confirmation does not show which voters the next one needs.
     /// </summary>
-    public bool TryHold(int to, in AppendRequest message, bool isPipelined = false)
+    public bool TryDelay(int to, in AppendRequest message, bool isPipelined = false)
     {
         Voter voter = Find(to);
-        voter.Held = null;
+        voter.Delayed = null;
         if (!message.Entries.IsEmpty || isPipelined)
         {
             voter.Sent = default;
@@ -47,13 +47,11 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 
         long now = time.GetTimestamp();
 
-        // Hold the heartbeat if the voter was not needed for the last round, and was sent the same heartbeat (apart
-        // from the round number) less than HoldTime ago. If the clock has not advanced since then, do not hold it: a
-        // test may have frozen the clock, and the timer that releases held heartbeats would then never fire.
-        if (voter.IsSpare && now > voter.SentAt && time.GetElapsedTime(voter.SentAt, now) < HoldTime
-            && message == voter.Sent with { Round = message.Round })
+        // If the clock has not advanced, a test may have frozen it, and the timer would never release the heartbeat.
+        bool followsClosely = now > voter.SentAt && time.GetElapsedTime(voter.SentAt, now) < MinSpacing;
+        if (voter.IsSpare && followsClosely && message == voter.Sent with { Round = message.Round })
         {
-            voter.Held = message;
+            voter.Delayed = message;
             _timer.Set(ReleaseDelay);
             return true;
         }
@@ -76,13 +74,13 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
             voter.IsSpare = isAnswered && voter.Answered < _lastAnsweredRound;
     }
 
-    /// <summary>Takes the next heartbeat that was held back.</summary>
+    /// <summary>Takes the next heartbeat that was delayed.</summary>
     public bool TryRelease(out int to, out AppendRequest message)
     {
         _timer.OnFired();
-        Voter? voter = _voters.Find(static one => one.Held is not null);
-        (to, message) = (voter?.Id ?? 0, voter?.Held ?? default);
-        voter?.Held = null;
+        Voter? voter = _voters.Find(static one => one.Delayed is not null);
+        (to, message) = (voter?.Id ?? 0, voter?.Delayed ?? default);
+        voter?.Delayed = null;
         return voter is not null;
     }
 
@@ -127,7 +125,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 
         public long SentAt { get; set; }
 
-        public AppendRequest? Held { get; set; }
+        public AppendRequest? Delayed { get; set; }
 
         public long Answered { get; set; }
 

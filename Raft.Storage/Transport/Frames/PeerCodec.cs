@@ -26,8 +26,8 @@ internal enum PeerFrame : byte
     ProposalRefused = 14,
 
     /// <summary>Asks the leader up to which index each member has synced its log.</summary>
-    HeldRequest = 15,
-    HeldReply = 16,
+    SyncedRequest = 15,
+    SyncedReply = 16,
     DigestRequest = 20,
     DigestReply = 21,
 

@@ -62,8 +62,8 @@ internal sealed class DeferredWrites(CommandContext context)
     /// <param name="maxUsed">The most data beside which it fits.</param>
     /// <param name="index">The index that its entry would get.</param>
     /// <param name="queued">Its payload, by which a retry is recognized; empty if it is not queued yet.</param>
-    /// <param name="isHeld">Whether it must wait for a snapshot, even if it fits.</param>
-    public bool TryAdmit(RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queued, bool isHeld = false)
+    /// <param name="isPaced">Whether it must wait for a snapshot, even if it fits.</param>
+    public bool TryAdmit(RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queued, bool isPaced = false)
     {
         // The last write that was admitted may have been refused for another reason. It then left its index unused.
         if (_last.Index < index && _last.Bytes > 0)
@@ -79,7 +79,7 @@ internal sealed class DeferredWrites(CommandContext context)
             _evictedKeys = context.Databases.EvictedKeys;
         }
 
-        if ((!fits || isHeld || _deferred.Count > 0) && MustWait(fits, isHeld, maxUsed, queued))
+        if ((!fits || isPaced || _deferred.Count > 0) && MustWait(fits, isPaced, maxUsed, queued))
             return false;
 
         _last = (index, size.DataBytes);
@@ -109,12 +109,12 @@ internal sealed class DeferredWrites(CommandContext context)
         return position;
     }
 
-    private bool MustWait(bool fits, bool isHeld, long maxUsed, ReadOnlySpan<byte> queued)
+    private bool MustWait(bool fits, bool isPaced, long maxUsed, ReadOnlySpan<byte> queued)
     {
         long now = Platform.TickCount;
         uint id = IdOf(queued);
         int position = PositionOf(id);
-        bool waits = isHeld || (fits
+        bool waits = isPaced || (fits
             ? position != 0 && now - Math.Max(_deferred[0].Since, _releasedAt) > MaxOvertakingTime
             : now - (_stalledSince ??= now) <= StallTimeout);
         if (position >= 0 && waits)
@@ -123,13 +123,13 @@ internal sealed class DeferredWrites(CommandContext context)
         }
         else if (position >= 0)
         {
-            if (_deferred[position].WasHeld)
+            if (_deferred[position].WasPaced)
                 _releasedAt = now;
             _deferred.RemoveAt(position);
         }
         else if (waits && !queued.IsEmpty)
         {
-            _deferred.Add(new DeferredWrite(id, maxUsed, now, now, isHeld));
+            _deferred.Add(new DeferredWrite(id, maxUsed, now, now, isPaced));
         }
 
         UpdateTarget();
@@ -147,5 +147,5 @@ internal sealed class DeferredWrites(CommandContext context)
             TargetLowered?.Invoke();
     }
 
-    private readonly record struct DeferredWrite(uint Id, long MaxUsed, long Since, long RetriedAt, bool WasHeld);
+    private readonly record struct DeferredWrite(uint Id, long MaxUsed, long Since, long RetriedAt, bool WasPaced);
 }

@@ -176,7 +176,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         if (evicts && first.Length < length && length <= PipelinePayload.MaxLength)
             maxUsed -= size.DataBytes; // the last write of a run must fit too, or it would evict random keys
 
-        if (!Deferred.TryAdmit(size, maxUsed, lastIndex + 1, queued, isHeld: isPaced && Snapshot.MustHold()))
+        if (!Deferred.TryAdmit(size, maxUsed, lastIndex + 1, queued, isPaced: isPaced && Snapshot.MustDefer()))
             return true;
 
         if (isPaced)

@@ -31,7 +31,7 @@ internal sealed class SnapshotBackpressure(long windowBytes)
     private bool IsLagging => _isActive && (_debt > windowBytes || _admitted >= windowBytes);
 
     /// <summary>Whether the next write must wait.</summary>
-    public bool MustHold()
+    public bool MustDefer()
     {
         lock (_gate)
         {

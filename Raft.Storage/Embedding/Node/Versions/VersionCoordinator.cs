@@ -38,10 +38,10 @@ internal sealed class VersionCoordinator(
     /// Whether reads and proposals wait, because this node has just started with a new version and may be about to
     /// raise it. When all nodes are restarted at once, the first call thus sees the new version.
     /// </summary>
-    public bool HoldsCalls => !_hasReleasedCalls && options.ApplicationVersion > state.Required;
+    public bool DefersCalls => !_hasReleasedCalls && options.ApplicationVersion > state.Required;
 
     /// <summary>Whether proposals wait. That is also so while this build could not apply them.</summary>
-    public bool HoldsProposals => HoldsCalls || LacksActiveVersion;
+    public bool DefersProposals => DefersCalls || LacksActiveVersion;
 
     /// <summary>Why a build without the code of the active version takes no proposals, or null. Thread-safe.</summary>
     public string? Obstacle => LacksActiveVersion && _waitReason is { } reason
@@ -94,7 +94,7 @@ internal sealed class VersionCoordinator(
         return isNewCluster || HaveAllReplayed(server, common) ? common : 0;
     }
 
-    /// <summary>Ends <see cref="HoldsCalls"/> for good, because this node will not raise the version soon.</summary>
+    /// <summary>Ends <see cref="DefersCalls"/> for good, because this node will not raise the version soon.</summary>
     public void ReleaseCalls() => _hasReleasedCalls = true;
 
     public void OnProposed(RaftServer server, int version)
