@@ -31,7 +31,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 {
     private readonly IReplicaHost<TWaiter> _host;
     private readonly IDriverOwner _owner;
-    private readonly IFrameHandler? _frameHandler;
+    private readonly FrameDispatcher<TWaiter> _dispatcher;
     private readonly IPeerLinks _links;
     private readonly StatusExchange _status;
     private readonly PayloadPacker _packer;
@@ -52,7 +52,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private long _timeouts;
     private ReplicaFiles? _files;
     private bool _isNewLeader;
-    private bool _isDispatching; // whether Raft's input is a frame of another member
     private volatile bool _isReplicationDeferred;
     private volatile bool _isApplyLagging; // whether committed entries wait to be applied
     private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, 0, 0, "not a member"));
@@ -61,7 +60,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         (_owner, _links, _status, _packer, _header, TimeProvider time, _tracing, _logger) = parts;
         _host = host;
-        _frameHandler = host as IFrameHandler;
         _logTrace = new LogTrace(_tracing);
         _forwardedProposalHandler = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
         _roundTrips = new PeerRoundTrips(time, _tracing);
@@ -79,6 +77,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Reads = new PendingReads<TWaiter>(host, time, Outage);
         LeaderTime = new LeaderTime(time);
         Forwarding = new ProposalForwarder<TWaiter>(_links, _header, admission, host, time);
+        _dispatcher = new FrameDispatcher<TWaiter>(
+            this, host, parts, _forwardedProposalHandler, _readQuorum, _roundTrips, _syncTimes);
     }
 
     /// <summary>The only access to Raft. Thread-safe.</summary>
@@ -102,7 +102,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public ReplicaCounters Counters { get; } = new();
 
     /// <summary>The term and the commit index of the last append request.</summary>
-    public EntryId LeaderCommit { get; private set; }
+    public EntryId LeaderCommit => _dispatcher.LeaderCommit;
 
     /// <summary>Compares hashes of the members' states, to detect divergence. Set before <see cref="Start"/>.</summary>
     public StateDigests? Digests { get; set; }
@@ -318,6 +318,25 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _owner.OnFlushed();
     }
 
+    /// <summary>
+    /// Called when this member steps down, or is about to. The next leader may still commit the entries that this
+    /// member has appended, so their waiters move to <see cref="Forwarding"/>, which learns whether each entry is
+    /// committed or overwritten.
+    /// </summary>
+    public void EndTerm()
+    {
+        _readQuorum.Reset();
+        _commitNotifier.Reset();
+        _overdue = 0;
+        while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
+        {
+            if (FindEntry(id) is { } entry && (_host.SurvivesLeaderChange(waiter) || AwaitsOutcome(waiter, entry)))
+                Forwarding.AddAppended(id, entry.Payload.Span, waiter);
+            else
+                _host.OnLost(waiter, ProposalFate.Unknown);
+        }
+    }
+
     void IRaftCallbacks.PersistTermAndVote(long term, int votedFor)
     {
         _tracing.Write(RaftTrace.RaftLog, $"term {term} and a vote for node {votedFor} are persisted");
@@ -325,7 +344,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         // A bootstrap, a recovery and the campaign of the only voter append an entry of the term in the same input.
         RaftServer server = Steps.Server!;
         bool canWait = votedFor == server.NodeId
-            ? server.Configuration.Members.Any(member => member.IsVoter && member.Id != votedFor) : _isDispatching;
+            ? server.Configuration.Members.Any(member => member.IsVoter && member.Id != votedFor) : _dispatcher.IsDispatching;
         if (canWait)
             Steps.Terms!.BeginSave(term, votedFor);
         else
@@ -485,113 +504,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     long IStepHost.Applied => _owner.AppliedIndex;
 
-    void IStepHost.Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
-    {
-        Affinity.Require(ThreadRole.Consensus);
-        ByteReader reader = PeerCodec.Open(frame);
-        PeerFrame kind = PeerCodec.Kind(frame.Span);
-        _tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
-        if (Limping?.Admit(from, kind, frame.Length) == false)
-            return;
-
-        // The first field of these requests is the sender's term.
-        if (server.Role == RaftRole.Leader && kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest
-            && TermOf(reader) > server.Term)
-        {
-            EndTerm(); // before the new leader's entries overwrite this member's entries
-        }
-
-        _isDispatching = true;
-        try
-        {
-            DispatchFrame(server, from, kind, ref reader, scratch);
-        }
-        finally
-        {
-            _isDispatching = false;
-        }
-    }
-
-    private void DispatchFrame(
-        RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameContext scratch)
-    {
-        switch (kind)
-        {
-            case PeerFrame.AppendRequest:
-                AppendRequest append = _packer.Pack(
-                    PeerCodec.ReadAppendRequest(ref reader, ref scratch.Entries), scratch.MayKeepFrame);
-                _status.SnapshotPermit = reader.OptionalLong();
-                LeaderCommit = new EntryId(append.Term, append.Committed);
-                Counters.AppendsReceived++;
-                Counters.AppendsWithEntriesReceived += append.Entries.IsEmpty ? 0 : 1;
-                server.Receive(from, Steps.Terms!.MayStore(append.Term) ? append : append with { Entries = default });
-                break;
-            case PeerFrame.SnapshotRequest when TermOf(reader) is var term && !Steps.Terms!.MayStore(term):
-                server.Receive(from, new AppendRequest(term, from, EntryId.None, 0, 0, default)); // only a heartbeat
-                break;
-            case PeerFrame.AppendReply:
-                AppendReply answer = PeerCodec.ReadAppendReply(ref reader);
-                _status.Record(from, reader.OptionalLong(), server.Configuration);
-                _status.Record(from, (PeerStatusFlags)reader.OptionalLong());
-                _links.LinkTo(from)?.Appends.OnReply(answer);
-                _readQuorum.OnReply(from, answer.Round);
-                _roundTrips.OnReply(server, from, answer.Term, answer.Round);
-                _syncTimes.OnReply(server, from, answer);
-                if (answer.Success && answer.Term == server.Term)
-                    Acknowledgers.OnSynced(server, from, answer.Match);
-
-                server.Receive(from, answer);
-                break;
-            case PeerFrame.VoteReply:
-                VoteReply vote = PeerCodec.ReadVoteReply(ref reader);
-                _status.Record(from, reader.OptionalLong(), server.Configuration);
-                server.Time = _host.EntryTime; // if this vote wins the election, the first entry gets this time
-                server.Receive(from, vote);
-                break;
-            case PeerFrame.ReadIndexReply:
-                ReadIndexReply confirmation = PeerCodec.ReadReadIndexReply(ref reader);
-                if (from == server.Leader)
-                    LeaderTime.OnReceived(reader.OptionalLong());
-
-                _roundTrips.OnReply(server, from, confirmation.Term, confirmation.ReadId);
-                server.Receive(from, confirmation);
-                break;
-            case PeerFrame.NamedProposals: // proposals that a follower has forwarded
-                if (_forwardedProposalHandler.Receive(server, Steps.Log!, from, ref reader, scratch.MayKeepFrame))
-                {
-                    if (_host.AllowsFollowerCommit)
-                        server.AnnounceSync(from);
-
-                    ReplicateSoon(server);
-                }
-
-                break;
-            case PeerFrame.ProposalRefused:
-                Forwarding.Receive(ref reader);
-                break;
-            case >= PeerFrame.DigestRequest and <= PeerFrame.ReloadWanted: // the comparison of state hashes
-                Digests?.Receive(server, from, kind, ref reader);
-                break;
-            case >= PeerFrame.HoldPoll and <= PeerFrame.SkipAnswer when Holds is not null:
-                Holds.Receive(server, from, kind, ref reader);
-                break;
-            case PeerFrame.Echo or PeerFrame.EchoReply:
-                Limping?.Receive(server, from, kind, ref reader);
-                break;
-            case PeerFrame.SyncedRequest: // a follower asks how far each member has synced its log
-                Durability.Answer(server, Steps.Log!, from);
-                break;
-            case PeerFrame.SyncedReply:
-                Durability.Receive(server, from, ref reader);
-                break;
-            default:
-                Counters.SnapshotPartsReceived += kind == PeerFrame.SnapshotRequest ? 1 : 0;
-                if (_frameHandler?.TryHandle(server, from, kind, ref reader, scratch) != true)
-                    Dispatch(server, from, kind, ref reader, scratch);
-
-                break;
-        }
-    }
+    void IStepHost.Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch) =>
+        _dispatcher.Dispatch(server, from, frame, scratch);
 
     void IStepHost.OnStepCompleted(RaftServer server)
     {
@@ -635,8 +549,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             $"to node {node}: {kind}{(queue is null ? ", dropped: there is no connection" : "")}");
         return queue is not null && Steps.Terms!.IsSaving ? Steps.Terms.DelayFor(node) : queue;
     }
-
-    private static long TermOf(ByteReader request) => request.Long();
 
     private void Write(int to, in AppendRequest message)
     {
@@ -708,25 +620,6 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Affinity.Require(ThreadRole.Consensus);
         while (_readQuorum.TryRelease(out int to, out AppendRequest message))
             Write(to, message);
-    }
-
-    /// <summary>
-    /// Called when this member steps down, or is about to. The next leader may still commit the entries that this
-    /// member has appended, so their waiters move to <see cref="Forwarding"/>, which learns whether each entry is
-    /// committed or overwritten.
-    /// </summary>
-    private void EndTerm()
-    {
-        _readQuorum.Reset();
-        _commitNotifier.Reset();
-        _overdue = 0;
-        while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
-        {
-            if (FindEntry(id) is { } entry && (_host.SurvivesLeaderChange(waiter) || AwaitsOutcome(waiter, entry)))
-                Forwarding.AddAppended(id, entry.Payload.Span, waiter);
-            else
-                _host.OnLost(waiter, ProposalFate.Unknown);
-        }
     }
 
     /// <summary>Boxes the struct, so that other threads can read it atomically.</summary>

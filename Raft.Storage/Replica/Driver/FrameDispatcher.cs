@@ -1,0 +1,172 @@
+using Raft.Core;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// Decodes the frames of other members, and passes each to Raft or to the part of the replica that it concerns. Raft's
+/// own messages also carry status, and their replies are timed. Used under the consensus lock.
+/// </summary>
+internal sealed class FrameDispatcher<TWaiter>(
+    RaftDriver<TWaiter> driver, IReplicaHost<TWaiter> host, DriverParts parts,
+    ForwardedProposalHandler<TWaiter> forwardedProposals, ThriftyReadQuorum readQuorum, PeerRoundTrips roundTrips,
+    FollowerSyncTimes syncTimes)
+{
+    /// <summary>Whether Raft's present input is a frame of another member.</summary>
+    public bool IsDispatching { get; private set; }
+
+    /// <summary>The term and the commit index of the last append request.</summary>
+    public EntryId LeaderCommit { get; private set; }
+
+    /// <inheritdoc cref="IStepHost.Dispatch"/>
+    public void Dispatch(RaftServer server, int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
+    {
+        Affinity.Require(ThreadRole.Consensus);
+        ByteReader reader = PeerCodec.Open(frame);
+        PeerFrame kind = PeerCodec.Kind(frame.Span);
+        parts.Tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
+        if (driver.Limping?.Admit(from, kind, frame.Length) == false)
+            return;
+
+        bool isFromLeader = kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest;
+        if (server.Role == RaftRole.Leader && isFromLeader && TermOf(reader) > server.Term)
+            driver.EndTerm(); // before the new leader's entries overwrite this member's entries
+
+        IsDispatching = true;
+        try
+        {
+            Route(server, from, kind, ref reader, scratch);
+        }
+        finally
+        {
+            IsDispatching = false;
+        }
+    }
+
+    /// <summary>The first field of a leader's request. The reader is a copy, so the caller's stays in place.</summary>
+    private static long TermOf(ByteReader request) => request.Long();
+
+    private void Route(RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameContext scratch)
+    {
+        switch (kind)
+        {
+            case PeerFrame.AppendRequest:
+                OnAppendRequest(server, from, ref reader, scratch);
+                break;
+            case PeerFrame.AppendReply:
+                OnAppendReply(server, from, ref reader);
+                break;
+            case PeerFrame.SnapshotRequest:
+                OnSnapshotRequest(server, from, ref reader);
+                break;
+            case PeerFrame.VoteReply:
+                OnVoteReply(server, from, ref reader);
+                break;
+            case PeerFrame.ReadIndexReply:
+                OnReadIndexReply(server, from, ref reader);
+                break;
+            case PeerFrame.NamedProposals:
+                OnForwardedProposals(server, from, ref reader, scratch);
+                break;
+            case PeerFrame.ProposalRefused:
+                driver.Forwarding.Receive(ref reader);
+                break;
+            case >= PeerFrame.DigestRequest and <= PeerFrame.ReloadWanted:
+                driver.Digests?.Receive(server, from, kind, ref reader);
+                break;
+            case >= PeerFrame.HoldPoll and <= PeerFrame.SkipAnswer when driver.Holds is { } holds:
+                holds.Receive(server, from, kind, ref reader);
+                break;
+            case PeerFrame.Echo or PeerFrame.EchoReply:
+                driver.Limping?.Receive(server, from, kind, ref reader);
+                break;
+            case PeerFrame.SyncedRequest:
+                driver.Durability.Answer(server, driver.Steps.Log!, from);
+                break;
+            case PeerFrame.SyncedReply:
+                driver.Durability.Receive(server, from, ref reader);
+                break;
+            default:
+                if (host is not IFrameHandler handler || !handler.TryHandle(server, from, kind, ref reader, scratch))
+                    PeerMessages.Dispatch(server, from, kind, ref reader, scratch);
+
+                break;
+        }
+    }
+
+    private void OnAppendRequest(RaftServer server, int from, ref ByteReader reader, PeerFrameContext scratch)
+    {
+        AppendRequest request =
+            parts.Packer.Pack(PeerCodec.ReadAppendRequest(ref reader, ref scratch.Entries), scratch.MayKeepFrame);
+        parts.Status.SnapshotPermit = reader.OptionalLong();
+        LeaderCommit = new EntryId(request.Term, request.Committed);
+        driver.Counters.AppendsReceived++;
+        if (!request.Entries.IsEmpty)
+            driver.Counters.AppendsWithEntriesReceived++;
+
+        // Until its term is saved, a request counts only as a heartbeat.
+        if (!driver.Steps.Terms!.MayStore(request.Term))
+            request = request with { Entries = default };
+
+        server.Receive(from, request);
+    }
+
+    private void OnAppendReply(RaftServer server, int from, ref ByteReader reader)
+    {
+        AppendReply reply = PeerCodec.ReadAppendReply(ref reader);
+        parts.Status.Record(from, time: reader.OptionalLong(), server.Configuration);
+        parts.Status.Record(from, (PeerStatusFlags)reader.OptionalLong());
+        parts.Links.LinkTo(from)?.Appends.OnReply(reply);
+        readQuorum.OnReply(from, reply.Round);
+        roundTrips.OnReply(server, from, reply.Term, reply.Round);
+        syncTimes.OnReply(server, from, reply);
+        if (reply.Success && reply.Term == server.Term)
+            driver.Acknowledgers.OnSynced(server, from, reply.Match);
+
+        server.Receive(from, reply);
+    }
+
+    private void OnSnapshotRequest(RaftServer server, int from, ref ByteReader reader)
+    {
+        long term = TermOf(reader);
+        if (!driver.Steps.Terms!.MayStore(term))
+        {
+            server.Receive(from, new AppendRequest(term, from, EntryId.None, 0, 0, default)); // only a heartbeat
+            return;
+        }
+
+        driver.Counters.SnapshotPartsReceived++;
+        server.Receive(from, PeerCodec.ReadSnapshotRequest(ref reader));
+    }
+
+    private void OnVoteReply(RaftServer server, int from, ref ByteReader reader)
+    {
+        VoteReply reply = PeerCodec.ReadVoteReply(ref reader);
+        parts.Status.Record(from, time: reader.OptionalLong(), server.Configuration);
+        server.Time = host.EntryTime; // if this vote wins the election, the first entry gets this time
+        server.Receive(from, reply);
+    }
+
+    private void OnReadIndexReply(RaftServer server, int from, ref ByteReader reader)
+    {
+        ReadIndexReply reply = PeerCodec.ReadReadIndexReply(ref reader);
+        if (from == server.Leader)
+            driver.LeaderTime.OnReceived(reader.OptionalLong());
+
+        roundTrips.OnReply(server, from, reply.Term, reply.ReadId);
+        server.Receive(from, reply);
+    }
+
+    private void OnForwardedProposals(RaftServer server, int from, ref ByteReader reader, PeerFrameContext scratch)
+    {
+        bool hasAppended =
+            forwardedProposals.Receive(server, driver.Steps.Log!, from, ref reader, scratch.MayKeepFrame);
+        if (!hasAppended)
+            return;
+
+        if (host.AllowsFollowerCommit)
+            server.AnnounceSync(from);
+
+        driver.ReplicateSoon(server);
+    }
+}
