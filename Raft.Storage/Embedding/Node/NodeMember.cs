@@ -193,7 +193,7 @@ internal sealed class NodeMember
         _protocol.Start(Replica.Files!);
         _recoveryIndex = Replica.OpenLog().Last.Index;
         _isNew = _recoveryIndex == 0;
-        RaftSnapshot? snapshot = Replica.Snapshots.LoadLatest();
+        RaftSnapshot? snapshot = Replica.Snapshots.Installer.LoadLatest();
         RaftOptions options = _options.Raft with
         {
             MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.HeaderSize + TokenEntry.HeaderSize,

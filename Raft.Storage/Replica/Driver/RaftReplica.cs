@@ -187,7 +187,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public void Start(RaftOptions options)
     {
         OpenLog();
-        Start(options, Snapshots.LoadLatest());
+        Start(options, Snapshots.Installer.LoadLatest());
     }
 
     /// <summary>Starts Raft with a state that the program has loaded itself.</summary>
@@ -202,7 +202,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         if (snapshot is not null)
         {
             Files.Snapshots.ComputeChecksum();
-            Snapshots.StartFrom(snapshot);
+            Snapshots.Installer.StartFrom(snapshot);
         }
 
         Holds?.Open();
@@ -326,7 +326,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     public void Close()
     {
         Stop();
-        Snapshots.JoinInstaller(_stopTimeout);
+        Snapshots.Installer.Join(_stopTimeout);
         Digests.JoinCopyThread(_stopTimeout);
         Loop.Dispose();
         Files?.Close();
@@ -340,7 +340,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         GC.SuppressFinalize(this);
     }
 
-    void IDriverOwner.OnSnapshotReceived(RaftSnapshot snapshot) => Snapshots.OnReceived(snapshot);
+    void IDriverOwner.OnSnapshotReceived(RaftSnapshot snapshot) => Snapshots.Installer.OnReceived(snapshot);
 
     void IDriverOwner.OnStateChanged(in RaftChange change) => StateChanged?.Invoke(change);
 

@@ -1,0 +1,199 @@
+using Raft.Core;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>How soon a snapshot is needed.</summary>
+internal enum SnapshotUrgency
+{
+    None,
+
+    /// <summary>As <see cref="InTurn"/>, but the size of the log does not ask for it.</summary>
+    Optional,
+
+    /// <summary>Once the leader permits it (<see cref="SnapshotRotation"/>).</summary>
+    InTurn,
+    Immediate,
+}
+
+/// <summary>Decides when a snapshot is due, and how long to pause after an attempt has failed.</summary>
+internal sealed class SnapshotSchedule(
+    RaftReplica replica, ApplyLoop loop, ISnapshotFormat format, ReplicaOptions options)
+{
+    // The pause after a failure, such as a full disk: a fixed time plus a multiple of what the attempt took.
+    private const int RetryMilliseconds = 5000;
+    private const int RetryFactor = 4;
+
+    // The fixed time doubles with each failure of an optional snapshot, up to about ten minutes.
+    private const int MaxRetryDoublings = 7;
+
+    // The log may grow to this multiple of its size limit while a follower receives the latest snapshot.
+    private const int TransferLimitFactor = 4;
+
+    private readonly ReplayCost _replayCost = new(loop, options.TimeProvider);
+    private int _optionalFailures;
+    private long _optionalRetryAt = long.MinValue;
+    private long _retryAt = long.MinValue;
+    private long _sizeAtFailure;
+
+    // The size of the log at the latest capture, and at the one before it.
+    private long _logSizeBefore;
+    private long _formerLogSizeBefore;
+
+    // Cached from the SnapshotStore, whose lock is held while it reads a chunk from disk. The apply loop must not wait
+    // for that lock.
+    private long _latestIndex;
+    private long _latestSize;
+
+    /// <inheritdoc cref="SnapshotManager.ConsecutiveFailures"/>
+    public int ConsecutiveFailures { get; private set; }
+
+    private long Now => options.TimeProvider.Milliseconds();
+
+    /// <summary>Called on the apply loop before the state is captured.</summary>
+    public void OnCapturing()
+    {
+        _formerLogSizeBefore = _logSizeBefore;
+        _logSizeBefore = replica.Files!.Log!.FileSize;
+        _replayCost.OnCapturing();
+    }
+
+    public void OnWritten(SnapshotId latest)
+    {
+        SetLatest(latest);
+        _replayCost.OnWritten();
+    }
+
+    public void OnLoaded(SnapshotId latest)
+    {
+        SetLatest(latest);
+        _replayCost.OnLoaded(latest.Size);
+    }
+
+    public void OnSucceeded()
+    {
+        ConsecutiveFailures = 0;
+        _optionalFailures = 0;
+        Volatile.Write(ref _optionalRetryAt, long.MinValue);
+    }
+
+    /// <summary>Pauses all snapshots after an attempt that took so long.</summary>
+    public void OnFailed(long milliseconds)
+    {
+        Volatile.Write(ref _retryAt, Now + RetryMilliseconds + (RetryFactor * milliseconds));
+        _sizeAtFailure = format.MaxSnapshotBytes;
+        ConsecutiveFailures++;
+    }
+
+    /// <summary>Pauses only the optional snapshots.</summary>
+    public void OnOptionalFailed(long milliseconds)
+    {
+        // Otherwise each attempt would postpone the regular snapshot, and the log would grow without a limit.
+        _logSizeBefore = _formerLogSizeBefore;
+        long pause = (long)RetryMilliseconds << _optionalFailures;
+        _optionalFailures = Math.Min(_optionalFailures + 1, MaxRetryDoublings);
+        Volatile.Write(ref _optionalRetryAt, Now + pause + (RetryFactor * milliseconds));
+    }
+
+    /// <summary>
+    /// Whether a snapshot may be attempted now. After a failure there is a pause, which ends early if the state has
+    /// shrunk by a sixteenth, because the snapshot may now fit on the disk.
+    /// </summary>
+    public bool MayRetry() => ConsecutiveFailures == 0 || Now > Volatile.Read(ref _retryAt)
+        || format.MaxSnapshotBytes < _sizeAtFailure / 16 * 15;
+
+    public SnapshotUrgency GetUrgency()
+    {
+        if (!replica.IsStarted || loop.AppliedIndex <= Volatile.Read(ref _latestIndex))
+            return SnapshotUrgency.None;
+
+        // The old snapshot and log of a diverged node may be right, so keep them.
+        if (replica.Digests.IsDiverged)
+            return SnapshotUrgency.None;
+
+        // A snapshot acknowledges its entries, so the leader would send more although those still wait for the disk.
+        if (replica.Steps.Backlog.IsFull && replica.State.Role != RaftRole.Leader)
+            return SnapshotUrgency.None;
+
+        long size = replica.Files!.Log!.FileSize;
+        SnapshotUrgency urgency = options.SnapshotInterval is { } interval
+            ? UrgencyByGrowth(interval(Volatile.Read(ref _latestSize)), size)
+            : UrgencyBySize(size);
+        if (urgency == SnapshotUrgency.None && IsOptionalDue(size))
+            return SnapshotUrgency.Optional;
+
+        return urgency;
+    }
+
+    /// <summary>Whether a snapshot is due, for members that have a snapshot interval.</summary>
+    private SnapshotUrgency UrgencyByGrowth(long interval, long size)
+    {
+        _logSizeBefore = Math.Min(_logSizeBefore, size);
+        long growth = size - _logSizeBefore;
+        if ((growth < interval && !replica.Disk.IsLimitedByDisk) || !MayRetry())
+            return SnapshotUrgency.None;
+
+        long limit = replica.Disk.LogLimit;
+
+        // If the log is over its limit and has grown by a quarter of that limit, take the snapshot at once. Otherwise
+        // wait until the leader grants this member its turn (Rotation).
+        if (size > limit && growth > limit / 4)
+            return SnapshotUrgency.Immediate;
+
+        return growth >= interval ? SnapshotUrgency.InTurn : SnapshotUrgency.None;
+    }
+
+    /// <summary>
+    /// Whether a snapshot is due, for members that limit the size of their log. A new snapshot forces a follower that
+    /// is still receiving the previous one to start over. If writes are faster than its link, that follower would never
+    /// finish. So during a transfer, the new snapshot is postponed until the log reaches a hard limit.
+    /// </summary>
+    private SnapshotUrgency UrgencyBySize(long size)
+    {
+        long limit = replica.Disk.LogLimit;
+        if (size <= limit || !MayRetry())
+            return SnapshotUrgency.None;
+
+        // The hard limit is at most 25% above the log's share of the disk.
+        long space = replica.Disk.SpaceForLog;
+        if (size > Math.Min(TransferLimitFactor * limit, space + (space / 4)))
+            return SnapshotUrgency.Immediate;
+
+        if (replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false))
+            return SnapshotUrgency.None;
+
+        return size > Math.Min(limit + (limit / 2), space) ? SnapshotUrgency.Immediate : SnapshotUrgency.InTurn;
+    }
+
+    /// <summary>
+    /// Whether a snapshot is due to shorten a restart, or for the host. It is never urgent, so it waits for a transfer.
+    /// It waits for a lagging reader only if compaction might not keep that reader's entries (see
+    /// <see cref="SnapshotManager.RetainAfter"/>).
+    /// </summary>
+    private bool IsOptionalDue(long size)
+    {
+        bool isWanted = _replayCost.IsTooHigh || replica.Snapshots.IsRequested?.Invoke() == true;
+        if (!isWanted || Now <= Volatile.Read(ref _optionalRetryAt))
+            return false;
+
+        return MayRetry() && !MustWaitForOthers(size);
+    }
+
+    private bool MustWaitForOthers(long size) => replica.Read(
+        server => server.IsSendingSnapshot || (size > replica.Disk.LogLimit / 2 && IsReaderLagging()), false);
+
+    /// <summary>
+    /// Within a step: whether <see cref="SnapshotManager.RetainAfter"/> asks for more entries than compaction is
+    /// likely to keep. Compaction is assumed to keep a third of the log's entries.
+    /// </summary>
+    private bool IsReaderLagging()
+    {
+        RaftLog log = replica.Files!.Log!;
+        return replica.Snapshots.RetainedCount(log.Last.Index) > (log.Last.Index - log.Base.Index) / 3;
+    }
+
+    private void SetLatest(SnapshotId id)
+    {
+        Volatile.Write(ref _latestSize, id.Size);
+        Volatile.Write(ref _latestIndex, id.Last.Index);
+    }
+}
