@@ -21,7 +21,7 @@ public sealed class ClusterProtocolTests
         await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
         for (int node = 0; node < 3; node++)
         {
-            cluster[node].Member.UpdateProtocol();
+            cluster[node].Member.Upgrades.UpdateProtocol();
             Assert.That(cluster[node].Member.Protocol.Required, Is.EqualTo(NodeCodec.HeadersVersion));
         }
 

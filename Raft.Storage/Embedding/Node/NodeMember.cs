@@ -1,4 +1,3 @@
-using System.Runtime.Serialization;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Driver;
@@ -19,6 +18,10 @@ internal sealed class NodeMember
     // A larger entry would leave much of a block unused.
     private const int MaxCopiedBytes = PayloadBlock.StandardCapacity / 4;
 
+    // What these results of Propose mean to the queue of calls.
+    private const ProposeResult RetryLater = ProposeResult.NotLeader;
+    private const ProposeResult AlreadyAnswered = ProposeResult.Accepted;
+
     // A forwarded entry starts with a header that holds its proposal id. The header begins with these 16 bytes, which a
     // payload is very unlikely to begin with by chance.
     private static readonly byte[] ProposalHeaderPrefix =
@@ -32,13 +35,11 @@ internal sealed class NodeMember
     private readonly RaftDriver<Request> _driver;
     private readonly ApplyLoop<StateMachineWork> _loop;
     private readonly NodeNetwork _network;
-    private readonly ClusterProtocol _protocol;
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isMember;
     private volatile bool _isStopped;
     private volatile bool _hasRecovered;
     private long _recoveryIndex;
-    private bool _isNew;
 
     /// <param name="options">The node's settings.</param>
     /// <param name="loop">Runs its state machine.</param>
@@ -60,6 +61,7 @@ internal sealed class NodeMember
         RaftTracing tracing = new(
             () => logger.IsEnabled(LogLevel.Trace) ? RaftTrace.All : RaftTrace.Off, logger);
         _network = new NodeNetwork(options, this, tracing, logger);
+        Upgrades = new NodeUpgrades(this, options, logger);
         ReplicaOptions settings = new()
         {
             ProposalHeader = Header,
@@ -79,13 +81,12 @@ internal sealed class NodeMember
         };
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
         Replica.Scrubber.Interval = options.ScrubInterval;
-        Replica.Housekeeping += server => _protocol!.Update(server, IsBootstrapping);
-        Replica.Housekeeping += UpdateVersion;
+        Replica.Housekeeping += Upgrades.UpdateProtocol;
+        Replica.Housekeeping += Upgrades.UpdateVersion;
         Replica.StateChanged += _ => UpdateLeadership();
         _driver = Replica.Driver;
         _driver.Forwarding.WaitsThroughOutages = true;
         _driver.Forwarding.TryRepeat = static request => request.TryRepeat();
-        _protocol = new ClusterProtocol(options.Version, _network, logger);
     }
 
     public RaftReplica<Request> Replica { get; }
@@ -95,30 +96,12 @@ internal sealed class NodeMember
     /// <summary>Answers other nodes' requests about membership. Set before the node listens.</summary>
     public Func<MembershipFrame, Task<NodeAnswer>>? MembershipHandler { get; set; }
 
-    public ProtocolRange Protocol => _protocol.Range;
+    public NodeUpgrades Upgrades { get; }
 
-    /// <summary>
-    /// Whether escaped payloads must be rejected. A payload that happens to begin like an idempotency token header is
-    /// escaped with an extra header (<see cref="TokenEntry.NoToken"/>), which members with an older protocol do not
-    /// understand.
-    /// </summary>
-    public bool ForbidsEscapes => IsUpgradeBlocked(NodeCodec.EscapesVersion);
-
-    /// <summary>The state machine, if the form of its entries depends on the protocol.</summary>
-    public IVersionedEntries? Entries { get; set; }
+    public ProtocolRange Protocol => Upgrades.Protocol;
 
     /// <inheritdoc cref="RaftNodeOptions.ApplicationVersion"/>
     public int ApplicationVersion => _options.ApplicationVersion;
-
-    /// <summary>Decides when this node, as the leader, raises the application version. Set before it starts.</summary>
-    public VersionCoordinator? Versions { get; set; }
-
-    /// <summary>Removes the entries of old application versions. Set before the node starts.</summary>
-    public VersionRetirement? Retirement { get; set; }
-
-    /// <summary>Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to.</summary>
-    public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesVersion
-        || Inspect(IsUpgradeImminent, otherwise: Protocol.Announced >= NodeCodec.ImagesVersion);
 
     /// <summary>
     /// Whether the state is as recent as before the restart or, on a new member, as the cluster's when it joined. A
@@ -176,7 +159,8 @@ internal sealed class NodeMember
     /// <summary>Whether this node has requested its own removal.</summary>
     public bool IsLeaving { get; set; }
 
-    private bool AwaitsVersion => Versions is { DefersProposals: true };
+    /// <summary>Whether this node started with an empty log.</summary>
+    public bool IsNew { get; private set; }
 
     /// <summary>Opens the directory anew, after a failed start whose files were archived.</summary>
     public void Reopen()
@@ -190,9 +174,9 @@ internal sealed class NodeMember
     /// </summary>
     public void Start()
     {
-        _protocol.Start(Replica.Files!);
+        Upgrades.Start(Replica.Files!);
         _recoveryIndex = Replica.OpenLog().Last.Index;
-        _isNew = _recoveryIndex == 0;
+        IsNew = _recoveryIndex == 0;
         RaftSnapshot? snapshot = Replica.Snapshots.Installer.LoadLatest();
         RaftOptions options = _options.Raft with
         {
@@ -222,30 +206,34 @@ internal sealed class NodeMember
     /// <param name="server">The server that the callback was given.</param>
     /// <param name="payload">The entry. Unless the node <see cref="Copies"/> it, it must never change.</param>
     /// <param name="request">The request to complete with the result.</param>
-    public ProposeResult Propose(RaftServer server, ReadOnlyMemory<byte> payload, Request request) =>
-        TokenEntry.PayloadLength(payload.Span) > _options.Raft.MaxEntryBytes ? ProposeResult.TooLarge
-        : server.NeedsSnapshot ? ProposeResult.NotLeader // if the snapshot covered the entry, its result would be lost
-        : AwaitsVersion ? ProposeResult.NotLeader
-        : Protocol.Required >= NodeCodec.Version ? AppendOrForward(server, payload, request)
-        : ProposeDuringUpgrade(server, payload, request);
+    public ProposeResult Propose(RaftServer server, ReadOnlyMemory<byte> payload, Request request)
+    {
+        if (TokenEntry.PayloadLength(payload.Span) > _options.Raft.MaxEntryBytes)
+            return ProposeResult.TooLarge;
+
+        // If the awaited snapshot covered the entry, its result would be lost.
+        if (server.NeedsSnapshot || Upgrades.DefersProposals)
+            return RetryLater;
+
+        return Upgrades.Fit(server, payload, request) switch
+        {
+            EntryFit.Allowed => AppendOrForward(server, payload, request),
+            EntryFit.Converted => Propose(server, request.Entry, request),
+            EntryFit.AwaitsUpgrade => RetryLater,
+            _ => AlreadyAnswered,
+        };
+    }
 
     /// <summary>Whether <see cref="Propose"/> copies such an entry, so that its buffer can be reused.</summary>
     public bool Copies(int length) => _poolsPayloads && length <= MaxCopiedBytes;
 
-    /// <summary>Whether a member is known to keep the cluster below a protocol version.</summary>
-    public bool IsUpgradeBlocked(int version) => Protocol.Required < version && Inspect(
-        server => _protocol.IsUpgradeBlocked(server.Configuration, version), otherwise: Protocol.Announced < version);
-
     /// <summary>Accepts proposals from now on, in the newest protocol of all members. Called within a step.</summary>
     public void CompleteBootstrap(RaftServer server)
     {
-        _protocol.Update(server, isBootstrapping: false);
+        Upgrades.ChooseFirstProtocol(server);
         IsBootstrapping = false;
-        RaiseVersion(server, isNewCluster: true); // before the first command
+        Upgrades.RaiseVersion(server, isNewCluster: true); // before the first command
     }
-
-    /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
-    public void UpdateProtocol() => Step(server => _protocol.Update(server, IsBootstrapping));
 
     /// <summary>
     /// Dequeues all reads, and has the leader confirm them in one round. They stay queued while the node awaits an
@@ -253,7 +241,7 @@ internal sealed class NodeMember
     /// </summary>
     public void Read(RaftServer server, Queue<Request> reads)
     {
-        if (Versions is { DefersCalls: true } && !IsBootstrapping)
+        if (Upgrades.DefersReads)
             return;
 
         _driver.Steps.AdvanceTime(server); // a lease must be checked against the current time
@@ -300,22 +288,12 @@ internal sealed class NodeMember
 
     bool IReplicaHost.AllowsFollowerCommit => Protocol.Required >= NodeCodec.FollowerCommitVersion;
 
-    void IReplicaHost.OnBecameLeader(RaftServer server) => RaiseVersion(server);
+    void IReplicaHost.OnBecameLeader(RaftServer server) => Upgrades.RaiseVersion(server);
 
     void IReplicaHost.OnStepCompleted(RaftServer server)
     {
         PublishView(server);
-        if (ApplicationVersion == 0 || Versions is not { } versions)
-            return;
-
-        if (versions.DefersCalls && server.Leader != 0 && server.Role != RaftRole.Leader)
-            versions.ReleaseCalls();
-
-        if (versions.Reports.Own.Replayed == 0 && (_hasRecovered || CheckRecovery(server)))
-        {
-            versions.Reports.Own = versions.Reports.Own with { Replayed = ApplicationVersion };
-            UpdateVersion(server);
-        }
+        Upgrades.OnStepCompleted(server);
     }
 
     void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId id, in Request waiter)
@@ -351,22 +329,11 @@ internal sealed class NodeMember
             case PeerFrame.Address:
                 _network.SetAnnouncedAddress(from, NodeCodec.ReadAddress(ref reader));
                 return true;
-            case PeerFrame.ProtocolSpoken:
-                return true; // checked when the connection was accepted
-            case PeerFrame.ProtocolRequired:
-                _protocol.Require(reader.Int());
-                return true;
-            case PeerFrame.VersionReport:
-                VersionReport report = NodeCodec.ReadVersionReport(ref reader);
-                Versions?.Reports.Receive(from, report);
-                Retirement?.Request(report.RetiresBefore);
-                UpdateVersion(server);
-                return true;
             case PeerFrame.Proposal:
                 AppendWithoutId(server, from, ref reader, scratch.MayKeepFrame);
                 return true;
             default:
-                return false;
+                return Upgrades.TryHandle(server, from, kind, ref reader);
         }
     }
 
@@ -378,11 +345,15 @@ internal sealed class NodeMember
 
     ProposalRefusal IProposalAdmission<Request>.Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
-        AwaitsVersion ? ProposalRefusal.Deferred : Admit(payload.Length);
+        Upgrades.DefersProposals ? ProposalRefusal.Deferred : Admit(payload.Length);
 
-    ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter) =>
-        IsBootstrapping || AwaitsVersion ? ProposalRefusal.Deferred
-        : waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
+    ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter)
+    {
+        if (IsBootstrapping || Upgrades.DefersProposals)
+            return ProposalRefusal.Deferred;
+
+        return waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
+    }
 
     public NodeAnswer Admit(in Greeting greeting) => NodeGate.Admit(greeting, this);
 
@@ -429,14 +400,33 @@ internal sealed class NodeMember
             + "To join again it needs an empty directory."));
     }
 
-    private bool CheckRecovery(RaftServer server)
+    /// <summary>Appends an entry without a waiter, if this node leads and admits it. Called within a step.</summary>
+    public ProposeResult Append(RaftServer server, ReadOnlyMemory<byte> payload, out EntryId id)
     {
+        id = default;
+        if (server.Role != RaftRole.Leader)
+            return ProposeResult.NotLeader;
+
+        return Admit(payload.Length) switch
+        {
+            ProposalRefusal.None => server.Propose(payload, out id),
+            ProposalRefusal.DiskIsFull => ProposeResult.NoRoom,
+            _ => RetryLater,
+        };
+    }
+
+    /// <summary><see cref="HasRecovered"/> for a caller within a step.</summary>
+    public bool CheckRecovery(RaftServer server)
+    {
+        if (_hasRecovered)
+            return true;
+
         if (_recoveryIndex == 0 && server.Configuration.Find(server.NodeId) is not null)
             _recoveryIndex = server.Cursors.Committed;
 
         // A leader may have truncated the log, but only by entries that were never applied.
-        return _hasRecovered = _recoveryIndex > 0
-            && _loop.AppliedIndex >= Math.Min(_recoveryIndex, server.Cursors.Last);
+        _hasRecovered = _recoveryIndex > 0 && _loop.AppliedIndex >= Math.Min(_recoveryIndex, server.Cursors.Last);
+        return _hasRecovered;
     }
 
     private bool IsConnectedToMajority(RaftServer server) =>
@@ -444,53 +434,13 @@ internal sealed class NodeMember
 
     private bool IsConnectedTo(int peer) => _network.LinkTo(peer)?.Queue is not null;
 
-    private bool IsUpgradeImminent(RaftServer server) =>
-        _protocol.IsUpgradeImminent(server, IsBootstrapping, _isNew ? _options.Members.Count : 0);
-
-    /// <summary>
-    /// Proposes an entry that may be too new for the cluster. It waits only for an upgrade that is imminent, because
-    /// later proposals wait with it. Otherwise it is converted, or refused.
-    /// </summary>
-    private ProposeResult ProposeDuringUpgrade(RaftServer server, ReadOnlyMemory<byte> entry, Request request)
-    {
-        int header = entry.Length - TokenEntry.PayloadLength(entry.Span);
-        if (!_protocol.AllowsEscapes && TokenEntry.IsEscaped(entry.Span))
-            return ProposeResult.NotLeader;
-
-        if (Entries?.ProtocolOf(entry.Span[header..]) > Protocol.Required)
-            _protocol.Update(server, IsBootstrapping);
-
-        if (Entries is null || Entries.ProtocolOf(entry.Span[header..]) <= Protocol.Required)
-            return AppendOrForward(server, entry, request);
-
-        if (IsUpgradeImminent(server))
-            return ProposeResult.NotLeader;
-
-        try
-        {
-            request.Entry =
-                (byte[])[.. entry.Span[..header], .. Entries.Downgrade(entry[header..], Protocol.Required)];
-        }
-        catch (SerializationException exception)
-        {
-            request.Fail(exception);
-            return ProposeResult.Accepted; // answered
-        }
-
-        return Propose(server, request.Entry, request);
-    }
-
     private ProposeResult AppendOrForward(RaftServer server, ReadOnlyMemory<byte> payload, Request request)
     {
         // To preserve the order, a proposal must not overtake earlier ones that are still being forwarded.
         bool mustQueueAfterForwarded = _driver.Forwarding.HasProposals;
         if (!mustQueueAfterForwarded && server.Role == RaftRole.Leader)
         {
-            // If a payload happens to begin like a proposal id header, the driver would strip those bytes. The driver
-            // strips only one header per entry, so a real header in front protects the payload.
-            ReadOnlyMemory<byte> entry = payload.Span.StartsWith(ProposalHeaderPrefix) ? WithHeader(payload.Span)
-                : Copies(payload.Length) ? Copy(payload.Span, headerSize: 0) : payload;
-            ProposeResult result = Append(server, entry, out EntryId id);
+            ProposeResult result = Append(server, ToEntry(payload), out EntryId id);
             if (result == ProposeResult.Accepted)
             {
                 request.TryBegin();
@@ -510,6 +460,16 @@ internal sealed class NodeMember
 
         Replica.Forward(WithHeader(payload.Span), request);
         return ProposeResult.Accepted;
+    }
+
+    private ReadOnlyMemory<byte> ToEntry(ReadOnlyMemory<byte> payload)
+    {
+        // If a payload happens to begin like a proposal id header, the driver would strip those bytes. The driver
+        // strips only one header per entry, so a real header in front protects the payload.
+        if (payload.Span.StartsWith(ProposalHeaderPrefix))
+            return WithHeader(payload.Span);
+
+        return Copies(payload.Length) ? Copy(payload.Span, headerSize: 0) : payload;
     }
 
     private Memory<byte> WithHeader(ReadOnlySpan<byte> payload)
@@ -547,46 +507,6 @@ internal sealed class NodeMember
             _driver.AwaitCommit(from, id);
             server.Replicate();
         }
-    }
-
-    private void UpdateVersion(RaftServer server)
-    {
-        Versions?.Reports.Send(server);
-        RaiseVersion(server);
-    }
-
-    /// <summary>Appends the next application version, if all members offer it. Each tick tries again.</summary>
-    private void RaiseVersion(RaftServer server, bool isNewCluster = false)
-    {
-        if (Versions is not { IsPending: true } versions || server.Role != RaftRole.Leader || IsBootstrapping)
-            return;
-
-        // Members must learn of the protocol before the entry, which an earlier release would take for a command.
-        _protocol.Update(server, isBootstrapping: false);
-        if (versions.FindNext(server, Protocol.Required, isNewCluster) is not (> 0 and int next))
-            return;
-
-        // A full disk must not stop reads, and a version below this node's offer would hold them for ever.
-        bool isAppended = Append(server, TokenEntry.ForVersion(next), out _) == ProposeResult.Accepted;
-        if (!isAppended || next < ApplicationVersion)
-            versions.ReleaseCalls();
-
-        if (isAppended)
-        {
-            versions.OnProposed(server, next);
-            server.Replicate();
-        }
-    }
-
-    private ProposeResult Append(RaftServer server, ReadOnlyMemory<byte> payload, out EntryId id)
-    {
-        id = default;
-        return server.Role != RaftRole.Leader ? ProposeResult.NotLeader : Admit(payload.Length) switch
-        {
-            ProposalRefusal.None => server.Propose(payload, out id),
-            ProposalRefusal.DiskIsFull => ProposeResult.NoRoom,
-            _ => ProposeResult.NotLeader,
-        };
     }
 
     /// <summary>The admission check for every proposal.</summary>

@@ -149,10 +149,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             options, _logger);
         _member = new NodeMember(
             options, _loop, _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
-        _member.Entries = _typed;
+        _member.Upgrades.Entries = _typed;
         VersionReports reports = new(options, _member.Network, _member.Network.ProtocolOf);
-        VersionRetirement retirement = _member.Retirement = new(_member.Replica, _loop.Version, reports);
-        _member.Versions = new VersionCoordinator(options, _loop.Version, _member.Network.OfferOf, reports, _logger);
+        VersionRetirement retirement = new(_member.Replica, _loop.Version, reports);
+        _member.Upgrades.Retirement = retirement;
+        _member.Upgrades.Versions =
+            new VersionCoordinator(options, _loop.Version, _member.Network.OfferOf, reports, _logger);
         _member.Replica.Snapshots.IsRequested = () => retirement.NeedsSnapshot;
         _member.Replica.Snapshots.Reported = retirement.OnSnapshot;
         _member.Replica.Housekeeping += _loop.Watchdog.Check;
@@ -213,7 +215,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// may drop the code of all versions below it. It rises with the members' snapshots, and at once with
     /// <see cref="RetireVersionsBeforeAsync"/>. It is 0 until this node has heard from every member with data.
     /// </summary>
-    public int OldestVersionInUse => _member.Inspect(_member.Retirement!.FindOldest, default).Version;
+    public int OldestVersionInUse => _member.Inspect(_member.Upgrades.Retirement!.FindOldest, default).Version;
 
     internal NodeMember Member => _member;
 
@@ -697,7 +699,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         if (token is not { } given)
         {
-            return !TokenEntry.NeedsEscape(payload) ? null : _member.ForbidsEscapes
+            return !TokenEntry.NeedsEscape(payload) ? null : _member.Upgrades.ForbidsEscapes
                 ? throw new ArgumentException(
                     "The payload begins with the marker of a token header, which release 0.2.0 would remove. It is "
                     + $"accepted once all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.",

@@ -223,7 +223,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         }
 
         for (int node = 0; node < Count; node++)
-            this[node].Member.UpdateProtocol();
+            this[node].Member.Upgrades.UpdateProtocol();
     }
 
     /// <summary>

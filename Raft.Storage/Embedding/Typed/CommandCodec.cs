@@ -56,7 +56,7 @@ internal sealed class CommandCodec<TCommand>(
     public byte[] Encode(TCommand command, NodeMember member)
     {
         ArgumentNullException.ThrowIfNull(command);
-        return _codec.Image is not null && member.ExpectsImages
+        return _codec.Image is not null && member.Upgrades.ExpectsImages
             ? _codec.Encode(command) : EncodeForUpgrade(command, member.Protocol.Required);
     }
 

@@ -224,7 +224,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         byte[] header = DictionaryState.Command(key, expectedVersion, removes: false);
         try
         {
-            byte[] entry = Node.Member.ExpectsImages
+            byte[] entry = Node.Member.Upgrades.ExpectsImages
                 ? _values.Encode(value, header)
                     : _values.EncodeForUpgrade(value, header, Node.Member.Protocol.Required);
             return Node.ProposeEntryAsync(entry, token: null, cancellation);

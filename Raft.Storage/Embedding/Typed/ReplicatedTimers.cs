@@ -155,7 +155,7 @@ internal sealed class ReplicatedTimers
     {
         // A timer that stops the nodes fires right after each election, before the periodic check of the protocol.
         if (member.Protocol.Required < NodeCodec.Version)
-            member.UpdateProtocol();
+            member.Upgrades.UpdateProtocol();
 
         return TypedEntry.TickFor(member.Protocol.Required);
     }

@@ -119,7 +119,7 @@ internal sealed class MembershipCalls<TResult>(
 
         // After the read, this node knows all members that have joined so far.
         await node.ReadAsync(static () => true, cancellationToken).ConfigureAwait(false);
-        VersionRetirement retirement = member.Retirement!;
+        VersionRetirement retirement = member.Upgrades.Retirement!;
         using Deadline deadline = new(options, cancellationToken);
         (int Version, int Member) oldest = default;
         do

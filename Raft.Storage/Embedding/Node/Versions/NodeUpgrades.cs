@@ -1,0 +1,177 @@
+using System.Runtime.Serialization;
+using Microsoft.Extensions.Logging;
+using Raft.Core;
+using Raft.Storage.Links;
+
+namespace Raft.Storage.Node;
+
+/// <summary>Whether the cluster's protocol allows an entry.</summary>
+internal enum EntryFit
+{
+    Allowed,
+
+    /// <summary>It must be proposed again after the upgrade.</summary>
+    AwaitsUpgrade,
+
+    /// <summary>The request now has the entry in an older form.</summary>
+    Converted,
+
+    /// <summary>It has no older form, and the request has been failed.</summary>
+    Failed,
+}
+
+/// <summary>
+/// A node's part in rolling upgrades, of both the library's protocol and the application's version. Methods that take a
+/// server are called under the consensus lock.
+/// </summary>
+internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, ILogger logger)
+{
+    private readonly ClusterProtocol _protocol = new(options.Version, member.Network, logger);
+
+    public ProtocolRange Protocol => _protocol.Range;
+
+    /// <summary>
+    /// Whether escaped payloads must be rejected. A payload that happens to begin like an idempotency token header is
+    /// escaped with an extra header (<see cref="TokenEntry.NoToken"/>), which members with an older protocol do not
+    /// understand.
+    /// </summary>
+    public bool ForbidsEscapes => IsUpgradeBlocked(NodeCodec.EscapesVersion);
+
+    /// <summary>The state machine, if the form of its entries depends on the protocol.</summary>
+    public IVersionedEntries? Entries { get; set; }
+
+    /// <summary>Decides when this node, as the leader, raises the application version. Set before it starts.</summary>
+    public VersionCoordinator? Versions { get; set; }
+
+    /// <summary>Removes the entries of old application versions. Set before the node starts.</summary>
+    public VersionRetirement? Retirement { get; set; }
+
+    /// <summary>Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to.</summary>
+    public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesVersion
+        || member.Inspect(IsUpgradeImminent, otherwise: Protocol.Announced >= NodeCodec.ImagesVersion);
+
+    /// <inheritdoc cref="VersionCoordinator.DefersProposals"/>
+    public bool DefersProposals => Versions is { DefersProposals: true };
+
+    /// <summary>Whether reads wait for an application version.</summary>
+    public bool DefersReads => Versions is { DefersCalls: true } && !member.IsBootstrapping;
+
+    public void Start(ReplicaFiles files) => _protocol.Start(files);
+
+    /// <summary>Upgrades the cluster's protocol now, if possible, instead of at the next tick.</summary>
+    public void UpdateProtocol() => member.Step(UpdateProtocol);
+
+    public void UpdateProtocol(RaftServer server) => _protocol.Update(server, member.IsBootstrapping);
+
+    /// <summary>Chooses a new cluster's protocol, just before it accepts proposals.</summary>
+    public void ChooseFirstProtocol(RaftServer server) => _protocol.Update(server, isBootstrapping: false);
+
+    /// <summary>Reports this node's application versions to the members, and raises the cluster's if it can.</summary>
+    public void UpdateVersion(RaftServer server)
+    {
+        Versions?.Reports.Send(server);
+        RaiseVersion(server);
+    }
+
+    /// <summary>Appends the next application version, if all members offer it. Each tick tries again.</summary>
+    public void RaiseVersion(RaftServer server, bool isNewCluster = false)
+    {
+        if (Versions is not { IsPending: true } versions || server.Role != RaftRole.Leader || member.IsBootstrapping)
+            return;
+
+        // Members must learn of the protocol before the entry, which an earlier release would take for a command.
+        _protocol.Update(server, isBootstrapping: false);
+        if (versions.FindNext(server, Protocol.Required, isNewCluster) is not (> 0 and int next))
+            return;
+
+        // A full disk must not stop reads, and a version below this node's offer would defer them for ever.
+        bool isAppended = member.Append(server, TokenEntry.ForVersion(next), out _) == ProposeResult.Accepted;
+        if (!isAppended || next < options.ApplicationVersion)
+            versions.ReleaseCalls();
+
+        if (isAppended)
+        {
+            versions.OnProposed(server, next);
+            server.Replicate();
+        }
+    }
+
+    public void OnStepCompleted(RaftServer server)
+    {
+        if (options.ApplicationVersion == 0 || Versions is not { } versions)
+            return;
+
+        if (versions.DefersCalls && server.Leader != 0 && server.Role != RaftRole.Leader)
+            versions.ReleaseCalls();
+
+        if (versions.Reports.Own.Replayed == 0 && member.CheckRecovery(server))
+        {
+            versions.Reports.Own = versions.Reports.Own with { Replayed = options.ApplicationVersion };
+            UpdateVersion(server);
+        }
+    }
+
+    /// <summary>Handles a frame about protocols or versions. False for any other.</summary>
+    public bool TryHandle(RaftServer server, int from, PeerFrame kind, ref ByteReader reader)
+    {
+        switch (kind)
+        {
+            case PeerFrame.ProtocolSpoken:
+                return true; // checked when the connection was accepted
+            case PeerFrame.ProtocolRequired:
+                _protocol.Require(reader.Int());
+                return true;
+            case PeerFrame.VersionReport:
+                VersionReport report = NodeCodec.ReadVersionReport(ref reader);
+                Versions?.Reports.Receive(from, report);
+                Retirement?.Request(report.RetiresBefore);
+                UpdateVersion(server);
+                return true;
+            default:
+                return false;
+        }
+    }
+
+    /// <summary>
+    /// Checks an entry that may be too new for the cluster. It waits only for an upgrade that is imminent, because
+    /// later proposals wait with it. Otherwise it is converted, or refused.
+    /// </summary>
+    public EntryFit Fit(RaftServer server, ReadOnlyMemory<byte> entry, Request request)
+    {
+        if (Protocol.Required >= NodeCodec.Version)
+            return EntryFit.Allowed;
+
+        int header = entry.Length - TokenEntry.PayloadLength(entry.Span);
+        if (!_protocol.AllowsEscapes && TokenEntry.IsEscaped(entry.Span))
+            return EntryFit.AwaitsUpgrade;
+
+        if (Entries?.ProtocolOf(entry.Span[header..]) > Protocol.Required)
+            UpdateProtocol(server);
+
+        if (Entries is null || Entries.ProtocolOf(entry.Span[header..]) <= Protocol.Required)
+            return EntryFit.Allowed;
+
+        if (IsUpgradeImminent(server))
+            return EntryFit.AwaitsUpgrade;
+
+        try
+        {
+            request.Entry =
+                (byte[])[.. entry.Span[..header], .. Entries.Downgrade(entry[header..], Protocol.Required)];
+        }
+        catch (SerializationException exception)
+        {
+            request.Fail(exception);
+            return EntryFit.Failed;
+        }
+
+        return EntryFit.Converted;
+    }
+
+    /// <summary>Whether a member is known to keep the cluster below a protocol version.</summary>
+    private bool IsUpgradeBlocked(int version) => Protocol.Required < version && member.Inspect(
+        server => _protocol.IsUpgradeBlocked(server.Configuration, version), otherwise: Protocol.Announced < version);
+
+    private bool IsUpgradeImminent(RaftServer server) =>
+        _protocol.IsUpgradeImminent(server, member.IsBootstrapping, member.IsNew ? options.Members.Count : 0);
+}
