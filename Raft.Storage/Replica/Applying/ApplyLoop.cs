@@ -131,7 +131,10 @@ public abstract class ApplyLoop : IDisposable
     public void Signal()
     {
         Affinity.Forbid(ThreadRole.Consensus);
-        if (HasQueuedWork && _executor is { } executor && (executor.IsBusy || !TryDeferSignal()))
+        if (!HasQueuedWork || _executor is not { } executor)
+            return;
+
+        if (executor.IsBusy || !TryDeferSignal())
             executor.Signal();
     }
 
@@ -232,8 +235,13 @@ public abstract class ApplyLoop : IDisposable
         GC.SuppressFinalize(this);
     }
 
-    internal void Attach(RaftReplica replica) => _replica = _replica is null
-        ? replica : throw new InvalidOperationException("The apply loop belongs to another replica.");
+    internal void Attach(RaftReplica replica)
+    {
+        if (_replica is not null)
+            throw new InvalidOperationException("The apply loop belongs to another replica.");
+
+        _replica = replica;
+    }
 
     /// <summary>Moves the applied index to the last entry of a snapshot that has been loaded.</summary>
     internal void ResetTo(RaftSnapshot snapshot)
@@ -340,7 +348,8 @@ public abstract class ApplyLoop : IDisposable
         if (_isMeasuring)
             Volatile.Write(ref _entryTicks, _entryTicks + time.GetElapsedTime(_measuringSince, now).Ticks);
 
-        (_isMeasuring, _measuringSince) = (!_isMeasuring, now);
+        _isMeasuring = !_isMeasuring;
+        _measuringSince = now;
     }
 
     /// <summary>Runs one batch and handles its failure. Returns false if work remains.</summary>
@@ -362,7 +371,8 @@ public abstract class ApplyLoop : IDisposable
         {
             _hasFailed = true;
             Gate.Mark.NoteFailure();
-            if (!(Gate.IsClosed && exception is OperationCanceledException))
+            bool isStopping = Gate.IsClosed && exception is OperationCanceledException;
+            if (!isStopping)
                 Replica.Fail(exception);
 
             _stopped.TrySetResult();

@@ -166,7 +166,11 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
                     _prefetched = _next + Prefetch(batch[_next..]);
 
                 _begun = _next + 1;
-                WorkResult result = budget-- == 0 ? WorkResult.NeedsDedicatedThread : Execute(batch[_next], isInline);
+                if (budget == 0)
+                    return false;
+
+                budget--;
+                WorkResult result = Execute(batch[_next], isInline);
                 if (result == WorkResult.NeedsDedicatedThread)
                     return false;
 
@@ -191,11 +195,15 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
         _batch.AsSpan(0, _batchLength).Clear(); // releases the references that the items hold
         lock (_lock)
         {
-            (_queue, _batch) = (_batch.Length <= MaxRetainedCapacity ? _batch : new TWork[InitialCapacity], _queue);
-            (_batchLength, _queueLength) = (_queueLength, 0);
+            TWork[] emptied = _batch.Length <= MaxRetainedCapacity ? _batch : new TWork[InitialCapacity];
+            _batch = _queue;
+            _queue = emptied;
+            _batchLength = _queueLength;
+            _queueLength = 0;
         }
 
-        (_next, _prefetched) = (0, 0);
+        _next = 0;
+        _prefetched = 0;
         return _batchLength > 0;
     }
 }

@@ -110,7 +110,8 @@ internal sealed class SerialExecutor : IDisposable
         {
             int before = Interlocked.Exchange(ref _state, Running);
             Invariant.Check(before != Idle, "only the thread that owns the executor drains it");
-            if ((isInline && ++drains > MaxInlineDrains) || !_drain(isInline))
+            bool hasRunTooLong = isInline && ++drains > MaxInlineDrains;
+            if (hasRunTooLong || !_drain(isInline))
             {
                 HandOver(); // the state stays Running, and the dedicated thread owns it now
                 return;

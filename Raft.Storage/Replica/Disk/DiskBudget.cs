@@ -53,8 +53,13 @@ public sealed class DiskBudget
     // When writes began to be refused, in monotonic milliseconds; 0 while they are accepted.
     private long _refusingSince;
 
-    internal DiskBudget(Func<long> maxLogBytes, Func<long> maxSnapshotBytes, TimeProvider time, ILogger logger) =>
-        (_maxLogBytes, _maxSnapshotBytes, _time, _logger) = (maxLogBytes, maxSnapshotBytes, time, logger);
+    internal DiskBudget(Func<long> maxLogBytes, Func<long> maxSnapshotBytes, TimeProvider time, ILogger logger)
+    {
+        _maxLogBytes = maxLogBytes;
+        _maxSnapshotBytes = maxSnapshotBytes;
+        _time = time;
+        _logger = logger;
+    }
 
     /// <summary>
     /// The log size at which a snapshot is due. It is the configured limit, capped at a third of the available space.
@@ -69,10 +74,11 @@ public sealed class DiskBudget
     {
         get
         {
-            long free = Log.FreeBytes;
             // A huge value means that the space is unlimited or unknown; adding to it could overflow.
-            long available = free > long.MaxValue / 2 ? free
-                : free + _files!.Snapshots.UnfinishedBytes + Log.FileSize - _files.Snapshots.Size - Reserve;
+            long available = Log.FreeBytes;
+            if (available <= long.MaxValue / 2)
+                available += _files!.Snapshots.UnfinishedBytes + Log.FileSize - _files.Snapshots.Size - Reserve;
+
             return Math.Max(available / 3, Reserve / 2);
         }
     }
@@ -102,8 +108,9 @@ public sealed class DiskBudget
             if (_files is not { Log: { } log, Snapshots: var snapshots })
                 return 0;
 
-            long forLog = Math.Min(snapshots.Size + Math.Min(_diskSize / 16, 4 * Reserve),
-                2 * Math.Min(_maxLogBytes(), long.MaxValue / 2));
+            long margin = Math.Min(_diskSize / 16, 4 * Reserve);
+            long twoLogs = 2 * Math.Min(_maxLogBytes(), long.MaxValue / 2);
+            long forLog = Math.Min(snapshots.Size + margin, twoLogs);
             long wanted = snapshots.Size + forLog - log.FileSize - log.SpareBytes - snapshots.UnfinishedBytes;
             return Math.Max(2 * Reserve, Math.Max(wanted, RequiredFreeBytes));
         }
@@ -206,11 +213,10 @@ public sealed class DiskBudget
         else if (_refusingSince == 0)
         {
             _refusingSince = _time.Milliseconds();
+            string whose = isFull ? "The disk is" : $"The disks of the nodes {string.Join(", ", _fullMembers)} are";
             _logger.LogWarning(
                 "{Whose} nearly full, {Free} bytes are free beside '{Snapshot}': a leader refuses what may "
-                + "add data. Make room, or delete data", isFull ? "The disk is"
-                : $"The disks of the nodes {string.Join(", ", _fullMembers)} are",
-                Log.FreeBytes, _files!.Snapshots.Path);
+                + "add data. Make room, or delete data", whose, Log.FreeBytes, _files!.Snapshots.Path);
         }
         else if (isFull && _time.Milliseconds() - _refusingSince > TransferDelay)
         {

@@ -108,14 +108,20 @@ internal sealed class DiskStallPolicy
     private TimeSpan Measure(RaftServer server, long others)
     {
         if (_measuredSince is null && _target != (server.Term, server.Cursors.Last))
-            (_target, _measuredSince) = ((server.Term, server.Cursors.Last), Platform.Timestamp);
+        {
+            _target = (server.Term, server.Cursors.Last);
+            _measuredSince = Platform.Timestamp;
+        }
 
         if (_measuredSince is not { } since)
             return _othersTime;
 
         TimeSpan elapsed = Platform.ElapsedSince(since);
         if (others >= _target.Index)
-            (_othersTime, _measuredSince) = (elapsed, null);
+        {
+            _othersTime = elapsed;
+            _measuredSince = null;
+        }
 
         return elapsed > _othersTime ? elapsed : _othersTime;
     }

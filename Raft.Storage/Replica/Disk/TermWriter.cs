@@ -156,7 +156,9 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
 
     private void OnDurable(Vote vote)
     {
-        _saved = vote.Covers(_saved) ? vote : _saved;
+        if (vote.Covers(_saved))
+            _saved = vote;
+
         while (_delayed.TryPeek(out (Vote Needed, int To, byte[] Frame) next) && _saved.Covers(next.Needed))
         {
             _delayed.Dequeue();

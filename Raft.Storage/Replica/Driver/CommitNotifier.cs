@@ -36,7 +36,8 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
     {
         if (committed != _committed && server is { Role: RaftRole.Leader, Configuration.Members.Count: > 1 })
         {
-            (_committed, _committedAt) = (committed, time.GetTimestamp());
+            _committed = committed;
+            _committedAt = time.GetTimestamp();
             _timer.Set(_delay);
         }
     }
@@ -48,7 +49,11 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
         _timer.OnFired();
         bool isMoreToCommit = server.Cursors.Last > _committed; // if so, the next commit restarts the timer
         bool isIdle = !isMoreToCommit && time.GetElapsedTime(_committedAt) >= MinQuietTime;
-        _delay = isIdle ? MinDelay : _delay < MaxDelay ? 2 * _delay : MaxDelay;
+        if (isIdle)
+            _delay = MinDelay;
+        else if (_delay < MaxDelay)
+            _delay *= 2;
+
         if (!isIdle && !isMoreToCommit)
             _timer.Set(_delay);
 

@@ -27,6 +27,8 @@ internal sealed class LogTrace(RaftTracing tracing)
         if (log.Durable != _durable)
             tracing.Write(RaftTrace.RaftLog, $"is on disk up to {log.Durable}");
 
-        (_base, _last, _durable) = (log.Base, log.Last, log.Durable);
+        _base = log.Base;
+        _last = log.Last;
+        _durable = log.Durable;
     }
 }

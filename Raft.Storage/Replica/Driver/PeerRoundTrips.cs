@@ -16,8 +16,12 @@ internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
     public void ForgetRemoved(ClusterConfiguration members) => _peers.ForgetRemoved(members);
 
     /// <inheritdoc cref="RoundTripEstimator.OnSent"/>
-    public void OnSent(int to, long term, long number) =>
-        (CollectionsMarshal.GetValueRefOrAddDefault(_peers, to, out _) ??= new(time)).OnSent(term, number);
+    public void OnSent(int to, long term, long number)
+    {
+        ref RoundTripEstimator? link = ref CollectionsMarshal.GetValueRefOrAddDefault(_peers, to, out _);
+        link ??= new RoundTripEstimator(time);
+        link.OnSent(term, number);
+    }
 
     /// <summary>Records a reply with the number that it echoes.</summary>
     public void OnReply(RaftServer server, int from, long term, long number)
@@ -76,14 +80,21 @@ internal sealed class RoundTripEstimator(TimeProvider time)
     /// <summary>Records a reply with the number that it echoes. Returns the round trip, if it was timed.</summary>
     public TimeSpan? OnReply(long term, long number)
     {
-        if (_timed is not { } timed || term != _lastSent.Term || number < timed.Number || number > _lastSent.Number)
+        if (_timed is not { } timed || term != _lastSent.Term)
+            return null;
+
+        if (number < timed.Number || number > _lastSent.Number)
             return null;
 
         _timed = null;
         TimeSpan now = time.Elapsed();
         TimeSpan sample = now - timed.SentAt;
-        _estimate = _estimate < sample ? _estimate : sample;
-        _periodStart = _period.Count == 0 ? now : _periodStart;
+        if (_estimate is null || sample < _estimate)
+            _estimate = sample;
+
+        if (_period.Count == 0)
+            _periodStart = now;
+
         _period = _period.With(sample);
         if (_period.Count >= MinSamples && now - _periodStart >= MinPeriod)
             EndPeriod();
@@ -97,11 +108,15 @@ internal sealed class RoundTripEstimator(TimeProvider time)
         _periodMinima = _periodMinima.With(_period.Min);
         if (_periodMinima.Count == PeriodsWithJitter)
         {
-            _estimate = _periodMinima.AreNearlyEqual ? _periodMinima.Min : _estimate;
+            if (_periodMinima.AreNearlyEqual)
+                _estimate = _periodMinima.Min;
+
             _periodMinima = default;
         }
 
-        _estimate = _period.AreNearlyEqual ? _period.Min : _estimate;
+        if (_period.AreNearlyEqual)
+            _estimate = _period.Min;
+
         _period = default;
     }
 

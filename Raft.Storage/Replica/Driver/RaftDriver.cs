@@ -58,7 +58,14 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public RaftDriver(IReplicaHost<TWaiter> host, IProposalAdmission<TWaiter> admission, DriverParts parts)
     {
-        (_owner, _links, _status, _packer, _header, TimeProvider time, _tracing, _logger) = parts;
+        TimeProvider time = parts.Time;
+        _owner = parts.Owner;
+        _links = parts.Links;
+        _status = parts.Status;
+        _packer = parts.Packer;
+        _header = parts.Header;
+        _tracing = parts.Tracing;
+        _logger = parts.Logger;
         _host = host;
         _logTrace = new LogTrace(_tracing);
         _forwardedProposalHandler = new ForwardedProposalHandler<TWaiter>(_packer, _links, _header, admission);
@@ -344,7 +351,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         // A bootstrap, a recovery and the campaign of the only voter append an entry of the term in the same input.
         RaftServer server = Steps.Server!;
         bool canWait = votedFor == server.NodeId
-            ? server.Configuration.Members.Any(member => member.IsVoter && member.Id != votedFor) : _dispatcher.IsDispatching;
+            ? server.Configuration.Members.Any(member => member.IsVoter && member.Id != votedFor)
+            : _dispatcher.IsDispatching;
         if (canWait)
             Steps.Terms!.BeginSave(term, votedFor);
         else
@@ -366,7 +374,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public override void Send(int to, in AppendRequest message)
     {
         Affinity.Require(ThreadRole.Consensus);
-        Counters.Appends += message.Entries.IsEmpty ? 0 : 1;
+        if (!message.Entries.IsEmpty)
+            Counters.Appends++;
+
         Counters.AppendedEntries += message.Entries.Length;
         if (!_readQuorum.TryDelay(to, message, _roundTrips.IsPipelined(to)))
             Write(to, message);
@@ -401,15 +411,22 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             _resolved++;
             _overdue = Math.Max(0, _overdue - 1);
             if (fate == ProposalFate.Committed)
-                (waiter, hasWaiter) = (pending, true);
+            {
+                waiter = pending;
+                hasWaiter = true;
+            }
             else
+            {
                 _host.OnLost(pending, fate);
+            }
         }
 
-        if (Forwarding.TryResolve(entry.Id, id.Session == Forwarding.Session ? id.Sequence : 0, out TWaiter own))
+        long ownSequence = id.Session == Forwarding.Session ? id.Sequence : 0;
+        if (Forwarding.TryResolve(entry.Id, ownSequence, out TWaiter own))
         {
             Invariant.Check(!hasWaiter, "a waiter is in only one queue");
-            (waiter, hasWaiter) = (own, true);
+            waiter = own;
+            hasWaiter = true;
         }
 
         if (hasWaiter)
@@ -454,13 +471,18 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (change.Leader != 0)
             Steps.Terms!.OnLeaderKnown();
 
-        Counters.Elections += change.Role == RaftRole.Candidate ? 1 : 0;
-        Counters.LeaderChanges += change.Leader != 0 && change.Leader != before.Leader ? 1 : 0;
+        if (change.Role == RaftRole.Candidate)
+            Counters.Elections++;
+
+        if (change.Leader != 0 && change.Leader != before.Leader)
+            Counters.LeaderChanges++;
+
         if (before != change)
         {
+            object leader = change.Leader == 0 ? "unknown" : change.Leader;
             _logger.LogInformation(
-                "Now {Role} in term {Term}, leader {Leader}: {Reason}", change.Role, change.Term, change.Leader == 0
-                    ? "unknown" : change.Leader, change.Reason);
+                "Now {Role} in term {Term}, leader {Leader}: {Reason}",
+                change.Role, change.Term, leader, change.Reason);
         }
 
         _tracing.Write(RaftTrace.Node, $"{change.Role} in term {change.Term}, leader {change.Leader}: {change.Reason}");
@@ -471,13 +493,14 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     void IRaftCallbacks.ConfigurationChanged(ClusterConfiguration configuration)
     {
         Affinity.Require(ThreadRole.Consensus);
-        _tracing.Write(
-            RaftTrace.Node, $"the members are {string.Join(", ", configuration.Members.Select(m => $"{m.Id} at {m.Address}{(m.IsVoter ? "" : " (no vote)")}"))}");
+        _tracing.Write(RaftTrace.Node, $"the members are {string.Join(", ", configuration.Members.Select(Describe))}");
         _links.UpdateMembers(configuration, _files!.Identity.NodeId);
         _roundTrips.ForgetRemoved(configuration);
         _syncTimes.ForgetRemoved(configuration);
         Acknowledgers.ForgetRemoved(configuration);
         _readQuorum.ForgetRemoved(configuration);
+
+        static string Describe(Member one) => $"{one.Id} at {one.Address}{(one.IsVoter ? "" : " (no vote)")}";
     }
 
     ReadOnlyMemory<byte> IRaftCallbacks.ReadSnapshot(SnapshotId snapshot, long offset, int maxBytes) =>
@@ -527,8 +550,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _forwardedProposalHandler.SendCommitIndex(server);
         _packer.ReleaseFullBlocks();
         LogCursors cursors = server.Cursors;
-        _isApplyLagging = cursors.Applied < cursors.Committed && !server.NeedsSnapshot
-            && cursors.Applied + 1 != server.HeldAt;
+        bool mayApply = !server.NeedsSnapshot && cursors.Applied + 1 != server.HeldAt;
+        _isApplyLagging = mayApply && cursors.Applied < cursors.Committed;
         _commitNotifier.OnStep(server, cursors.Committed);
         _host.OnStepCompleted(server);
         _logTrace.OnStep(Steps.Log!);
@@ -596,10 +619,14 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _overdue = 0;
         foreach ((int place, (EntryId id, TWaiter waiter)) in all.Index())
         {
-            if (place >= count || AwaitsOutcome(waiter, FindEntry(id)))
+            if (place >= count)
             {
                 _pending.Add(id, waiter);
-                _overdue += place < count ? 1 : 0;
+            }
+            else if (AwaitsOutcome(waiter, FindEntry(id)))
+            {
+                _pending.Add(id, waiter);
+                _overdue++;
             }
             else
             {
@@ -612,8 +639,15 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private bool AwaitsOutcome(in TWaiter waiter, LogEntry? entry) => entry is { Type: EntryType.Application } proposed
         && _host.AwaitsOutcome(waiter, _header.Unwrap(proposed.Payload.Span), mayCommit: true);
 
-    private LogEntry? FindEntry(EntryId id) => _files!.Log!.Last.Index >= id.Index
-        && _files.Log.Slice(id.Index, 1, long.MaxValue).Span[0] is var entry && entry.Id == id ? entry : null;
+    private LogEntry? FindEntry(EntryId id)
+    {
+        RaftLog log = _files!.Log!;
+        if (log.Last.Index < id.Index)
+            return null;
+
+        LogEntry entry = log.Slice(id.Index, 1, long.MaxValue).Span[0];
+        return entry.Id == id ? entry : null;
+    }
 
     private void SendDelayedHeartbeats()
     {

@@ -116,7 +116,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         get
         {
             TimeSpan next = Min(TickInterval(), Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
-            next = Disk.IsFilling ? Min(next, FillingDiskTick) : next;
+            if (Disk.IsFilling)
+                next = Min(next, FillingDiskTick);
+
             return next > ShortestTick ? next : ShortestTick;
         }
     }
@@ -144,8 +146,13 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     long IDriverOwner.AppliedIndex => Loop.AppliedIndex;
 
     /// <summary>Takes ownership of the files in a data directory. They are closed by <see cref="Dispose"/>.</summary>
-    public void Open(ReplicaFiles files) =>
-        Files = Files is null ? files : throw new InvalidOperationException("The replica is open already.");
+    public void Open(ReplicaFiles files)
+    {
+        if (Files is not null)
+            throw new InvalidOperationException("The replica is open already.");
+
+        Files = files;
+    }
 
     /// <summary>
     /// Starts the clock, which ticks until the replica stops. It ticks even while this node belongs to no cluster.
@@ -174,8 +181,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         if (files.Log is { } opened)
             return opened;
 
-        RaftLog log = files.OpenLog(
-            settings => (_options.ConfigureLog ?? (static same => same))(Disk.Begin(files, settings)), _options.Logger);
+        RaftLog log = files.OpenLog(ConfigureLog, _options.Logger);
         log.Synced = () => OnLogSynced(log);
         log.Failed = OnLogFailed;
         log.Prefetched = () => Step(static server => server.Replicate());
@@ -395,9 +401,20 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private bool IsAloneIn(ClusterConfiguration members) => members.Members is [var only] && only.Id == NodeId;
 
-    private bool BeginsWithOwnBootstrap(RaftLog log) => log.Base.Index == 0 && log.Last.Index > 0
-        && log.Slice(1, 1, long.MaxValue).Span is [{ Type: EntryType.Configuration } first]
-        && IsAloneIn(ClusterConfiguration.Decode(first.Payload.Span));
+    private bool BeginsWithOwnBootstrap(RaftLog log)
+    {
+        if (log.Base.Index != 0 || log.Last.Index == 0)
+            return false;
+
+        LogEntry first = log.Slice(1, 1, long.MaxValue).Span[0];
+        return first.Type == EntryType.Configuration && IsAloneIn(ClusterConfiguration.Decode(first.Payload.Span));
+    }
+
+    private RaftLogOptions ConfigureLog(RaftLogOptions defaults)
+    {
+        RaftLogOptions forDisk = Disk.Begin(Files!, defaults);
+        return _options.ConfigureLog?.Invoke(forDisk) ?? forDisk;
+    }
 
     /// <summary>The host's tick interval, or a longer sleep while the cluster is quiescent.</summary>
     private TimeSpan TickInterval()
@@ -428,8 +445,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
         AdvanceTime();
         long now = _options.TimeProvider.Milliseconds();
-        if (IsStarted
-            && (now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds || Disk.IsFilling))
+        bool isHousekeepingDue = now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds;
+        if (IsStarted && (isHousekeepingDue || Disk.IsFilling))
         {
             _lastHousekeepingAt = now;
             Files!.Log!.LookForRoom();

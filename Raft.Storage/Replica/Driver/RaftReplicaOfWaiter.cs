@@ -75,7 +75,8 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
         _steps = Driver.Steps;
         Driver.Digests = Digests = new StateDigests(this, links, options);
         Driver.Limping = Limping = new LimpDetector(this, links, Driver, options);
-        Driver.Holds = Holds = options.HoldHost is { } holder ? new EntryHolds(this, holder, links, options) : null;
+        if (options.HoldHost is { } holdHost)
+            Driver.Holds = Holds = new EntryHolds(this, holdHost, links, options);
     }
 
     /// <inheritdoc/>

@@ -79,7 +79,8 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     public bool TrySleep(RaftServer server)
     {
         Affinity.Require(ThreadRole.Consensus);
-        return _isClockAsleep = WakeClock is not null && IsQuiescent(server);
+        _isClockAsleep = WakeClock is not null && IsQuiescent(server);
+        return _isClockAsleep;
     }
 
     /// <summary>For callers that compose a step from <see cref="Begin"/> and <see cref="End"/>.</summary>

@@ -20,8 +20,20 @@ internal sealed class StatusExchange(PeerClocks clocks, DiskBudget disk, Snapsho
     public DiskBudget Disk => disk;
 
     /// <summary>The flags that this member sends to its leader.</summary>
-    public PeerStatusFlags OwnFlags => (disk.IsFull ? PeerStatusFlags.DiskIsFull : PeerStatusFlags.None)
-        | (rotation is { IsRequesting: true } ? PeerStatusFlags.WantsToSave : PeerStatusFlags.None);
+    public PeerStatusFlags OwnFlags
+    {
+        get
+        {
+            PeerStatusFlags flags = PeerStatusFlags.None;
+            if (disk.IsFull)
+                flags |= PeerStatusFlags.DiskIsFull;
+
+            if (rotation is { IsRequesting: true })
+                flags |= PeerStatusFlags.WantsToSave;
+
+            return flags;
+        }
+    }
 
     /// <summary>The id of the member that the leader allows to take a snapshot; 0 if all may.</summary>
     public long SnapshotPermit

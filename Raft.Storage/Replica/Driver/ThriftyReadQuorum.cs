@@ -56,12 +56,17 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
             return true;
         }
 
-        (voter.Sent, voter.SentAt) = (message, now);
+        voter.Sent = message;
+        voter.SentAt = now;
         return false;
     }
 
     /// <summary>Records a member's reply to a round.</summary>
-    public void OnReply(int from, long round) => Find(from).Answered = _lastAnsweredRound = round;
+    public void OnReply(int from, long round)
+    {
+        Find(from).Answered = round;
+        _lastAnsweredRound = round;
+    }
 
     /// <summary>Called when a round is confirmed. Voters that have not replied by then were not needed.</summary>
     public void OnRoundConfirmed(ClusterConfiguration members, int leader)
@@ -79,7 +84,8 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     {
         _timer.OnFired();
         Voter? voter = _voters.Find(static one => one.Delayed is not null);
-        (to, message) = (voter?.Id ?? 0, voter?.Delayed ?? default);
+        to = voter?.Id ?? 0;
+        message = voter?.Delayed ?? default;
         voter?.Delayed = null;
         return voter is not null;
     }

@@ -58,10 +58,17 @@ public sealed class AppliedProposals
     /// Returns an upper bound for a session's applied sequence numbers. This is normally the latest applied number, or
     /// 0 if there is none. It is <see cref="long.MaxValue"/> if the session may have been evicted.
     /// </summary>
-    internal long Latest(long session) =>
-        !_sessions.TryGetValue(ProposalHeader.NodeOf(session), out List<ProposalId>? sessions) ? 0
-        : IndexOf(sessions, session) is >= 0 and int index ? sessions[index].Sequence
-        : sessions.Count == SessionsPerNode ? long.MaxValue : 0;
+    internal long Latest(long session)
+    {
+        if (!_sessions.TryGetValue(ProposalHeader.NodeOf(session), out List<ProposalId>? sessions))
+            return 0;
+
+        int index = IndexOf(sessions, session);
+        if (index >= 0)
+            return sessions[index].Sequence;
+
+        return sessions.Count == SessionsPerNode ? long.MaxValue : 0;
+    }
 
     /// <summary>
     /// Encodes the table: each session and its sequence number, 8 bytes each, little-endian. A node's most recently

@@ -33,12 +33,13 @@ internal sealed class ForwardedProposalHandler<TWaiter>(
         server.Receiving(from, frame.Term); // the follower's replies may be queued behind many such frames
 
         // A deposed leader drops the frame; the sender retries with the next leader.
-        if (server.Role != RaftRole.Leader || frame.Term != server.Term
-            || _deduplicator.Begin(frame.Term, frame.Session, frame.OldestUnresolved, frame.StartsAtOldest)
-                is not { } session)
-        {
+        if (server.Role != RaftRole.Leader || frame.Term != server.Term)
             return false;
-        }
+
+        ProposerSession? session =
+            _deduplicator.Begin(frame.Term, frame.Session, frame.OldestUnresolved, frame.StartsAtOldest);
+        if (session is null)
+            return false;
 
         bool hasAppended = false;
         for (int i = 0; i < count; i++)

@@ -97,7 +97,7 @@ internal sealed class OutstandingProposals<T>
     public bool TryPeek(long term, out OutstandingProposal<T> next)
     {
         // Once the leader has changed and an entry of a later term has been applied, it is safe to resend.
-        if (_sentInTerm != 0 && _sentInTerm != term && _appliedTerm > _sentInTerm)
+        if (AnySentBefore(term) && _appliedTerm > _sentInTerm)
         {
             Rewind();
             _sentInTerm = 0;
@@ -110,7 +110,7 @@ internal sealed class OutstandingProposals<T>
         }
 
         next = default;
-        return (_sentInTerm == 0 || _sentInTerm == term) && _waiting.TryPeek(out next);
+        return !AnySentBefore(term) && _waiting.TryPeek(out next);
     }
 
     /// <summary>Marks the proposal that <see cref="TryPeek"/> returned as sent to the leader of a term.</summary>
@@ -187,7 +187,8 @@ internal sealed class OutstandingProposals<T>
             return false;
 
         OutstandingProposal<T> oldest = Oldest;
-        if (applied != oldest.Entry && (sequence == 0 || sequence != oldest.Sequence))
+        bool hasItsSequence = sequence != 0 && sequence == oldest.Sequence;
+        if (applied != oldest.Entry && !hasItsSequence)
             return false;
 
         waiter = TakeOldest();
@@ -206,12 +207,13 @@ internal sealed class OutstandingProposals<T>
     public bool TryTakeCoveredBySnapshot(EntryId last, long applied, out OutstandingProposal<T> covered)
     {
         _appliedTerm = last.Term;
-        bool mayBeCovered = MayOldestCommit && MayBeCovered(Oldest, last, applied);
-        covered = mayBeCovered ? Oldest : default;
-        if (mayBeCovered)
-            TakeOldest();
+        covered = default;
+        if (!MayOldestCommit || !MayBeCovered(Oldest, last, applied))
+            return false;
 
-        return mayBeCovered;
+        covered = Oldest;
+        TakeOldest();
+        return true;
     }
 
     /// <summary>The waiters of the proposals whose outcome a snapshot may hide.</summary>
@@ -283,9 +285,13 @@ internal sealed class OutstandingProposals<T>
     private bool MayCommit(in OutstandingProposal<T> proposal) =>
         _sentInTerm != 0 && (proposal.Sequence > 0 || proposal.Entry != EntryId.None);
 
-    private static bool MayBeCovered(in OutstandingProposal<T> proposal, EntryId last, long applied) =>
-        proposal.Sequence > 0 ? proposal.Sequence <= applied
-        : proposal.Entry != EntryId.None && proposal.Entry.Index <= last.Index;
+    private static bool MayBeCovered(in OutstandingProposal<T> proposal, EntryId last, long applied)
+    {
+        if (proposal.Sequence > 0)
+            return proposal.Sequence <= applied;
+
+        return proposal.Entry != EntryId.None && proposal.Entry.Index <= last.Index;
+    }
 
     private T TakeOldest()
     {

@@ -33,7 +33,8 @@ internal sealed class ProposalDeduplicator
         if (!_sessions.TryGetValue(session, out ProposerSession? known))
         {
             ForgetOldestRunOf(ProposalHeader.NodeOf(session));
-            _sessions.Add(session, known = new ProposerSession { Ordinal = ++_begun });
+            known = new ProposerSession { Ordinal = ++_begun };
+            _sessions.Add(session, known);
         }
 
         known.AcceptsProposals |= isFirst;
@@ -79,7 +80,10 @@ internal sealed class ProposerSession
             return true;
 
         foreach ((long refused, byte why) in _refused)
-            reason = refused == number ? why : reason;
+        {
+            if (refused == number)
+                reason = why;
+        }
 
         return false;
     }

@@ -160,10 +160,12 @@ internal sealed class ProposalForwarder<TWaiter>(
             return false;
 
         ReportRefusals(number);
-        bool isOwn = _proposals.TryResolve(entry, number, out waiter);
-        _hasProgressed |= isOwn;
-        _outcomes += isOwn ? 1 : 0;
-        return isOwn;
+        if (!_proposals.TryResolve(entry, number, out waiter))
+            return false;
+
+        _hasProgressed = true;
+        _outcomes++;
+        return true;
     }
 
     /// <summary>Handles the leader's refusal of a proposal.</summary>
@@ -202,8 +204,12 @@ internal sealed class ProposalForwarder<TWaiter>(
         else if (!ExpectsLeader && !WaitsThroughOutages)
             Abandon(_proposals.Count, mayWaitOn: true);
 
-        _progressAt = _hasProgressed ? now : _progressAt;
-        _silenceLimit = _hasProgressed || !HasProposals ? InitialSilenceLimit : _silenceLimit;
+        if (_hasProgressed)
+            _progressAt = now;
+
+        if (_hasProgressed || !HasProposals)
+            _silenceLimit = InitialSilenceLimit;
+
         _hasProgressed = false;
 
         // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
@@ -211,7 +217,11 @@ internal sealed class ProposalForwarder<TWaiter>(
             ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2
             : StallTimer.Limit(TimeSpan.FromMilliseconds(_silenceLimit), _proposals.OldestLength);
         if (_proposals.AnySent && now - _progressAt > resendTimeout)
-            (_queue, _progressAt, _silenceLimit) = (null, now, 2 * _silenceLimit);
+        {
+            _queue = null;
+            _progressAt = now;
+            _silenceLimit *= 2;
+        }
     }
 
     /// <summary>
@@ -282,32 +292,15 @@ internal sealed class ProposalForwarder<TWaiter>(
     {
         while (_proposals.TryPeek(server.Term, out OutstandingProposal<TWaiter> next))
         {
-            TWaiter waiter = next.Waiter;
-            ProposalRefusal reason = _isDelayed && host.IsWithdrawn(waiter) ? ProposalRefusal.Withdrawn
-                : admission.Admit(server, log, condition: null, header.Unwrap(next.Payload.Span));
+            ProposalRefusal reason = Admit(server, log, next);
             if (reason == ProposalRefusal.None)
-                reason = admission.Admit(server, log, waiter);
+                reason = Propose(server, next, pending);
 
             if (reason == ProposalRefusal.Deferred)
-            {
                 break;
-            }
-            else if (reason != ProposalRefusal.None)
-            {
-                Refuse(waiter, reason);
-            }
-            else
-            {
-                header.SetSequence(next.Payload, 0); // the entry's id identifies it from here on
-                ProposeResult result = server.Propose(next.Payload, out EntryId id);
-                _outcomes += result == ProposeResult.Accepted ? 1 : 0;
-                if (result == ProposeResult.Accepted)
-                    pending.Add(id, waiter);
-                else if (result == ProposeResult.TooLarge)
-                    Refuse(waiter, ProposalRefusal.TooLarge);
-                else
-                    break;
-            }
+
+            if (reason != ProposalRefusal.None)
+                Refuse(next.Waiter, reason);
 
             _proposals.Drop();
         }
@@ -315,7 +308,30 @@ internal sealed class ProposalForwarder<TWaiter>(
         server.Replicate();
     }
 
-    private void Send(IPeerLink link, IFrameQueue queue, long term, long maxEntryBytes)
+    private ProposalRefusal Admit(RaftServer server, RaftLog log, in OutstandingProposal<TWaiter> proposal)
+    {
+        if (_isDelayed && host.IsWithdrawn(proposal.Waiter))
+            return ProposalRefusal.Withdrawn;
+
+        ProposalRefusal reason = admission.Admit(server, log, condition: null, header.Unwrap(proposal.Payload.Span));
+        return reason == ProposalRefusal.None ? admission.Admit(server, log, proposal.Waiter) : reason;
+    }
+
+    private ProposalRefusal Propose(
+        RaftServer server, in OutstandingProposal<TWaiter> proposal, PendingProposals<TWaiter> pending)
+    {
+        header.SetSequence(proposal.Payload, 0); // the entry's id identifies it from here on
+        ProposeResult result = server.Propose(proposal.Payload, out EntryId id);
+        if (result != ProposeResult.Accepted)
+            return result == ProposeResult.TooLarge ? ProposalRefusal.TooLarge : ProposalRefusal.Deferred;
+
+        _outcomes++;
+        pending.Add(id, proposal.Waiter);
+        return ProposalRefusal.None;
+    }
+
+    /// <summary>Decides what may be resent. False during the pause after a deferral.</summary>
+    private bool TryPrepareSending(IFrameQueue queue, long term)
     {
         bool isLargeProposalLost = _isLargeInFlight && (_lane!.HasEnded || term != _term);
         // Start over after a new connection, a new term or a lost large proposal. In all other cases, widen the resend
@@ -323,7 +339,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         if (queue != _queue || term != _term || isLargeProposalLost)
         {
             if (time.Milliseconds() < _resendAt)
-                return;
+                return false;
 
             if (term == _term)
                 _proposals.Rewind(); // frames in flight may be lost with the old connection
@@ -337,6 +353,31 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
 
         _isLargeInFlight &= _proposals.AnySent;
+        return true;
+    }
+
+    /// <summary>Why a proposal must not be sent. If it may, gives the precondition for the leader to check.</summary>
+    private ProposalRefusal CheckBeforeSending(
+        in OutstandingProposal<TWaiter> proposal, long maxEntryBytes, out IProposalCondition? condition)
+    {
+        condition = null;
+        bool wasSent = proposal.Sequence > 0;
+        if (!wasSent && _isDelayed && host.IsWithdrawn(proposal.Waiter))
+            return ProposalRefusal.Withdrawn;
+
+        // The leader could not even refuse a proposal that exceeds a frame: it would close the connection.
+        if (!wasSent && proposal.Payload.Length > maxEntryBytes)
+            return ProposalRefusal.TooLarge;
+
+        bool isWanted = admission.TryGetCondition(proposal.Waiter, wasSent, out condition);
+        return isWanted ? ProposalRefusal.None : ProposalRefusal.Aborted;
+    }
+
+    private void Send(IPeerLink link, IFrameQueue queue, long term, long maxEntryBytes)
+    {
+        if (!TryPrepareSending(queue, term))
+            return;
+
         int length = 0;
         while (!_isLargeInFlight && _proposals.TryPeek(term, out OutstandingProposal<TWaiter> next))
         {
@@ -344,25 +385,10 @@ internal sealed class ProposalForwarder<TWaiter>(
             if (wasSent && _resendBudget <= 0)
                 break;
 
-            if (!wasSent && _isDelayed && host.IsWithdrawn(next.Waiter))
+            ProposalRefusal reason = CheckBeforeSending(next, maxEntryBytes, out IProposalCondition? condition);
+            if (reason != ProposalRefusal.None)
             {
-                Refuse(next.Waiter, ProposalRefusal.Withdrawn);
-                _proposals.Drop();
-                continue;
-            }
-
-            // The leader could not even refuse a proposal that exceeds a frame: it would close the connection.
-            if (!wasSent && next.Payload.Length > maxEntryBytes)
-            {
-                Refuse(next.Waiter, ProposalRefusal.TooLarge);
-                _proposals.Drop();
-                continue;
-            }
-
-            // A condition is a precondition that travels with the proposal, for the leader to check.
-            if (!admission.TryGetCondition(next.Waiter, wasSent, out IProposalCondition? condition))
-            {
-                Refuse(next.Waiter, ProposalRefusal.Aborted);
+                Refuse(next.Waiter, reason);
                 _proposals.Drop();
                 continue;
             }
@@ -378,7 +404,9 @@ internal sealed class ProposalForwarder<TWaiter>(
                 length = 0;
             }
 
-            _resendBudget -= wasSent ? entry.Payload.Length : 0;
+            if (wasSent)
+                _resendBudget -= entry.Payload.Length;
+
             header.SetSequence(next.Payload, _proposals.MarkSent(term));
             if (isLarge)
             {
@@ -401,7 +429,8 @@ internal sealed class ProposalForwarder<TWaiter>(
             // After a refused lane, the main connection carries this proposal, and the next one tries again.
             bool wasRefused = _laneOwner == link && _lane is { WasAccepted: false };
             _lane?.Dispose(); // it may lead to a former leader
-            (_lane, _laneOwner) = (wasRefused ? null : link.OpenLane(), link);
+            _lane = wasRefused ? null : link.OpenLane();
+            _laneOwner = link;
         }
 
         if (_lane is null)
@@ -414,7 +443,9 @@ internal sealed class ProposalForwarder<TWaiter>(
         ForwardingFrameInfo head = new(term, Session, _proposals.OldestSequence, StartsAtOldest: true);
         _lane.Send(ForwardingCodec.HeadOf(head, entry), entry.Payload, []);
         _leaderSeenAt = _progressAt = time.Milliseconds();
-        (_isLargeInFlight, _queue, _term) = (true, queue, term);
+        _isLargeInFlight = true;
+        _queue = queue;
+        _term = term;
     }
 
     private void SendFrame(IFrameQueue queue, long term)
@@ -427,7 +458,8 @@ internal sealed class ProposalForwarder<TWaiter>(
             queue, new ForwardingFrameInfo(term, Session, _proposals.OldestSequence, isFirst), _frame);
         _frame.Clear();
         _leaderSeenAt = _progressAt = time.Milliseconds();
-        (_queue, _term) = (queue, term);
+        _queue = queue;
+        _term = term;
     }
 
     /// <summary>

@@ -74,7 +74,8 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
             _requests.RemoveAt(place);
 
             // If the first follower in the queue stops requesting, its snapshot has ended, and the pause begins.
-            _endedAt = place == 0 ? time.Milliseconds() : _endedAt;
+            if (place == 0)
+                _endedAt = time.Milliseconds();
         }
         else if (isRequesting && place < 0)
         {
@@ -92,13 +93,22 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         // A member that stops replying loses its place, so that it cannot block the others.
         long limit = time.Milliseconds() - (long)server.Options.ElectionTimeout.TotalMilliseconds;
         _requests.RemoveAll(one => one.RepliedAt < limit);
+        PermittedNode = ChooseNext(server);
+    }
 
-        // The leader keeps a permission that it is still using. Otherwise followers come first. The leader also waits
-        // while it sends a snapshot to a member, because a new snapshot would restart that transfer.
-        PermittedNode = PermittedNode == self() && _isRequesting ? PermittedNode
-            : IsPausing ? Nobody
-            : _requests.Count > 0 ? _requests[0].Node
-            : _isRequesting && !server.IsSendingSnapshot ? self()
-            : Nobody;
+    private long ChooseNext(RaftServer server)
+    {
+        // The leader keeps a permission that it is still using. Otherwise followers come first.
+        if (PermittedNode == self() && _isRequesting)
+            return self();
+
+        if (IsPausing)
+            return Nobody;
+
+        if (_requests.Count > 0)
+            return _requests[0].Node;
+
+        // A new snapshot of the leader would restart a transfer.
+        return _isRequesting && !server.IsSendingSnapshot ? self() : Nobody;
     }
 }

@@ -29,11 +29,13 @@ public static class SnapshotStamp
             return false;
         }
 
+        if (lastIndex != stamp.Index)
+            return lastIndex < stamp.Index;
+
         // A copy of the newest snapshot differs only in its time. The stamp was given the snapshot's time, so if its
         // own has changed too, the whole directory was copied.
-        return lastIndex < stamp.Index || (lastIndex == stamp.Index
-            && File.GetLastWriteTimeUtc(Path.Combine(files.Path, FileName)).Ticks == stamp.Ticks
-            && File.GetLastWriteTimeUtc(files.Snapshots.Path).Ticks != stamp.Ticks);
+        return File.GetLastWriteTimeUtc(Path.Combine(files.Path, FileName)).Ticks == stamp.Ticks
+            && File.GetLastWriteTimeUtc(files.Snapshots.Path).Ticks != stamp.Ticks;
     }
 
     /// <summary>Stamps the present snapshot and each later one. Call it once, when Raft has started.</summary>
@@ -68,11 +70,14 @@ public static class SnapshotStamp
     {
         try
         {
-            return File.ReadAllText(Path.Combine(directory, FileName)).Split('\n')
-                is [var cluster, var first, var second, { Length: > 0 } name, ""] && name == Path.GetFileName(name)
-                && long.TryParse(first, CultureInfo.InvariantCulture, out long index)
-                && long.TryParse(second, CultureInfo.InvariantCulture, out long ticks)
-                ? (cluster, index, ticks, name) : null;
+            string[] lines = File.ReadAllText(Path.Combine(directory, FileName)).Split('\n');
+            if (lines is not [var cluster, var indexText, var ticksText, var name, ""])
+                return null;
+
+            bool isFileName = name.Length > 0 && name == Path.GetFileName(name);
+            bool hasIndex = long.TryParse(indexText, CultureInfo.InvariantCulture, out long index);
+            bool hasTicks = long.TryParse(ticksText, CultureInfo.InvariantCulture, out long ticks);
+            return isFileName && hasIndex && hasTicks ? (cluster, index, ticks, name) : null;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

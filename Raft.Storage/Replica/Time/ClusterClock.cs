@@ -25,7 +25,11 @@ public sealed class ClusterClock
 
     /// <param name="wallClock">Unix milliseconds; may jump.</param>
     /// <param name="elapsed">Monotonic milliseconds.</param>
-    internal ClusterClock(Func<long> wallClock, Func<long> elapsed) => (_wallClock, _elapsed) = (wallClock, elapsed);
+    internal ClusterClock(Func<long> wallClock, Func<long> elapsed)
+    {
+        _wallClock = wallClock;
+        _elapsed = elapsed;
+    }
 
     /// <summary>The timestamp for a new entry, in Unix milliseconds.</summary>
     public long Now => Advance(_ofLeader, _wallClock());
@@ -42,7 +46,8 @@ public sealed class ClusterClock
         get
         {
             long now = _wallClock();
-            return Advance(_ofLeader ?? _ofFollower, now) - now is >= PeerClocks.Tolerance and long ahead ? ahead : 0;
+            long ahead = Advance(_ofLeader ?? _ofFollower, now) - now;
+            return ahead >= PeerClocks.Tolerance ? ahead : 0;
         }
     }
 
@@ -63,7 +68,8 @@ public sealed class ClusterClock
         if (term != _term || clusterTime > Advance(_ofFollower, now))
             _ofFollower = clusterTime > now ? new Mark(clusterTime, _elapsed()) : null;
 
-        (_ofLeader, _term) = (null, term);
+        _ofLeader = null;
+        _term = term;
     }
 
     private long Advance(Mark? mark, long now) =>

@@ -31,6 +31,7 @@ internal sealed class OneShotTimer(TimeProvider time, Action onDue)
     public void Cancel()
     {
         _timer?.Dispose();
-        (_timer, _isSet) = (null, false);
+        _timer = null;
+        _isSet = false;
     }
 }

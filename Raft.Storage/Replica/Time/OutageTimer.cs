@@ -30,9 +30,16 @@ internal sealed class OutageTimer(TimeProvider time)
         // As in StallTimer, a long gap between two ticks means that this process was paused.
         long now = time.Milliseconds();
         long limit = (long)timeout.TotalMilliseconds;
-        long elapsed = _elapsed + (reachesLeader && isApplyLagging ? 0 : Math.Min(now - _sampledAt, 1 + (limit / 4)));
+        long elapsed = _elapsed;
+        if (!reachesLeader || !isApplyLagging)
+            elapsed += Math.Min(now - _sampledAt, 1 + (limit / 4));
+
+        if (_hasTimedOut || isAnyOverdue)
+            elapsed = Math.Max(elapsed, limit);
+        else if (reachesLeader)
+            elapsed = 0;
+
         _sampledAt = now;
-        Volatile.Write(
-            ref _elapsed, _hasTimedOut || isAnyOverdue ? Math.Max(elapsed, limit) : reachesLeader ? 0 : elapsed);
+        Volatile.Write(ref _elapsed, elapsed);
     }
 }

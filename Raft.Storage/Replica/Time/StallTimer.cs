@@ -42,7 +42,9 @@ public sealed class StallTimer(TimeProvider time)
     public long Sample(long completed, long newest, TimeSpan timeout, bool isPaused = false, long bytes = 0)
     {
         long now = time.Milliseconds();
-        _elapsed += isPaused ? 0 : Math.Min(now - _sampledAt, timeout.TotalMilliseconds / MinTicks);
+        if (!isPaused)
+            _elapsed += Math.Min(now - _sampledAt, timeout.TotalMilliseconds / MinTicks);
+
         _sampledAt = now;
         if (completed != _completed || newest < _newest)
         {
@@ -51,7 +53,10 @@ public sealed class StallTimer(TimeProvider time)
         }
 
         if (newest > _newest)
-            _samples.Enqueue((_elapsed, _newest = newest));
+        {
+            _newest = newest;
+            _samples.Enqueue((_elapsed, newest));
+        }
 
         while (_samples.TryPeek(out (double SeenAt, long) oldest) && _elapsed - oldest.SeenAt > Limit(timeout, bytes))
             _completed = _samples.Dequeue().Item;

@@ -203,7 +203,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             if (protocol.GetRefusalReason(Math.Max(question.Number, NodeCodec.HeadersVersion)) is { } reason)
                 return new(NodeReply.Refused, $"the joining node is refused: {reason}");
 
-            int required = member.Inspect(server => member.Upgrades.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
+            int required =
+                member.Inspect(server => member.Upgrades.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
             if (question.Offer < required && question.Role != MemberRole.Witness)
                 return new(NodeReply.VersionRequired, Number: required);
         }
