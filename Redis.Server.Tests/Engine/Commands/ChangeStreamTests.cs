@@ -1,5 +1,6 @@
 using System.Text;
 using NUnit.Framework;
+using Redis.Server.Engine.Changes;
 using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Effects;
 using Redis.Server.Engine.Entries;

@@ -42,9 +42,9 @@ internal interface IEffects
     /// <summary>A consumer was created implicitly, by the first command that named it.</summary>
     void OnConsumerCreated(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer);
 
-    /// <summary>The <see cref="ChangeStream"/> has appended an event.</summary>
+    /// <summary>The stream of changes has appended an event.</summary>
     void OnChangeAppended(ReadOnlySpan<byte> key, StreamId id, CommandArgs fields);
 
-    /// <summary>The <see cref="ChangeStream"/> was trimmed to a length.</summary>
+    /// <summary>The stream of changes was trimmed to a length.</summary>
     void OnChangesTrimmed(ReadOnlySpan<byte> key, long length);
 }

@@ -1,3 +1,4 @@
+using Redis.Server.Engine.Changes;
 using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Commands;

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using Raft.Core;
 using Raft.Storage;
+using Redis.Server.Engine.Changes;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Frontend.Requests;

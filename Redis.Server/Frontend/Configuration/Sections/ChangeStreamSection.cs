@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend.Configuration;
 
-/// <summary>The options of the <see cref="ChangeStream"/>.</summary>
+/// <summary>The options of the stream of changes.</summary>
 internal sealed class ChangeStreamSection(OptionTable table)
 {
     public const string KeyOption = "change-stream";

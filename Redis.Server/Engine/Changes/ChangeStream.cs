@@ -1,8 +1,9 @@
+using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 
-namespace Redis.Server.Engine.Commands;
+namespace Redis.Server.Engine.Changes;
 
 /// <summary>
 /// Appends the selected key events to an ordinary stream in database 0, in the log entry that causes them. Its rules

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Redis.Server.Engine.Commands;
+namespace Redis.Server.Engine.Changes;
 
 /// <summary>
 /// The events that the <see cref="ChangeStream"/> has collected and not yet appended. They lie in one array after the
@@ -19,8 +19,11 @@ internal sealed class PendingChanges
     private const int InitialCapacity = 1024;
     private const int MaxKeptCapacity = 256 * 1024;
 
-    private static readonly ArgRange DatabaseField = new(0, 2), KeyField = new(2, 3), EventField = new(5, 5);
-    private static readonly ArgRange CauseField = new(10, 5), ResetName = new(15, 5);
+    private static readonly ArgRange DatabaseField = RangeOf("db"u8);
+    private static readonly ArgRange KeyField = RangeOf("key"u8);
+    private static readonly ArgRange EventField = RangeOf("event"u8);
+    private static readonly ArgRange CauseField = RangeOf("cause"u8);
+    private static readonly ArgRange ResetName = RangeOf("reset"u8);
 
     private byte[] _bytes = CreateArray();
     private int _readAt = Names.Length;
@@ -34,7 +37,7 @@ internal sealed class PendingChanges
     /// <summary>The bytes that the results of <see cref="ReadNext"/> refer to.</summary>
     public ReadOnlySpan<byte> Frame => _bytes;
 
-    private static ReadOnlySpan<byte> Names => "dbkeyeventcausereset"u8;
+    private static ReadOnlySpan<byte> Names => "db key event cause reset"u8;
 
     public void Add(int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
@@ -44,7 +47,8 @@ internal sealed class PendingChanges
 
         Span<byte> free = _bytes.AsSpan(_end);
         int digits = Numbers.FormatInteger(database, free[HeaderBytes..]);
-        (free[0], free[1]) = ((byte)digits, (byte)name.Length);
+        free[0] = (byte)digits;
+        free[1] = (byte)name.Length;
         BinaryPrimitives.WriteInt32LittleEndian(free[2..], key.Length);
         name.CopyTo(free[(HeaderBytes + digits)..]);
         key.CopyTo(free[(HeaderBytes + digits + name.Length)..]);
@@ -67,21 +71,23 @@ internal sealed class PendingChanges
         ArgRange name = new(database.Offset + database.Length, _bytes[_readAt + 1]);
         ArgRange key = new(name.Offset + name.Length, BinaryPrimitives.ReadInt32LittleEndian(Frame[(_readAt + 2)..]));
         _readAt = key.Offset + key.Length;
-        (words[0], words[1], words[2], words[3]) = (DatabaseField, database, KeyField, key);
-        (words[4], words[5]) = (EventField, name);
-        if (name.Length > 0)
-            return 6;
-
-        (words[3], words[5], words[6], words[7]) = (default, ResetName, CauseField, key);
-        return MaxWords;
+        ReadOnlySpan<ArgRange> found = name.Length > 0
+            ? [DatabaseField, database, KeyField, key, EventField, name]
+            : [DatabaseField, database, KeyField, default, EventField, ResetName, CauseField, key];
+        found.CopyTo(words);
+        return found.Length;
     }
 
     public void Clear()
     {
-        (_readAt, _end, HasReset) = (Names.Length, Names.Length, false);
+        _readAt = Names.Length;
+        _end = Names.Length;
+        HasReset = false;
         if (_bytes.Length > MaxKeptCapacity)
             _bytes = CreateArray();
     }
+
+    private static ArgRange RangeOf(ReadOnlySpan<byte> name) => new(Names.IndexOf(name), name.Length);
 
     private static byte[] CreateArray()
     {
