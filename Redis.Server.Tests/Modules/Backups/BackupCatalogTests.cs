@@ -5,6 +5,7 @@ using Raft.Core;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Modules.Backups;
+using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Modules.Backups;
 
@@ -175,6 +176,32 @@ internal sealed class BackupCatalogTests(bool isAtomic)
         Assert.That(Choose(into: "a", cluster: "a"), Is.EqualTo(names[2]));
         Assert.That(names.Append("other").Select(new BackupCatalog(_store).FindPrevious),
             Is.EqualTo(new[] { null, null, names[0], null }));
+    }
+
+    [TestCase("changes", "PING", ExpectedResult = false)]
+    [TestCase("changes", "SET a 1; DEL a; XGROUP CREATE changes g 0; XREADGROUP GROUP g c STREAMS changes >",
+        ExpectedResult = false)]
+    [TestCase("changes", "SET a 1", ExpectedResult = true)]
+    [TestCase("changes", "SET a 1; MOVE a 3", ExpectedResult = true)]
+    [TestCase("changes", "COPY changes changes DB 3", ExpectedResult = true)]
+    [TestCase("changes", "SET changes mine", ExpectedResult = true)]
+    [TestCase("changes", "PEXPIRE changes 100000", ExpectedResult = false)]
+    [TestCase("\"\"", "XADD changes * a 1", ExpectedResult = true)]
+    [LongInGate(DefaultCases = 2)]
+    public bool ABackup_HasKeys_ExactlyIfARestoreIntoItsClusterNeedsReplace(string stream, string requests)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1 });
+        using SimulatedClient client = cluster[1].Connect();
+        client.Pipeline([$"CONFIG SET change-stream {stream}", .. requests.Split("; ")]);
+        cluster[1].Compact();
+        using MemoryStream file = new(cluster[1].ReadSnapshot()), archive = new();
+        BackupContents contents = new(DateTimeOffset.UnixEpoch, [new BackedUpGroup(Id('a'), ["0"], file.Length)]);
+        BackupArchive.Write(archive, contents, [file]);
+        archive.Position = 0;
+
+        bool hasKeys = BackupArchive.ReadSummary(archive).HasKeys;
+        Assert.That(client.Call("RAFT.RESTORE BEGIN").Contains("keys", StringComparison.Ordinal), Is.EqualTo(hasKeys));
+        return hasKeys;
     }
 
     [Test]

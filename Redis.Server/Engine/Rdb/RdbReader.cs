@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Globalization;
+using Redis.Server.Engine.Changes;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
@@ -103,15 +104,44 @@ internal sealed class RdbReader
     }
 
     /// <summary>Reads the auxiliary fields and function libraries at the start of the file.</summary>
-    /// <returns>Whether more records follow. In a file that this server wrote, those are keys.</returns>
-    public bool ReadPreamble()
+    public void ReadPreamble()
     {
         ReadMagic();
-        byte opcode = _input.ReadByte();
-        for (; (RdbOpcode)opcode is RdbOpcode.Aux or RdbOpcode.Function2; opcode = _input.ReadByte())
-            ReadOpcode((RdbOpcode)opcode);
+        while ((RdbOpcode)_input.ReadByte() is var opcode and (RdbOpcode.Aux or RdbOpcode.Function2))
+            ReadOpcode(opcode);
+    }
 
-        return (RdbOpcode)opcode != RdbOpcode.Eof;
+    /// <summary>Reads a snapshot only as far as is needed to tell whether it has <see cref="UserData"/>.</summary>
+    public bool FindUserData()
+    {
+        ReadMagic();
+        while (true)
+        {
+            byte kind = _input.ReadByte();
+            switch ((RdbOpcode)kind)
+            {
+                case RdbOpcode.Eof:
+                    return false;
+                case RdbOpcode.ResizeDb:
+                    if (_input.ReadLength() > 1)
+                        return true; // at most one key does not count
+
+                    _ = _input.ReadLength();
+                    break;
+                case RdbOpcode.ExpireTimeMs:
+                    _ = _input.ReadInt64LittleEndian();
+                    break;
+                case >= RdbOpcode.Lowest:
+                    ReadOpcode((RdbOpcode)kind);
+                    break;
+                default:
+                    if (UserData.Includes(ReadOptions(), _database, _input.ReadString(), (RdbType)kind))
+                        return true;
+
+                    _ = _values.Read(_input, (RdbType)kind);
+                    break;
+            }
+        }
     }
 
     /// <summary>Loads the file to its end and checks its checksum.</summary>
@@ -157,6 +187,18 @@ internal sealed class RdbReader
     /// <summary>Formats a key for an error message, truncated to 128 bytes.</summary>
     public static string Printable(byte[] key) =>
         System.Text.Encoding.Latin1.GetString(key.AsSpan(0, Math.Min(key.Length, 128)));
+
+    private DataOptions ReadOptions()
+    {
+        try
+        {
+            return DataOptionsPart.Read(Extras);
+        }
+        catch (FormatException exception)
+        {
+            throw _input.CorruptionError(exception.Message);
+        }
+    }
 
     private void ReadMagic()
     {

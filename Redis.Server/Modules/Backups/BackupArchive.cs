@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>The information that is available without reading the whole backup.</summary>
 /// <param name="Contents">The manifest.</param>
-/// <param name="HasKeys">Whether any group has a key.</param>
+/// <param name="HasKeys">Whether any group has a key other than its stream of changes.</param>
 /// <param name="Origins">
 /// If the backed-up cluster was itself restored from backups: the ids of the groups that wrote those backups.
 /// </param>
@@ -110,7 +110,7 @@ internal static class BackupArchive
                 RdbReader start = new(file.DataStream!, new DataOptions());
                 summary = summary with
                 {
-                    HasKeys = start.ReadPreamble() || summary.HasKeys,
+                    HasKeys = start.FindUserData() || summary.HasKeys,
                     Origins = [.. summary.Origins, .. BackupOrigins.ReadFrom(start.Extras)],
                 };
             }

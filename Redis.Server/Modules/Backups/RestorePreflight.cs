@@ -1,4 +1,5 @@
 using System.Globalization;
+using Redis.Server.Engine.Changes;
 using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
 
@@ -135,9 +136,9 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
             throw new IOException($"{name} replicates from a Redis: stop that with REPLICAOF NO ONE");
 
         // INFO keyspace has one line per database: "keys=N,expires=…".
-        long keys = leader.Fields.Values.Where(line => line.StartsWith("keys=", StringComparison.Ordinal))
+        long allKeys = leader.Fields.Values.Where(line => line.StartsWith("keys=", StringComparison.Ordinal))
             .Sum(line => long.Parse(line.Split('=', ',')[1], CultureInfo.InvariantCulture));
-        keys -= leader.Field("raft_change_stream") == "recording" ? 1 : 0; // even an empty cluster has that key
+        long keys = UserData.CountKeys(allKeys, recordsChanges: leader.Field("raft_change_stream") == "recording");
         if (keys > 0 && !request.Replaces)
             throw new IOException($"{name}: the cluster has {keys} keys. With --replace they are lost");
 

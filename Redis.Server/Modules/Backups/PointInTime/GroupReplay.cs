@@ -20,7 +20,7 @@ internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITo
     {
         using FileStream file = File.OpenRead(Path);
         RdbReader reader = new(file, new DataOptions());
-        return (reader.ReadPreamble(), BackupOrigins.ReadFrom(reader.Extras));
+        return (reader.FindUserData(), BackupOrigins.ReadFrom(reader.Extras));
     }
 }
 

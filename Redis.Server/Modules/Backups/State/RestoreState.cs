@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Changes;
+
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>The progress of a restore.</summary>
@@ -54,7 +56,7 @@ internal sealed class RestoreState(CommandContext context)
     /// <param name="error">The error reply if it cannot start.</param>
     public long Begin(bool replaces, out string error)
     {
-        long keys = context.Databases.Count - (context.State.Changes.IsRecording ? 1 : 0);
+        long keys = UserData.CountKeys(context);
         error = context.State.IsReplica ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
             : !replaces && keys > 0 ? $"ERR the cluster has {keys} keys"
             : "";
