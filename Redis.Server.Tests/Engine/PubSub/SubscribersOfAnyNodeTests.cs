@@ -10,6 +10,24 @@ internal sealed class SubscribersOfAnyNodeTests() : FreshSimulation("--notify-ke
     private static readonly string[][] Kinds = [["SUBSCRIBE", "news"], ["PSUBSCRIBE", "n*"], ["SSUBSCRIBE", "news"]];
 
     [Test]
+    public void TheLastFieldsOfAHash_AreNamed_IfAWriteFindsThemExpired(
+        [Values("HSET h g v", "DEL h", "SET h v", "RENAME other h")] string write)
+    {
+        using SimulatedClient subscriber = Cluster[2].Connect(), writer = Cluster[1].Connect();
+        subscriber.Pipeline("CONFIG SET notify-keyspace-events Th", "SUBSCRIBE __subkeyevent@0__:hexpired");
+
+        // Most of these writes arrive before the tick that would remove the fields.
+        for (int round = 0; round < 3; round++)
+        {
+            writer.Pipeline("DEL h", "SET other v", "HSETEX h PX 1 FIELDS 2 17 v seat v");
+            Cluster.RunFor(2);
+            writer.Call(write);
+
+            Assert.That(subscriber.ReadReply().Elements[^1].AsString, Is.EqualTo("1:h|2:17,4:seat"));
+        }
+    }
+
+    [Test]
     public void EachNode_DeliversToItsSubscribers_InLogOrder([Values("no", "yes")] string followerProxy)
     {
         List<SimulatedClient> subscribers = [];

@@ -184,13 +184,16 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         }
     }
 
+    /// <summary>An expiry is not an effect of the current command, so it does not count as its change.</summary>
+    public void OnExpired(ReadOnlySpan<byte> key)
+    {
+    }
+
     public void OnFlushed() => _changes++;
 
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         bool isExpired = kind == EventClass.Expired;
-        if (isExpired || name.SequenceEqual("hexpired"u8))
-            _changes--; // expiry is not an effect of the current command
 
         // Record changes that no running command accounts for: expiry, eviction, and keys that migrate between groups.
         if (_context.Step.IsApplying

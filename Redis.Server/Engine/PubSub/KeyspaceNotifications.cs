@@ -1,4 +1,5 @@
 using Redis.Server.Engine.Store;
+using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.PubSub;
 
@@ -42,12 +43,17 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<EventClass> 
 
     public void OnFieldChanged(ReadOnlySpan<byte> field)
     {
-        EventClass wanted = classes();
-        if ((wanted & EventClass.SubkeyChannels) != 0 && (wanted & EventClass.Hash) != 0
-            && !channels.IsEmpty)
-        {
+        if (PublishesFields())
             _fields.Add(field.ToArray());
-        }
+    }
+
+    public void OnAllFieldsExpiring(HashValue hash)
+    {
+        if (!PublishesFields())
+            return;
+
+        for (HashCursor at = hash.EnumerateFields(now: long.MinValue); at.MoveNext();)
+            _fields.Add(at.Field.ToArray());
     }
 
     public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field) =>
@@ -77,6 +83,12 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<EventClass> 
 
     public void OnFlushed()
     {
+    }
+
+    private bool PublishesFields()
+    {
+        EventClass wanted = classes();
+        return (wanted & EventClass.SubkeyChannels) != 0 && (wanted & EventClass.Hash) != 0 && !channels.IsEmpty;
     }
 
     private void Publish(EventClass enabled, int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)

@@ -396,10 +396,16 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public void SignalModified(ReadOnlySpan<byte> key)
     {
-        _databases.ChangedKeys++;
-        _databases.RecentChanges.OnModified(Number, key);
-        _watched?.OnModified(key);
+        RecordChange(key);
         _databases.Observer?.OnModified(key);
+    }
+
+    /// <summary>Reports that expired fields were removed from a hash, which marks its watches dirty.</summary>
+    public void SignalFieldsExpired(ReadOnlySpan<byte> key)
+    {
+        RecordChange(key);
+        _databases.Observer?.OnExpired(key);
+        Notify(EventClass.Hash, "hexpired"u8, key);
     }
 
     /// <summary>Reports that an expired field of the hash at <paramref name="key"/> is about to be removed.</summary>
@@ -440,9 +446,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary><see cref="SignalModified"/> and <see cref="Notify"/> in one.</summary>
     public void SignalModified(ReadOnlySpan<byte> key, EventClass kind, ReadOnlySpan<byte> name)
     {
-        _databases.ChangedKeys++;
-        _databases.RecentChanges.OnModified(Number, key);
-        _watched?.OnModified(key);
+        RecordChange(key);
         if (_databases.Observer is not { } observer)
             return;
         observer.OnModified(key);
@@ -722,6 +726,14 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private void Touch(ref KeyEntry entry, int index, bool isWrite) => entry.Usage = _databases.Usage is { } usage
         ? usage.OnAccess(entry.Usage, Number, _keys.HashAt(index), isWrite) : _databases.AccessSeconds;
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void RecordChange(ReadOnlySpan<byte> key)
+    {
+        _databases.ChangedKeys++;
+        _databases.RecentChanges.OnModified(Number, key);
+        _watched?.OnModified(key);
+    }
+
     private bool IsExpired(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
 
     /// <summary>Whether the key appears absent: it has expired, or it is a hash whose fields all have.</summary>
@@ -765,7 +777,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         int removed = hash.RemoveExpired(_databases.Now, budget, this, key);
         ScheduleFieldExpiry(key, hash);
         if (removed > 0)
-            SignalModified(key, EventClass.Hash, "hexpired"u8);
+            SignalFieldsExpired(key);
         if (hash.Count == 0)
         {
             RemoveEntry(index);
@@ -779,20 +791,20 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         ReadOnlySpan<byte> key = _keys.KeyAt(index);
         int slot = _keys.EntryAt(index).ExpirySlot;
+
+        // A write can find a hash's last fields expired before ExpireFields does, and their event must not be lost.
         bool isByFields = slot == 0 || _expiries.TimeOf(slot) >= _databases.Now;
+        if (isByFields && _keys.OutOfLineValueAt(index).Object is HashValue hash)
+            _databases.Observer?.OnAllFieldsExpiring(hash);
+
         RemoveEntry(index);
         ExpiredKeys++;
         _watched?.OnExpired(key);
+        _databases.Observer?.OnExpired(key);
+        if (isByFields)
+            Notify(EventClass.Hash, "hexpired"u8, key);
 
-        // A write can find a hash's last fields expired before ExpireFields does, and their event must not be lost.
-        if (isByFields && _databases.Observer is { } observer)
-        {
-            observer.OnModified(key);
-            observer.OnEvent(Number, EventClass.Hash, "hexpired"u8, key);
-        }
-
-        _databases.Observer?.OnModified(key);
-        _databases.Observer?.OnEvent(Number, EventClass.Expired, "expired"u8, key);
+        Notify(EventClass.Expired, "expired"u8, key);
     }
 
     private void RemoveEntry(int index)

@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Values;
+
 namespace Redis.Server.Engine.Store;
 
 /// <summary>Classes of keyspace notifications; the letters are those of Redis's notify-keyspace-events.</summary>
@@ -45,6 +47,9 @@ internal interface IKeyspaceObserver
     /// <summary>A key was modified, created or deleted (Redis's signalModifiedKey).</summary>
     void OnModified(ReadOnlySpan<byte> key);
 
+    /// <summary>A key or some of its fields were removed because they have expired.</summary>
+    void OnExpired(ReadOnlySpan<byte> key) => OnModified(key);
+
     /// <summary>One database or all databases were flushed.</summary>
     void OnFlushed();
 
@@ -56,6 +61,11 @@ internal interface IKeyspaceObserver
     /// class <see cref="EventClass.Hash"/>.
     /// </summary>
     void OnFieldChanged(ReadOnlySpan<byte> field)
+    {
+    }
+
+    /// <summary>A hash is about to be removed as a whole, because all its fields have expired.</summary>
+    void OnAllFieldsExpiring(HashValue hash)
     {
     }
 

@@ -1,3 +1,5 @@
+using Redis.Server.Engine.Values;
+
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
@@ -12,6 +14,12 @@ internal sealed class KeyspaceObservers(IKeyspaceObserver[] observers) : IKeyspa
     {
         foreach (IKeyspaceObserver observer in observers)
             observer.OnModified(key);
+    }
+
+    public void OnExpired(ReadOnlySpan<byte> key)
+    {
+        foreach (IKeyspaceObserver observer in observers)
+            observer.OnExpired(key);
     }
 
     public void OnFlushed()
@@ -30,6 +38,12 @@ internal sealed class KeyspaceObservers(IKeyspaceObserver[] observers) : IKeyspa
     {
         foreach (IKeyspaceObserver observer in observers)
             observer.OnFieldChanged(field);
+    }
+
+    public void OnAllFieldsExpiring(HashValue hash)
+    {
+        foreach (IKeyspaceObserver observer in observers)
+            observer.OnAllFieldsExpiring(hash);
     }
 
     public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)

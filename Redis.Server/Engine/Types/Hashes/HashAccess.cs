@@ -56,7 +56,9 @@ internal static class HashAccess
             }
         }
 
-        OnFieldsRemoved(context, key, hash, "hexpired"u8);
+        context.Keyspace.ScheduleFieldExpiry(key, hash);
+        context.Keyspace.SignalFieldsExpired(key);
+        RemoveIfEmpty(context, key, hash);
         if (hash.Count == 0)
             hash = null;
         return true;
@@ -87,6 +89,11 @@ internal static class HashAccess
         ReadOnlySpan<byte> eventName)
     {
         OnFieldsChanged(context, key, hash, eventName);
+        RemoveIfEmpty(context, key, hash);
+    }
+
+    private static void RemoveIfEmpty(CommandContext context, ReadOnlySpan<byte> key, HashValue hash)
+    {
         if (hash.Count > 0)
             return;
         context.Keyspace.Remove(key);
