@@ -5,23 +5,48 @@ namespace Redis.Server.Tests.ClientLibraries;
 
 /// <summary>Runs the recipes of docs/changes.md, as they stand there, with redis-py against real processes.</summary>
 [Category("Long")]
-[Category("Nightly")]
 [TestFixture]
 internal sealed class ChangeStreamRecipeTests()
-    : SharedCluster(3, [.. TestCluster.ProductTiming, "--change-stream", "changes"])
+    : SharedCluster(3, ["--change-stream", "changes"])
 {
-    private const string Driver = """
+    // The clients have no timeout and repeat nothing by themselves, so a request that hangs fails its test.
+    private const string Preamble = """
         import random, re, sys, threading, time
+        from redis.backoff import NoBackoff
+        from redis.retry import Retry
         exec("".join(re.findall(r"```python\n(.*?)```", open(sys.argv[1]).read(), re.S)))
-        nodes = [redis.Redis("127.0.0.1", int(port), decode_responses=True, socket_timeout=20) for port in sys.argv[2:]]
+        nodes = [redis.Redis("127.0.0.1", int(port), decode_responses=True, socket_timeout=None,
+                             retry=Retry(NoBackoff(), 0)) for port in sys.argv[2:]]
+        r = nodes[-1]
+        r.config_set("change-stream", "changes", "change-stream-events", "A", "change-stream-keys", "")
+        r.flushall()
 
+        """;
+
+    private const string Consumers = """
+        copy, handled, gaps = Copy(), [], []
+        def follow():
+            copy.update(r)
+        def work():
+            handle_expiries(r, "worker", handled.append, lambda: gaps.append(1))
+        for step in follow, work, work:
+            step()
+
+        """;
+
+    private const string Failover = """
+        # Only the errors of a failover are repeated.
         def call(action):
             for attempt in range(300):
                 try:
                     return action(nodes[attempt % len(nodes)])
-                except redis.RedisError as error:
+                except redis.ConnectionError as error:
                     failure = error
-                    time.sleep(0.1)
+                except redis.ResponseError as error:
+                    if not re.search("TIMEOUT|TRYAGAIN|CLUSTERDOWN|NOTLEADER", f"{error!r}".upper()):
+                        raise
+                    failure = error
+                time.sleep(0.1)
             raise failure
 
         def change(r):
@@ -81,26 +106,73 @@ internal sealed class ChangeStreamRecipeTests()
         print("loads", follow_until(is_current), "equal", copy.values == call(data), "gaps", len(gaps))
         """;
 
-    [Test]
-    public async Task AConsumer_KeepsItsCopy_ThroughAKilledLeaderAndAMinuteOfItsOwnAbsence()
+    private static string Python => File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : "python3";
+
+    [SetUp]
+    public async Task RequireRedisPyAsync()
     {
-        string python = File.Exists("/usr/bin/python3") ? "/usr/bin/python3" : "python3";
         if (InstalledProgram.Find("python3") is null
-            || (await ExternalProcess.RunAsync(python, "-c", "from redis.retry import Retry")).Code != 0)
+            || (await ExternalProcess.RunAsync(Python, "-c", "from redis.retry import Retry")).Code != 0)
         {
             Assert.Ignore("redis-py 4 or newer is not installed.");
         }
+    }
 
-        // The consumer begins at the node that is killed.
+    [Test]
+    public async Task BothRecipes_FollowShortSessions_WithoutHanging() => Assert.That(await RunAsync(Consumers + """
+        for number in range(100):
+            r.set(f"session:{number}", 1, px=random.randrange(1, 30))
+            while number % 2 == 0 and len(handled) <= number:
+                work()
+            follow()
+            while copy.values:
+                follow()
+        while len(handled) < 100:
+            work()
+        print(handled == [f"session:{number}" for number in range(100)])
+        """), Is.EqualTo("True"));
+
+    [TestCase("change-stream", "", ExpectedResult = "follow; work")]
+    [TestCase("change-stream", "other", ExpectedResult = "follow; work")]
+    [TestCase("change-stream-events", "g", ExpectedResult = "follow; work")]
+    [TestCase("change-stream-events", "x", ExpectedResult = "follow")]
+    public Task<string> ARecipe_WhoseEventsAreNotRecorded_Raises(string option, string value) =>
+        RunAsync(Consumers + $"""
+            r.config_set("{option}", "{value}")
+            for step in follow, work:
+                try:
+                    step()
+                except RuntimeError:
+                    print(step.__name__)
+            """);
+
+    [Test]
+    public async Task BothRecipes_NoticeOnce_ThatTheNewestEventsWereDeleted() =>
+        Assert.That(await RunAsync(Consumers + """
+            gaps.clear()
+            r.set("lost", 1)
+            r.xtrim("changes", 0, False)
+            for step in follow, follow, work, work:
+                step()
+            print(copy.values, len(gaps))
+            """), Is.EqualTo("{'lost': '1'} 1"));
+
+    [Test]
+    public async Task TheCopy_HoldsOnlyTheSelectedKeys_AndGetsEachInItsOwnReply() => Assert.That(await RunAsync("""
+        r.config_set("change-stream-keys", "a* b*")
+        r.mset({f"{letter}{number}": 1 for letter in "abc" for number in range(150)})
+        r.config_resetstat()
+        copy = Copy()
+        copy.update(r)
+        print(len(copy.values), r.info("commandstats")["cmdstat_mget"]["calls"])
+        """), Is.EqualTo("300 300"));
+
+    [Test]
+    [Category("Nightly")]
+    public async Task AConsumer_KeepsItsCopy_ThroughAKilledLeaderAndAMinuteOfItsOwnAbsence()
+    {
         TestNode leader = await Cluster.LeaderAsync();
-        IEnumerable<string> ports = Cluster.Nodes.OrderBy(node => node != leader).Select(node => $"{node.Port}");
-        ProcessStartInfo start = new(python, ["-c", Driver, SourceTree.PathOf("docs", "changes.md"), .. ports])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        using ExternalProcess process = ExternalProcess.Start(start);
-        Task<(int Code, string Output)> consumer = process.EndAsync(TimeSpan.FromMinutes(5));
+        Task<string> consumer = RunAsync(Failover);
         await Eventually.TrueAsync("the consumer to follow",
             async () => consumer.IsCompleted || await leader.AskAsync("EXISTS", "following") == ":1");
         leader.Process.Kill();
@@ -108,9 +180,25 @@ internal sealed class ChangeStreamRecipeTests()
         leader.Start();
 
         // The first gap is the reset with which the stream begins, and the second the trimmed event.
-        (int code, string output) = await consumer;
-        Assert.That((code, output.Trim().ReplaceLineEndings("; ")), Is.EqualTo(
-            (0, "loads 1 equal True; expiries True handled True gaps 1; loads 1 equal True gaps 2")));
+        Assert.That(await consumer,
+            Is.EqualTo("loads 1 equal True; expiries True handled True gaps 1; loads 1 equal True gaps 2"));
         await Cluster.AssertAlikeAsync();
+    }
+
+    /// <summary>Returns the lines that a program prints. The first of its nodes is the leader.</summary>
+    private async Task<string> RunAsync(string program)
+    {
+        TestNode leader = await Cluster.LeaderAsync();
+        IEnumerable<string> ports = Cluster.Nodes.OrderBy(node => node != leader).Select(node => $"{node.Port}");
+        string page = SourceTree.PathOf("docs", "changes.md");
+        ProcessStartInfo start = new(Python, ["-c", Preamble + program, page, .. ports])
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        using ExternalProcess process = ExternalProcess.Start(start);
+        (int code, string output) = await process.EndAsync(TimeSpan.FromMinutes(5));
+        Assert.That(code, Is.Zero, output);
+        return output.Trim().ReplaceLineEndings("; ");
     }
 }
