@@ -16,7 +16,10 @@ public interface IRaftCallbacks
     /// <param name="votedFor">Node voted for in the term, or 0.</param>
     void PersistTermAndVote(long term, int votedFor);
 
-    /// <summary>Sends a message without retrying. It may be lost, delayed, duplicated or reordered.</summary>
+    /// <summary>
+    /// Sends a message without retrying. It may be lost, delayed, duplicated or reordered. Its entries or its chunk are
+    /// valid only during the call, so encode or copy them before returning.
+    /// </summary>
     void Send(int to, in VoteRequest message);
 
     /// <inheritdoc cref="Send(int, in VoteRequest)"/>
@@ -45,7 +48,8 @@ public interface IRaftCallbacks
 
     /// <summary>
     /// Delivers the next committed entry, in index order and exactly once per server instance. Entries of every type
-    /// are delivered, so that the state machine's index and time advance even without a payload.
+    /// are delivered, so that the state machine's index and time advance even without a payload. The payload belongs
+    /// to the log, and must not be changed. The host may keep it, unless its own log reuses the memory of payloads.
     /// </summary>
     void Apply(in LogEntry entry);
 
@@ -82,7 +86,7 @@ public interface IRaftCallbacks
 
     /// <summary>
     /// Stores one received chunk; offset 0 begins a new file and drops what was received before. Chunks of one snapshot
-    /// arrive in order and without gaps.
+    /// arrive in order and without gaps. The chunk is the received message's buffer, and is valid only during the call.
     /// </summary>
     void StoreSnapshotChunk(SnapshotId snapshot, long offset, ReadOnlyMemory<byte> chunk);
 

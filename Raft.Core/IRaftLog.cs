@@ -23,7 +23,7 @@ public interface IRaftLog
     /// Returns consecutive entries starting at <paramref name="first"/>, limited to <paramref name="maxCount"/> entries
     /// and <paramref name="maxBytes"/> payload bytes. The result may be shorter than the limits allow. If the log holds
     /// the first entry, that entry is always included, whatever its size. The slice is valid until the log next
-    /// changes.
+    /// changes. If the log then reuses the payloads' memory, a host that applies entries later must copy them.
     /// </summary>
     ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes);
 

@@ -17,7 +17,7 @@ public enum EntryType : byte
     Configuration = 2,
 }
 
-/// <summary>One entry of the log. The payload is referenced, never copied, by Raft.Core.</summary>
+/// <summary>One entry of the log. Raft.Core never copies the payload, so its bytes must never change.</summary>
 /// <param name="Id">Term and index.</param>
 /// <param name="Type">The kind of entry.</param>
 /// <param name="Time">

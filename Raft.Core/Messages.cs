@@ -30,7 +30,8 @@ public readonly record struct VoteReply(long Term, bool IsPreVote, bool Granted,
 /// the leadership for reads (ReadIndex; thesis, section 6.4).
 /// </param>
 /// <param name="Entries">
-/// Consecutive entries. Valid only during the call that carries the message: a transport that queues it copies them.
+/// Consecutive entries. Their array is valid only during the call that carries the message, so a transport that queues
+/// the message must copy it. The receiver's log keeps their payloads, so those bytes must never change.
 /// </param>
 public readonly record struct AppendRequest(
     long Term, int Leader, EntryId Previous, long Committed, long Round, ReadOnlyMemory<LogEntry> Entries)
@@ -97,7 +98,7 @@ public readonly record struct SnapshotId(EntryId Last, long Size, ulong Checksum
 /// <param name="Offset">Byte offset of the chunk in the snapshot.</param>
 /// <param name="Round">As in <see cref="AppendRequest"/>.</param>
 /// <param name="Time">Time of the last entry that the snapshot covers.</param>
-/// <param name="Configuration">The members as of the snapshot, encoded.</param>
+/// <param name="Configuration">The members as of the snapshot, encoded. The receiver does not keep these bytes.</param>
 /// <param name="Chunk">The bytes; valid only during the call that carries the message. Empty: a heartbeat.</param>
 public readonly record struct SnapshotRequest(
     long Term, int Leader, SnapshotId Snapshot, long Offset, long Round, long Time,

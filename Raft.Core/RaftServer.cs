@@ -222,7 +222,7 @@ public sealed class RaftServer
 
     /// <summary>Handles a message from another server.</summary>
     /// <param name="from">The sender's id, as identified by the transport.</param>
-    /// <param name="message">The message. Its buffers need not outlive the call.</param>
+    /// <param name="message">The message.</param>
     /// <exception cref="RaftInvariantException">
     /// The message violates an invariant, for example by revealing a second leader in one term.
     /// </exception>
@@ -241,6 +241,10 @@ public sealed class RaftServer
         FinishInput();
     }
 
+    /// <summary>
+    /// Handles entries from a leader. The log keeps their payloads without copying them, so those bytes must never
+    /// change afterwards. Only the array of the entries may be reused after the call.
+    /// </summary>
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in AppendRequest message)
     {
@@ -259,6 +263,7 @@ public sealed class RaftServer
         FinishInput();
     }
 
+    /// <summary>Handles a chunk of a leader's snapshot. The message's buffers may be reused after the call.</summary>
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in SnapshotRequest message)
     {
@@ -308,7 +313,8 @@ public sealed class RaftServer
     /// Appends a command to the log (Raft paper, section 5.3). Nothing is sent until <see cref="Replicate"/>.
     /// </summary>
     /// <param name="payload">
-    /// The command, at most <see cref="RaftOptions.MaxEntryBytes"/> long. It must not be modified afterwards.
+    /// The command, at most <see cref="RaftOptions.MaxEntryBytes"/> long. The log keeps it without copying it, so it
+    /// must never change afterwards, not even once it is applied.
     /// </param>
     /// <param name="id">The entry's id. It is committed if and only if an entry with this id is applied.</param>
     /// <returns>Whether it was appended, or why not.</returns>
