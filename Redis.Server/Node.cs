@@ -120,9 +120,10 @@ internal sealed class Node : INode
                 .ConfigureAwait(false);
         }
 
-        _frontend.Listener.Start();
+        _frontend.Listener.Open();
         _host.Membership.Start();
-        _frontend.Start();
+        _frontend.Start(); // modules open their own ports
+        _frontend.Listener.StartAccepting();
     }
 
     public async Task StopAsync()

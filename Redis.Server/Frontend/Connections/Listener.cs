@@ -43,9 +43,9 @@ internal sealed class Listener : IDisposable
         }
     }
 
-    /// <summary>Starts listening.</summary>
+    /// <summary>Opens all ports. Their connections wait until <see cref="StartAccepting()"/>.</summary>
     /// <exception cref="SocketException">An address cannot be bound, or none is configured.</exception>
-    public void Start()
+    public void Open()
     {
         foreach ((string address, int port, bool withTls) in Configured)
         {
@@ -63,6 +63,9 @@ internal sealed class Listener : IDisposable
                 $"Configured to not listen anywhere: {ports}, bind '{string.Join(' ', _options.Bind)}'");
         }
     }
+
+    /// <summary>Logs that the node is ready. Programs wait for that line, so every port must be open by now.</summary>
+    public void StartAccepting() => StartAccepting([.. _bound]);
 
     public void Dispose()
     {
@@ -111,6 +114,10 @@ internal sealed class Listener : IDisposable
 
             return changed[0].Name == "bind" ? "Failed to bind to specified addresses."
                 : "Unable to listen on this port. Check server logs.";
+        }
+        finally
+        {
+            StartAccepting([.. _bound.Except(kept)]);
         }
     }
 
@@ -164,7 +171,7 @@ internal sealed class Listener : IDisposable
         }
 
         Socket? socket = new BindAddress(address).Listen(port, _options.TcpBacklog, _logger);
-        StartAccepting(new BoundAddress(address, port, withTls, socket));
+        _bound.Add(new BoundAddress(address, port, withTls, socket));
     }
 
     private void BindUnixSocket(string path)
@@ -186,19 +193,27 @@ internal sealed class Listener : IDisposable
             throw new SocketException(code, $"Could not listen on the unixsocket {path}: {exception.Message}");
         }
 
-        StartAccepting(new BoundAddress(path, 0, false, socket));
+        _bound.Add(new BoundAddress(path, 0, false, socket));
     }
 
-    private void StartAccepting(BoundAddress bound)
+    private void StartAccepting(BoundAddress[] addresses)
     {
-        _bound.Add(bound);
-        if (bound.Socket is Socket socket)
+        // All are logged first, because the first client may already close a socket with CONFIG SET.
+        foreach (BoundAddress bound in addresses)
         {
             string tls = bound.WithTls ? ", TLS" : "";
-            _logger.LogInformation("Ready to accept connections on {Address}{Tls}", socket.LocalEndPoint, tls);
-            _ = AcceptLoop.RunAsync(socket.AcceptAsync,
-                bound.WithTls ? client => _ = _acceptor.AcceptTlsAsync(client) : _acceptor.AcceptPlain,
-                _logger);
+            if (bound.Socket is Socket socket)
+                _logger.LogInformation("Ready to accept connections on {Address}{Tls}", socket.LocalEndPoint, tls);
+        }
+
+        foreach (BoundAddress bound in addresses)
+        {
+            if (bound.Socket is Socket socket)
+            {
+                _ = AcceptLoop.RunAsync(socket.AcceptAsync,
+                    bound.WithTls ? client => _ = _acceptor.AcceptTlsAsync(client) : _acceptor.AcceptPlain,
+                    _logger);
+            }
         }
     }
 

@@ -80,9 +80,19 @@ internal sealed class StartTests
             using (node)
             {
                 Assert.That(await node.Process.ExitAsync(), Is.EqualTo(ExitCode.CannotListen), node.Output);
-                Assert.That(node.Output, Does.Contain(reason));
+                Assert.That(node.Output, Does.Contain(reason).And.Not.Contain("Ready to accept"));
             }
         }
+    }
+
+    [Test]
+    public async Task Readiness_IsLogged_OnlyWhenTheLastPortListens()
+    {
+        using TestNode node = new(_directory, "--metrics-port", TestNode.SecondPortPlaceholder);
+        node.Start();
+        await node.PrintedAsync("Ready to accept connections");
+
+        Assert.That(node.Output.Split("Ready to accept connections")[0], Does.Contain("Metrics at http://"));
     }
 
     /// <summary>The same command run twice, also with .NET's file locking disabled.</summary>
