@@ -7,6 +7,9 @@ namespace Redis.Server.Tests.Cluster.Membership;
 /// <summary>RedisRaft's commands as its users and their scripts know them: arity, error texts, replies.</summary>
 internal sealed class RaftCommandTests : FreshSimulation
 {
+    private const string UnknownRole =
+        "ERR the only role that may follow the address is LEARNER. Without a role, the node becomes a voter";
+
     [TestCase("RAFT.CLUSTER", "ERR wrong number of arguments for 'raft.cluster' command")]
     [TestCase("RAFT.CLUSTER INIT", "ERR Already cluster member")]
     [TestCase("RAFT.CLUSTER JOIN 127.0.0.1:1", "ERR Already cluster member")]
@@ -19,6 +22,9 @@ internal sealed class RaftCommandTests : FreshSimulation
     [TestCase("RAFT.NODE ADD -1 127.0.0.1:1", "ERR invalid node id")]
     [TestCase("RAFT.NODE ADD 9 nowhere", "ERR invalid node address")]
     [TestCase("RAFT.NODE ADD 2 127.0.0.1:1", "ERR node id has already been used in this cluster")]
+    [TestCase("RAFT.NODE ADD 9 127.0.0.1:1 VOTER", UnknownRole)]
+    [TestCase("RAFT.NODE ADD 9 127.0.0.1:1 WITNESS", UnknownRole)]
+    [TestCase("RAFT.NODE ADD 9 127.0.0.1:1 AS LEARNER", UnknownRole)]
     [TestCase("RAFT.NODE REMOVE", "ERR wrong number of arguments for 'raft.node' command")]
     [TestCase("RAFT.NODE REMOVE x", "ERR invalid node id")]
     [TestCase("RAFT.NODE REMOVE 0", "ERR invalid node id")]

@@ -121,12 +121,21 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
                 : Submit(membership, client, new(MembershipChange.Register, id, address) { Role = MemberRole.Learner });
         }
 
+        if (!IsInstance(args[4]))
+        {
+            return reply.Fail(
+                "ERR the only role that may follow the address is LEARNER. Without a role, the node becomes a voter"u8);
+        }
+
         return Submit(membership, client, new(MembershipChange.Join, id, address)
         {
             Instance = Encoding.Latin1.GetString(args[4]),
             ClusterName = args.Count > 5 ? Encoding.Latin1.GetString(args[5]) : "",
         });
     }
+
+    /// <summary>An instance has 32 hexadecimal digits, and is thus far longer than any role.</summary>
+    private static bool IsInstance(ReadOnlySpan<byte> word) => word.Length == 32;
 
     /// <summary>ROLE id VOTER | LEARNER.</summary>
     private LocalResult Role(ClientConnection client, CommandArgs args, RespWriter reply)
