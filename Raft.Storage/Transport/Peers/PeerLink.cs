@@ -166,6 +166,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
         {
             _stop.Token.ThrowIfCancellationRequested(); // Dispose may have cancelled the previous attempt instead
             _reconnect.Address = NextAddress();
+            _reconnect.IsSearching = !_addresses.Contains(Address);
             _isReconnectRequested = false;
             _tracing.Write(RaftTrace.Connection, $"connecting to node {NodeId} at {Address}");
             PeerConnection connection = await _host.ConnectAsync(

@@ -22,6 +22,12 @@ internal sealed class ReconnectLoop(int nodeId, ILogger logger)
         set => _address = value;
     }
 
+    /// <summary>
+    /// Whether the current attempt only searches for the peer, at an address where it is not expected. Such a failure
+    /// says nothing about the peer, and is not reported.
+    /// </summary>
+    public bool IsSearching { get; set; }
+
     /// <param name="runConnection">Connects, and completes when that connection has ended.</param>
     /// <param name="delay">The delay before the next attempt.</param>
     /// <param name="onRemoved">Called if the peer reports that this node has been removed.</param>
@@ -43,7 +49,7 @@ internal sealed class ReconnectLoop(int nodeId, ILogger logger)
             catch (Exception exception)
             {
                 // Retry after any exception: if the loop ended, this peer would stay unreachable until a restart.
-                if (!stop.IsCancellationRequested)
+                if (!stop.IsCancellationRequested && !IsSearching)
                     LogOnce(exception);
             }
 
@@ -54,6 +60,7 @@ internal sealed class ReconnectLoop(int nodeId, ILogger logger)
     /// <summary>Each failure reason is logged once per outage. A successful connection ends the outage.</summary>
     public void OnConnected()
     {
+        IsSearching = false;
         _lastFailure = "";
         _loggedFailures.Clear();
     }

@@ -8,6 +8,22 @@ namespace Redis.Server.Tests.Cluster.Membership;
 internal sealed class MembershipTests : FreshSimulation
 {
     [Test]
+    public void LookingForAStoppedMember_AtTheOthersAddresses_CausesNoWarningAboutThem()
+    {
+        // The seeds are IP addresses and the members have names, so each seed seems to be a further address.
+        Cluster = SimulatedCluster.Start(new ClusterSettings { UsesNames = true });
+        string seeds = string.Join(',', Cluster.Nodes.Select(SimulatedTools.AddressOf));
+        Cluster[2].Arguments = ["--raft.bootstrap", seeds];
+        Cluster[2].Restart();
+        Cluster.Converge();
+        Cluster[3].Crash();
+        Cluster.RunFor(10_000);
+
+        Assert.That(Cluster.Nodes.SelectMany(node => node.Warnings), Has.None.Match(@"this node is \d, not"));
+        Assert.That(Cluster[2].Warnings, Has.Some.Contains($"No connection to node 3 at {Cluster[3].Address}"));
+    }
+
+    [Test]
     public void Add_GivesAnIdAndTheClusterId()
     {
         SimulatedNode leader = Cluster.Leader;

@@ -27,6 +27,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClusterMembership membership,
     UserDirectory users, Authenticator logins, CommandMeter meter, ModuleHooks hooks, ILogger logger)
 {
+    private string WrongNodePrefix => $"this node is {group.Self.NodeId}, not ";
+
     /// <summary>
     /// Logs a connection in if its first request is a valid login of a node. Otherwise does nothing and returns false.
     /// </summary>
@@ -97,6 +99,13 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
             : null;
         return handshake is not null;
     }
+
+    /// <summary>
+    /// Whether a refusal shows no mistake. A node that has not started refuses only temporarily. And a member looks for
+    /// a missing one at every address that it knows; if it expected that one here, it warns itself.
+    /// </summary>
+    public bool IsRoutine(string refusal) =>
+        !group.IsStarted || refusal.StartsWith(WrongNodePrefix, StringComparison.Ordinal);
 
     /// <summary>
     /// Receives frames until the connection ends. Closes the connection if the peer's ACL user loses the permission for
@@ -212,7 +221,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
         // A node of another shard group sends OtherGroup in place of node ids.
         if (to != group.Self.NodeId && from != PeerHandshake.OtherGroup)
-            return $"this node is {group.Self.NodeId}, not {to}";
+            return $"{WrongNodePrefix}{to}";
 
         if (args.Count > 6 && !args.Is(6, "proxy"u8) && !args.Is(6, "lane"u8))
             return $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes";

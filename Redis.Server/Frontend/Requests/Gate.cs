@@ -505,8 +505,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
         else
         {
-            // A node that has not started refuses only temporarily, which is not worth logging.
-            if (node.Group.IsStarted)
+            if (!node.Peers.IsRoutine(refusal))
             {
                 node.Logins.Refusals.LogHandshake(client.Session.Address, refusal, node: AclText.Decode(args[5]));
             }
