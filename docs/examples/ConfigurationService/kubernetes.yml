@@ -49,8 +49,8 @@ spec:
     metadata:
       labels: {app: settings}
     spec:
-      # The host gives its services 30 s, in which the node hands over its leadership and finishes its calls.
-      terminationGracePeriodSeconds: 40
+      # After preStop, the host gives its services 30 s, in which the node hands over and finishes its calls.
+      terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
         runAsUser: 1654 # the user "app" of Microsoft's images
@@ -87,6 +87,11 @@ spec:
           ports:
             - {name: http, containerPort: 8080}
             - {name: raft, containerPort: 7001}
+          # The service sends requests to a deleted pod for a moment longer, so the pod must not close its port at once.
+          # This needs Kubernetes 1.30. Before that, use exec: {command: [sleep, "5"]}.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 5}
           # The web server starts after the node has loaded its snapshot, which may take up to five minutes here.
           startupProbe:
             httpGet: {path: /live, port: http}

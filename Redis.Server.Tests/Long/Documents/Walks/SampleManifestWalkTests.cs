@@ -26,6 +26,7 @@ internal sealed class SampleManifestWalkTests
             machines.Root, await File.ReadAllTextAsync(Path.Combine(Sample, "kubernetes.yml")));
         SampleStatefulSet set = new(machines, objects);
         AssertAllSelectThePods(objects, set);
+        AssertAPodPausesBeforeItStops(set.Spec["template"]!["spec"]!);
         string first = await BuildAsync(machines.Root, version: 1);
         string second = await BuildAsync(machines.Root, version: 2);
         List<string> keys = [];
@@ -92,6 +93,13 @@ internal sealed class SampleManifestWalkTests
             Is.EquivalentTo(new[] { "Service", "Service", "PodDisruptionBudget", "StatefulSet" }));
         Assert.That(objects.Select(one => one["spec"]!["selector"]!).Select(one => $"{one["matchLabels"] ?? one}"),
             Is.All.EqualTo($"{set.Spec["template"]!["metadata"]!["labels"]}"));
+    }
+
+    /// <summary>The pause must leave the host its 30 seconds to stop.</summary>
+    private static void AssertAPodPausesBeforeItStops(JsonNode pod)
+    {
+        int pause = (int)pod["containers"]![0]!["lifecycle"]!["preStop"]!["sleep"]!["seconds"]!;
+        Assert.That(pause, Is.InRange(1, (int)pod["terminationGracePeriodSeconds"]! - 30));
     }
 
     /// <summary>Builds the sample with a version in its code, on the libraries under test.</summary>
