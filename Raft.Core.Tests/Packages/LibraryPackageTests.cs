@@ -1,4 +1,6 @@
+using System.IO.Compression;
 using System.Text.Json;
+using System.Xml.Linq;
 using Embedding;
 using NUnit.Framework;
 
@@ -55,6 +57,34 @@ public sealed class LibraryPackageTests
         Assert.That(
             () => HostedProcesses.CheckElection(command, TestCluster.FreeAddresses(3), _cli["job"]), Throws.Nothing);
     }
+
+    /// <summary>NuGet takes a package with an asset for any framework as compatible with all of them.</summary>
+    [TestCase("Raft.Core")]
+    [TestCase("Raft.Storage")]
+    public void APackage_HasAssetsOnlyForItsFramework(string name)
+    {
+        using ZipArchive package = OpenPackage(name);
+        IEnumerable<string> assets = package.Entries.Select(entry => entry.FullName)
+            .Where(path => path.Split('/')[0] is "lib" or "build" or "buildTransitive" or "contentFiles");
+
+        Assert.That(assets, Is.Not.Empty.And.All.Contains("/net10.0/"));
+    }
+
+    /// <summary>A project that references an earlier patch than a package demands fails with NU1605.</summary>
+    [Test]
+    public void TheDependencies_NeedNoPatchRelease()
+    {
+        using ZipArchive package = OpenPackage("Raft.Storage");
+        using Stream manifest = package.GetEntry("Raft.Storage.nuspec")!.Open();
+        IEnumerable<string> versions = XDocument.Load(manifest).Descendants()
+            .Where(element => element.Name.LocalName == "dependency" && element.Attribute("id")!.Value != "Raft.Core")
+            .Select(element => element.Attribute("version")!.Value);
+
+        Assert.That(versions, Is.Not.Empty.And.All.EqualTo("10.0.0"));
+    }
+
+    private ZipArchive OpenPackage(string name) =>
+        ZipFile.OpenRead(Directory.GetFiles(_cli["packages"], $"{name}.*.nupkg").Single());
 
     /// <summary>Copies the third-party packages that this project's build restored, to serve as a feed.</summary>
     private static void CopyDependencies(string feed)
