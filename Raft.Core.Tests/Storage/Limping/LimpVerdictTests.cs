@@ -47,8 +47,15 @@ internal sealed class LimpVerdictTests
     [TestCase("ok      | slow:1             | slow:1 | ok", false)]
     [TestCase("ok      | slow:1             | slow:1 | ok     | ok", false)]
     [TestCase("ok      | ok                 | slow:1 | slow:1 | slow:1", true)]
+    [TestCase("ok      | ok                 | slow:1 | slow:1 incoming | slow:1 incoming", false)]
     public void TheLeader_IsReplaced_IfAMajorityWithASuccessorWantsThat(string reports, bool expected) =>
         Assert.That(LimpVerdict.Of(EvidenceOf(reports)).ShouldReplaceLeader, Is.EqualTo(expected));
+
+    [TestCase("ok              | slow:1 | slow:1", LimpCause.Processor)]
+    [TestCase("delayed         | slow:1 | slow:1", LimpCause.Network)]
+    [TestCase("delayed starved | slow:1 | slow:1", LimpCause.Processor)]
+    public void TheLeadersCause_IsTheNetwork_OnlyOnClearSigns(string reports, LimpCause expected) =>
+        Assert.That(LimpVerdict.Of(EvidenceOf(reports)).LeadersCause, Is.EqualTo(expected));
 
     [TestCase("ok | slow:1 | slow:1", true)]
     [TestCase("ok | slow:1 | slow:1 witness", false)]
@@ -86,19 +93,18 @@ internal sealed class LimpVerdictTests
 
     private static Evidence EvidenceOf(string reports)
     {
-        List<MemberEvidence> members = [.. reports.Split('|')
-            .Select((report, index) => Parse(index + 1, report))
-            .OrderByDescending(member => member.Id == 2)];
+        (Member Member, MemberEvidence Evidence)[] nodes =
+            [.. reports.Split('|').Select((report, index) => Parse(index + 1, report))];
         return new Evidence
         {
-            Members = members,
-            MajoritySize = (members.Count(member => member.IsVoter) / 2) + 1,
+            Members = [.. nodes.Select(node => node.Evidence).OrderByDescending(member => member.Id == 2)],
+            Configuration = nodes.Aggregate(ClusterConfiguration.Empty, (members, node) => members.With(node.Member)),
             Leader = 1,
         };
     }
 
     /// <summary>A finding is followed by the node that it is about. Times are milliseconds.</summary>
-    private static MemberEvidence Parse(int id, string text)
+    private static (Member Member, MemberEvidence Evidence) Parse(int id, string text)
     {
         string[] words = text.Split(' ');
         EchoReport report = new() { Term = Has("earlier-term") ? Term - 1 : Term, Wait = Time("wait") };
@@ -106,19 +112,22 @@ internal sealed class LimpVerdictTests
         report.Set(EchoFlags.CanLead, !Has("cannot-lead"));
         report.Set(EchoFlags.IsStarved, Has("starved"));
         report.Set(EchoFlags.IsUnready, Has("unready"));
+        report.Set(EchoFlags.SeesNetworkDelay, Has("delayed"));
         AddFinding("silent", Finding.Unanswered);
         AddFinding("late", Finding.OftenLate);
         AddFinding("slow", Finding.Slow);
         Member member = new(id, IsVoter: !Has("learner"), $"node{id}")
         {
             Role = Has("witness") ? MemberRole.Witness : MemberRole.Voter,
+            Vote = Has("incoming") ? MemberVote.Incoming : MemberVote.Always,
         };
-        return new MemberEvidence(id, member, report)
+        MemberEvidence evidence = new(id, report)
         {
             ReportAge = Time("age"),
             UsualRoundTrip = Time("distance"),
             UnansweredWhileRunning = Number("unanswered"),
         };
+        return (member, evidence);
 
         bool Has(string word) => words.Contains(word);
 

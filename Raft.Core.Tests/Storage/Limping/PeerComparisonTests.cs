@@ -104,7 +104,7 @@ internal sealed class PeerComparisonTests
     [Test]
     public void AReply_KeepsItsFields_AndATruncatedOneIsRefused()
     {
-        EchoReport sent = new() { Term = 2, Committed = 3, Wait = _now, WorkLimit = 2 * _now, Load = 4, Doublings = 5 };
+        EchoReport sent = new() { Term = 2, Committed = 3, Wait = _now, WorkLimit = 2 * _now, Load = 4 };
         (sent.Flags, sent.Findings[7]) = (EchoFlags.CanLead, Finding.Slow);
         Frame frame = new();
         EchoCodec.Write(frame, PeerFrame.EchoReply, new Echo(_now, IsPadded: true, 3 * _now), sent);

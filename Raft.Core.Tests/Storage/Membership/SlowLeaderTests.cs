@@ -61,6 +61,40 @@ internal sealed class SlowLeaderTests : IDisposable
         }
     }
 
+    [TestCase("pauses 75 25")]
+    [TestCase("pauses 50 50", Category = Long)]
+    [TestCase("pauses 95 5", Category = Long)]
+    [TestCase("pauses 600 1400", Category = Long)]
+    public void AStarvedLeader_StaysUntilItsWorkHasEnded(string fault)
+    {
+        Start();
+        _load.PerSecond = 1;
+        using CancellationTokenSource stop = new();
+        Task work = BeginWork(TimeSpan.FromSeconds(25), stop);
+        _cluster.Limp(_cluster[1], fault);
+        _cluster.RunUntil(() => work.IsCompleted, TimeSpan.FromSeconds(30));
+        Assert.That((work.Status, Elections), Is.EqualTo((TaskStatus.RanToCompletion, 0)));
+
+        _cluster.RunUntil(() => !_cluster[1].IsLeader, TimeSpan.FromSeconds(10));
+    }
+
+    [TestCase("delay 30")]
+    [TestCase("loss 10")]
+    [TestCase("pauses 75 25", "delay 300")]
+    [Category(Long)]
+    public void ABadNetwork_ReplacesTheLeader_AlthoughItHasWork(params string[] faults)
+    {
+        Start();
+        using CancellationTokenSource stop = new();
+        Task work = BeginWork(TimeSpan.FromHours(1), stop);
+        foreach (string fault in faults)
+            _cluster.Limp(_cluster[1], fault);
+
+        _cluster.RunUntil(() => !_cluster[1].IsLeader, TimeSpan.FromSeconds(15));
+
+        Assert.That(work.IsCanceled);
+    }
+
     [Test]
     public void WithTheOptionOff_ItStaysAndTheHealthCheckNamesIt()
     {
@@ -134,6 +168,9 @@ internal sealed class SlowLeaderTests : IDisposable
         Assert.That(_cluster.Leader.Id, Is.EqualTo(1));
         _firstTerm = _cluster[1].Node.Member.State.Term;
     }
+
+    private Task BeginWork(TimeSpan duration, CancellationTokenSource stop) => _cluster[1].Begin(
+        node => node.Member.Leadership.Work.RunAsync(() => Platform.Delay(duration, stop.Token), stop));
 
     private async Task CallAsync(RaftNode<byte[]> node, bool isWrite, Action<bool> done)
     {

@@ -62,7 +62,8 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// Whether a leader is replaced when a majority has found it clearly slower than the other voters for several
-    /// seconds. Use the same value on all nodes. Default: true.
+    /// seconds. While leader work runs, only a slow network counts, and not a busy or throttled process. Use the same
+    /// value on all nodes. Default: true.
     /// </summary>
     public bool ReplaceSlowLeader { get; init; } = true;
 

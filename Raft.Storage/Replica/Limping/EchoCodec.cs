@@ -20,6 +20,9 @@ internal static class EchoCodec
     private const int EmptyReportSize = (4 * sizeof(long)) + (3 * sizeof(byte)) + sizeof(int);
     private const int FindingSize = sizeof(int) + sizeof(byte);
 
+    // A follower of release 0.8.0 takes its back-off from this byte. EchoFlags.ReplacesLeader restrains it instead.
+    private const byte NoBackOff = 0;
+
     // This keeps sums of received times from overflowing.
     private const long MaxTicks = long.MaxValue / 16;
 
@@ -44,7 +47,7 @@ internal static class EchoCodec
         report.Wait = ReadTime(ref reader);
         report.WorkLimit = ReadTime(ref reader);
         report.Load = reader.Byte();
-        report.Doublings = reader.Byte();
+        _ = reader.Byte(); // see NoBackOff
         report.Flags = (EchoFlags)reader.Byte();
         report.Findings.Clear();
         for (int left = reader.Count(FindingSize); left > 0; left--)
@@ -68,7 +71,7 @@ internal static class EchoCodec
             .Put(report.Wait.Ticks)
             .Put(report.WorkLimit.Ticks)
             .Put(report.Load)
-            .Put(report.Doublings)
+            .Put(NoBackOff)
             .Put((byte)report.Flags)
             .Put(report.Findings.Count);
         foreach ((int node, Finding finding) in report.Findings)

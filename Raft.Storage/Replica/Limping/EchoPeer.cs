@@ -32,6 +32,9 @@ internal sealed class EchoPeer(Member member)
 
     public PeerDistance Distance { get; } = new();
 
+    /// <summary>The most by which a recent round trip has exceeded what the distance explains.</summary>
+    public RecentMaximum LongestDelay { get; } = new(Thresholds.DelayMemory);
+
     public CatchUpTracker CatchUp { get; } = new();
 
     public LateEchoes Late { get; } = new();
@@ -93,15 +96,18 @@ internal sealed class EchoPeer(Member member)
     }
 
     /// <param name="slot">The echo's slot; null if the echo has timed out.</param>
-    /// <param name="roundTrip">The time since the echo.</param>
-    /// <param name="isPadded">Whether the reply was padded.</param>
-    public void OnReply(int? slot, TimeSpan roundTrip, bool isPadded)
+    /// <param name="echo">The echo that the peer has answered.</param>
+    /// <param name="now">The time.</param>
+    public void OnReply(int? slot, Echo echo, TimeSpan now)
     {
+        TimeSpan roundTrip = now - echo.SentAt;
         _unansweredEchoes = 0;
         UnansweredWhileRunning = 0;
         Distance.Add(roundTrip);
-        if (isPadded)
+        if (echo.IsPadded)
             PaddingTime = roundTrip - Distance.UsualRoundTrip;
+        else
+            LongestDelay.Add(roundTrip - (Thresholds.DistanceFactor * Distance.UsualRoundTrip), now);
 
         if (slot is { } index && OwesReply(index))
             _samples[index] = _samples[index] with { RoundTrip = roundTrip, BytesAtReply = ReceivedBytes };

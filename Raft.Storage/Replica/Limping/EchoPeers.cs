@@ -13,7 +13,7 @@ internal sealed class EchoPeers
     public bool CanBeCompared => _voters >= 3;
 
     /// <summary>How many voters are a majority.</summary>
-    public int MajoritySize => (_voters / 2) + 1;
+    public int MajoritySize => Majority.Of(_voters);
 
     /// <summary>
     /// By how many voters a peer must be outdone to count as worse: as many as form a majority with this member.

@@ -28,7 +28,7 @@ internal enum EchoFlags : byte
     /// <summary>It suspects a member, which only a majority can confirm.</summary>
     Suspects = 2,
 
-    /// <summary>It takes part in the replacement of a slow leader.</summary>
+    /// <summary>It agrees to replacing the present leader if that is slow. The leader itself must agree too.</summary>
     ReplacesLeader = 4,
 
     /// <summary>It has a vote, sound data and disk space.</summary>
@@ -42,6 +42,11 @@ internal enum EchoFlags : byte
 
     /// <summary>It leads, and its answers may queue behind what it sends to a member that is catching up.</summary>
     SendsCatchUp = 64,
+
+    /// <summary>
+    /// Its own echoes take longer than the pauses of its process explain. Release 0.8.0 neither sets nor reads this.
+    /// </summary>
+    SeesNetworkDelay = 128,
 }
 
 /// <summary>What a member says about itself and the others, in each echo and in each reply to one.</summary>
@@ -60,9 +65,6 @@ internal sealed class EchoReport
 
     /// <summary>The use of the processor by its process, in percent of one core, and at most 100.</summary>
     public byte Load { get; set; }
-
-    /// <inheritdoc cref="LeaderReplacement.Doublings"/>
-    public byte Doublings { get; set; }
 
     public EchoFlags Flags { get; set; }
 

@@ -91,7 +91,7 @@ internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
     {
         timer.OnFired();
         if (_runningTimer is { } fired)
-            processor.OnTimer(fired.Interval, elapsed: now - fired.SetAt);
+            processor.OnTimer(fired.Interval, elapsed: now - fired.SetAt, now);
 
         _runningTimer = null;
     }

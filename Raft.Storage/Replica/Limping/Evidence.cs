@@ -4,9 +4,8 @@ namespace Raft.Storage.Limping;
 
 /// <summary>What this member knows about one member, which may be itself.</summary>
 /// <param name="Id">The member's id.</param>
-/// <param name="Member">Its entry in the configuration; null if it has none.</param>
 /// <param name="Report">Its latest report.</param>
-internal readonly record struct MemberEvidence(int Id, Member? Member, EchoReport Report)
+internal readonly record struct MemberEvidence(int Id, EchoReport Report)
 {
     public TimeSpan ReportAge { get; init; }
 
@@ -16,16 +15,7 @@ internal readonly record struct MemberEvidence(int Id, Member? Member, EchoRepor
     /// <inheritdoc cref="EchoPeer.UnansweredWhileRunning"/>
     public long UnansweredWhileRunning { get; init; }
 
-    public bool IsVoter => Member is { IsVoter: true };
-
-    public bool IsWitness => Member is { Role: MemberRole.Witness };
-
-    public bool HasCurrentReport => ReportAge < Thresholds.MaxReportAge;
-
-    /// <summary>Whether its findings count towards a majority.</summary>
-    public bool Counts => IsVoter && HasCurrentReport;
-
-    public static MemberEvidence Of(EchoPeer peer, TimeSpan now) => new(peer.Id, peer.Member, peer.Report)
+    public static MemberEvidence Of(EchoPeer peer, TimeSpan now) => new(peer.Id, peer.Report)
     {
         ReportAge = now - peer.ReportedAt,
         UsualRoundTrip = peer.Distance.UsualRoundTrip,
@@ -39,14 +29,10 @@ internal readonly record struct Evidence
     /// <summary>This member, followed by its peers.</summary>
     public required List<MemberEvidence> Members { get; init; }
 
-    /// <summary>How many voters are a majority.</summary>
-    public required int MajoritySize { get; init; }
+    public required ClusterConfiguration Configuration { get; init; }
 
     /// <summary>The id of the latest known leader, or 0.</summary>
     public required int Leader { get; init; }
-
-    /// <summary>The id of the former leader that was replaced for being slow, or 0.</summary>
-    public int DeposedLeader { get; init; }
 
     /// <summary>Whether the followers have begun to elect a successor without the leader's help.</summary>
     public bool IsElectionForced { get; init; }
@@ -58,6 +44,10 @@ internal readonly record struct Evidence
     public int OldestProposalBytes { get; init; }
 
     public MemberEvidence Self => Members[0];
+
+    /// <summary>A member's report; null if it is too old to count.</summary>
+    public EchoReport? CurrentReportOf(int id) =>
+        Find(id) is { } member && member.ReportAge < Thresholds.MaxReportAge ? member.Report : null;
 
     public MemberEvidence? Find(int id)
     {

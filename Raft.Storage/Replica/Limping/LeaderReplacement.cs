@@ -1,130 +1,149 @@
+using Microsoft.Extensions.Logging;
+
 namespace Raft.Storage.Limping;
 
-/// <summary>How far the replacement of a slow leader has come.</summary>
-internal enum ReplacementStage
-{
-    /// <summary>The leader stays.</summary>
-    None,
-
-    /// <summary>The leader is to hand over.</summary>
-    HandOver,
-
-    /// <summary>It has not, so the followers ignore it, and elect another as if it had died.</summary>
-    Election,
-}
-
 /// <summary>
-/// Decides when a leader that a majority finds slow is replaced. Every member runs this on the same reports, so all
-/// reach each stage at about the same time. This class has no clock and sends nothing.
+/// Times the attempts to replace a slow leader. Every member runs this on the same reports, so all reach each stage at
+/// about the same time. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// The leader first gets time to hand over, which costs clients the least and lets its leader work end. But its request
-/// to campaign can be stuck behind a backlog for many seconds, so the followers then act without it.
+/// In an attempt, the leader first gets time to hand over, which costs clients the least and lets its leader work end.
+/// But its request to campaign can be stuck behind a backlog for many seconds. So the followers then force an election:
+/// they ignore the leader, as if it had died.
 /// </remarks>
-internal sealed class LeaderReplacement
+internal sealed class LeaderReplacement(ILogger logger)
 {
-    /// <summary>How long the followers wait for the hand-over, once the leader's work may have ended.</summary>
-    public static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
+    private const int ElectionTimeoutsPerAttempt = 3;
 
-    // The longest wait is about 85 minutes.
+    // The delay doubles with each attempt that the same leader survives, up to about 85 minutes.
     private const int MaxDoublings = 10;
 
-    // A verdict this recent is the reason for a change of leader.
-    private static readonly TimeSpan ElectionTime = TimeSpan.FromSeconds(10);
+    // How long the followers wait for the hand-over, once the leader's work may have ended.
+    private static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
 
-    // A former leader's backlog has drained after this time. If it still limps, the fault was its own.
-    private static readonly TimeSpan ProofTime = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan ResetTime = TimeSpan.FromMinutes(10);
+    // These count from the last verdict against the leader.
+    private static readonly TimeSpan ForcedElectionMemory = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan AttemptMemory = TimeSpan.FromMinutes(10);
 
-    private long _term;
-    private TimeSpan _ledSince;
+    private readonly ReplacementCooldown _processorCooldown = new(LimpCause.Processor, logger);
+    private readonly ReplacementCooldown _networkCooldown = new(LimpCause.Network, logger);
+    private long _leadersTerm;
+    private TimeSpan _leadsSince;
     private TimeSpan? _slowSince;
-    private TimeSpan? _lastSlowAt; // in this term
-    private (TimeSpan Election, TimeSpan End) _attempt;
-    private int _failedAttempts;
+    private TimeSpan _lastSlowAt;
+    private Attempt? _attempt;
+    private int _doublings;
 
     /// <summary>The latest known leader. It is kept during an election.</summary>
     public int Leader { get; private set; }
 
-    /// <summary>The leader that <see cref="Leader"/> has replaced for being slow; otherwise 0.</summary>
-    public int Deposed { get; private set; }
+    /// <summary>Whether an attempt is running.</summary>
+    public bool IsUnderWay => _attempt is not null;
+
+    /// <summary>Whether an attempt is running or awaited, so that the measuring must go on.</summary>
+    public bool IsPending => IsUnderWay || _slowSince is not null;
 
     /// <summary>
-    /// How many changes of leader in a row are not known to have helped. Each doubles the time for which the next
-    /// leader must be slow. Followers adopt the leader's number, so a restart does not lose it.
+    /// Whether the followers have begun to elect a successor. This outlasts the attempt, because a slow leader may
+    /// learn of the outcome only much later.
     /// </summary>
-    public int Doublings { get; set => field = Math.Min(value, MaxDoublings); }
-
-    public ReplacementStage Stage { get; private set; }
-
-    /// <summary>Whether the followers have begun to elect a successor for <see cref="Leader"/>.</summary>
     public bool IsElectionForced { get; private set; }
 
-    /// <summary>Whether a verdict stands, so that the measuring must go on.</summary>
-    public bool IsPending => _slowSince is not null || Stage != ReplacementStage.None;
+    /// <summary>Whether the leader stays even if it is slow (<see cref="ReplacementCooldown"/>).</summary>
+    public bool IsInCooldown { get; private set; }
 
-    public bool IsUnderWay => Stage != ReplacementStage.None;
+    /// <summary>Whether a node is the leader, and is being treated as dead.</summary>
+    public bool Ignores(int node) => node == Leader && _attempt is { IgnoresLeader: true };
 
-    public bool Ignores(int node) => Stage == ReplacementStage.Election && node == Leader;
-
+    /// <summary>Records Raft's term and its leader, which is 0 during an election.</summary>
     public void OnStateChanged(long term, int leader, TimeSpan now)
     {
-        if (term != _term)
-            (Stage, _slowSince) = (ReplacementStage.None, null);
-
-        if (term == _term || leader == 0)
+        if (term == _leadersTerm)
             return;
 
-        bool wasSlow = now - _lastSlowAt < ElectionTime;
-        (Deposed, Doublings) = wasSlow ? (Leader, Doublings + 1) : (0, 0);
-        _term = term;
+        EndAttempt();
+        if (leader == 0)
+            return;
+
+        if (leader != Leader)
+            _doublings = 0;
+
         Leader = leader;
-        _ledSince = now;
-        _lastSlowAt = null;
-        _failedAttempts = 0;
+        _leadersTerm = term;
+        _leadsSince = now;
         IsElectionForced = false;
     }
 
-    /// <summary>Advances with the latest verdicts.</summary>
-    /// <param name="verdict">What the majority finds.</param>
-    /// <param name="term">This member's term.</param>
-    /// <param name="electionTimeout">Raft's setting.</param>
-    /// <param name="now">The time.</param>
+    /// <summary>Advances with the latest verdict, which this member has reached in the given term.</summary>
     public void Update(LimpVerdict verdict, long term, TimeSpan electionTimeout, TimeSpan now)
     {
-        bool isSlow = verdict.ShouldReplaceLeader && term == _term;
-        _lastSlowAt = isSlow ? now : _lastSlowAt;
-        if (Stage != ReplacementStage.None)
+        UpdateCooldowns(verdict, now);
+        bool shouldReplace = verdict.ShouldReplaceLeader && term == _leadersTerm && !IsInCooldown;
+        if (shouldReplace)
         {
-            Continue(isSlow && verdict.MayForceElection, now);
-            return;
+            _slowSince ??= now;
+            _lastSlowAt = now;
         }
 
-        _slowSince = isSlow ? _slowSince ?? now : null;
-        IsElectionForced &= now - _lastSlowAt < ElectionTime;
-        bool hasHelped = verdict.IsDeposedLeaderSlow && _lastSlowAt is null && now - _ledSince >= ProofTime;
-        if (hasHelped || now - (_lastSlowAt ?? _ledSince) >= ResetTime)
-            (Doublings, _failedAttempts) = (0, 0);
-
-        // The verdict itself took one streak.
-        TimeSpan wait = Thresholds.MinStreak * (1 << Math.Min(Doublings + _failedAttempts, MaxDoublings));
-        if (now - _slowSince >= wait - Thresholds.MinStreak && now - _ledSince >= wait)
-        {
-            TimeSpan election = now + verdict.LeadersWorkLimit + HandOverTime;
-            (Stage, _attempt) = (ReplacementStage.HandOver, (election, election + (3 * electionTimeout)));
-        }
+        if (_attempt is { } attempt)
+            ContinueAttempt(attempt, mayForceElection: shouldReplace && verdict.MayForceElection, now);
+        else if (!shouldReplace)
+            ForgetOldAttempts(now);
+        else if (IsAttemptDue(now))
+            BeginAttempt(verdict.LeadersWorkLimit, electionTimeout, now);
     }
 
-    private void Continue(bool mayElect, TimeSpan now)
+    private void UpdateCooldowns(LimpVerdict verdict, TimeSpan now)
     {
-        if (now >= _attempt.End)
+        _processorCooldown.Update(verdict, Leader, now);
+        _networkCooldown.Update(verdict, Leader, now);
+        bool isNetwork = verdict.LeadersCause == LimpCause.Network;
+        IsInCooldown = isNetwork ? _networkCooldown.IsActive : _processorCooldown.IsActive;
+    }
+
+    private bool IsAttemptDue(TimeSpan now)
+    {
+        // The leader had already been slow for a streak when the first verdict came.
+        TimeSpan? slowFor = Thresholds.MinStreak + (now - _slowSince);
+        TimeSpan delay = Thresholds.MinStreak * (1 << _doublings);
+        return slowFor >= delay && now - _leadsSince >= delay;
+    }
+
+    private void BeginAttempt(TimeSpan workLimit, TimeSpan electionTimeout, TimeSpan now)
+    {
+        TimeSpan electionAt = now + workLimit + HandOverTime;
+        _attempt = new Attempt(electionAt, EndsAt: electionAt + (ElectionTimeoutsPerAttempt * electionTimeout));
+        _doublings = Math.Min(_doublings + 1, MaxDoublings);
+    }
+
+    private void ContinueAttempt(Attempt attempt, bool mayForceElection, TimeSpan now)
+    {
+        if (now >= attempt.EndsAt)
         {
-            (Stage, _slowSince) = (ReplacementStage.None, null);
-            _failedAttempts = Math.Min(_failedAttempts + 1, MaxDoublings);
+            EndAttempt();
         }
-        else if (now >= _attempt.Election && mayElect)
+        else if (now >= attempt.ElectionAt && mayForceElection)
         {
-            (Stage, IsElectionForced) = (ReplacementStage.Election, true);
+            _attempt = attempt with { IgnoresLeader = true };
+            IsElectionForced = true;
         }
     }
+
+    private void EndAttempt()
+    {
+        _attempt = null;
+        _slowSince = null;
+    }
+
+    private void ForgetOldAttempts(TimeSpan now)
+    {
+        _slowSince = null;
+        if (now - _lastSlowAt >= ForcedElectionMemory)
+            IsElectionForced = false;
+
+        if (now - _lastSlowAt >= AttemptMemory)
+            _doublings = 0;
+    }
+
+    private readonly record struct Attempt(TimeSpan ElectionAt, TimeSpan EndsAt, bool IgnoresLeader = false);
 }

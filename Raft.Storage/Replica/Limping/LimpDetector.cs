@@ -39,7 +39,7 @@ internal sealed class LimpDetector
     // Acting
     private readonly LimpingMembers _limping = new();
     private readonly RecoveringPeers _recovering = new();
-    private readonly LeaderReplacement _replacement = new();
+    private readonly LeaderReplacement _replacement;
 
     // Shared with other threads
     private volatile bool _isTooSlow;
@@ -56,6 +56,7 @@ internal sealed class LimpDetector
         _comparison = new PeerComparison(_peers);
         _exchange = new EchoExchange(links, _peers, _comparison);
         _self = new SelfMonitor(replica, queues, _peers, processor);
+        _replacement = new LeaderReplacement(options.Logger);
         replica.StateChanged += OnStateChanged;
     }
 
@@ -150,9 +151,6 @@ internal sealed class LimpDetector
         if (_peers.Find(from) is not { } peer)
             return;
 
-        if (from == server.Leader && peer.Report.Term == server.Term)
-            _replacement.Doublings = peer.Report.Doublings;
-
         _schedule.OnPeerReport(peer.Report, now);
         if (_schedule.IsRequestedByPeer)
             ScheduleRound(now);
@@ -196,16 +194,15 @@ internal sealed class LimpDetector
     {
         int self = server.NodeId;
         _evidenceBuffer.Clear();
-        _evidenceBuffer.Add(new MemberEvidence(self, server.Configuration.Find(self), UpdateOwnReport(server, now)));
+        _evidenceBuffer.Add(new MemberEvidence(self, UpdateOwnReport(server, now)));
         foreach (EchoPeer peer in _peers.All)
             _evidenceBuffer.Add(MemberEvidence.Of(peer, now));
 
         return new Evidence
         {
             Members = _evidenceBuffer,
-            MajoritySize = _peers.MajoritySize,
+            Configuration = server.Configuration,
             Leader = _replacement.Leader,
-            DeposedLeader = _replacement.Deposed,
             IsElectionForced = _replacement.IsElectionForced,
             IsSelfKnownToLimp = _limping.Contains(self),
             OldestProposalBytes = _self.OldestProposalBytes,
@@ -261,10 +258,12 @@ internal sealed class LimpDetector
     {
         _self.UpdateReport(server, now);
         EchoReport report = _self.Report;
-        report.Doublings = (byte)_replacement.Doublings;
         report.WorkLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
         report.Set(EchoFlags.IsUnready, _isTooSlow);
-        report.Set(EchoFlags.ReplacesLeader, _replacesLeader);
+
+        // Leader work may itself be what slows the process, and would begin again at the next leader.
+        bool protectsWork = report.WorkLimit > TimeSpan.Zero && !report.Has(EchoFlags.SeesNetworkDelay);
+        report.Set(EchoFlags.ReplacesLeader, _replacesLeader && !protectsWork && !_replacement.IsInCooldown);
         return report;
     }
 

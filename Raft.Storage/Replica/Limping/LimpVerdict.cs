@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Raft.Core;
 
 namespace Raft.Storage.Limping;
 
@@ -10,6 +11,18 @@ internal readonly record struct LimpVerdict
     /// <summary>The members that limp, which may include this one.</summary>
     public ImmutableArray<LimpingMember> Limping { get; init; }
 
+    /// <summary>The ids of the members that a majority finds too slow to lead.</summary>
+    public ImmutableArray<int> Slow { get; init; }
+
+    /// <summary>
+    /// Whether a majority or this member finds the leader slow. A leader may hand over before this member has all the
+    /// reports of that majority.
+    /// </summary>
+    public bool IsLeaderSuspected { get; init; }
+
+    /// <summary>Why the leader is slow, if it is. Without clear signs of the network, that is its processor.</summary>
+    public LimpCause LeadersCause { get; init; }
+
     /// <summary>Whether a majority wants another leader, one of it could lead, and the leader allows that.</summary>
     public bool ShouldReplaceLeader { get; init; }
 
@@ -19,19 +32,18 @@ internal readonly record struct LimpVerdict
     /// <inheritdoc cref="EchoReport.WorkLimit"/>
     public TimeSpan LeadersWorkLimit { get; init; }
 
-    /// <summary>Whether a majority finds <see cref="Evidence.DeposedLeader"/> slow.</summary>
-    public bool IsDeposedLeaderSlow { get; init; }
-
     /// <summary>Whether this member's requests wait much longer than those of the others.</summary>
     public bool WaitsTooLong { get; init; }
 
     public static LimpVerdict Of(Evidence evidence) => new()
     {
         Limping = FindLimping(evidence),
+        Slow = FindSlow(evidence),
+        IsLeaderSuspected = SuspectsLeader(evidence),
+        LeadersCause = FindLeadersCause(evidence),
         ShouldReplaceLeader = IsReplacementAgreed(evidence),
         MayForceElection = SupportsElection(evidence),
         LeadersWorkLimit = evidence.Find(evidence.Leader)?.Report.WorkLimit ?? TimeSpan.Zero,
-        IsDeposedLeaderSlow = MajorityFinds(evidence, evidence.DeposedLeader, Finding.Slow),
         WaitsTooLong = WaitComparison.WaitsTooLong(evidence),
     };
 
@@ -56,47 +68,70 @@ internal readonly record struct LimpVerdict
         return limping;
     }
 
+    private static ImmutableArray<int> FindSlow(Evidence evidence)
+    {
+        ImmutableArray<int> slow = [];
+        foreach (MemberEvidence member in evidence.Members)
+        {
+            if (MajorityFinds(evidence, member.Id, Finding.Slow))
+                slow = slow.Add(member.Id);
+        }
+
+        return slow;
+    }
+
+    private static bool SuspectsLeader(Evidence evidence) =>
+        evidence.Self.Report.About(evidence.Leader) == Finding.Slow
+        || MajorityFinds(evidence, evidence.Leader, Finding.Slow);
+
+    private static LimpCause FindLeadersCause(Evidence evidence)
+    {
+        if (evidence.Find(evidence.Leader) is not { } leader || leader.Report.Has(EchoFlags.IsStarved))
+            return LimpCause.Processor;
+
+        return leader.Report.Has(EchoFlags.SeesNetworkDelay) ? LimpCause.Network : LimpCause.Processor;
+    }
+
     private static bool IsReplacementAgreed(Evidence evidence)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || !leader.Report.Has(EchoFlags.ReplacesLeader))
             return false;
 
-        int votes = 0;
-        bool hasSuccessor = false;
+        return evidence.Configuration.HasMajority(evidence, static (voter, known) => VotesToReplace(known, voter.Id))
+            && HasSuccessor(evidence);
+    }
+
+    private static bool HasSuccessor(Evidence evidence)
+    {
         foreach (MemberEvidence member in evidence.Members)
         {
-            if (VotesToReplace(evidence, member))
-            {
-                votes++;
-                hasSuccessor |= member.Report.Has(EchoFlags.CanLead);
-            }
+            if (member.Report.Has(EchoFlags.CanLead) && VotesToReplace(evidence, member.Id))
+                return true;
         }
 
-        return votes >= evidence.MajoritySize && hasSuccessor;
+        return false;
     }
 
     private static bool SupportsElection(Evidence evidence)
     {
         // A witness may have acknowledged entries that only the leader has. No other member can then win.
-        if (evidence.Members.Exists(static member => member.IsWitness))
-            return false;
-
-        return evidence.Self.Id == evidence.Leader || VotesToReplace(evidence, evidence.Self);
-    }
-
-    private static bool VotesToReplace(Evidence evidence, MemberEvidence member) =>
-        member.Counts && member.Report.WantsToReplace(evidence.Leader, evidence.Self.Report.Term);
-
-    /// <summary>Whether a majority of the voters has this finding about a member, or a worse one.</summary>
-    private static bool MajorityFinds(Evidence evidence, int node, Finding finding)
-    {
-        int votes = 0;
         foreach (MemberEvidence member in evidence.Members)
         {
-            if (member.Counts && member.Report.About(node) >= finding)
-                votes++;
+            if (evidence.Configuration.Find(member.Id) is { Role: MemberRole.Witness })
+                return false;
         }
 
-        return votes >= evidence.MajoritySize;
+        return evidence.Self.Id == evidence.Leader || VotesToReplace(evidence, evidence.Self.Id);
     }
+
+    private static bool VotesToReplace(Evidence evidence, int node) =>
+        evidence.Configuration.Find(node) is { IsVoter: true }
+        && evidence.CurrentReportOf(node) is { } report
+        && report.WantsToReplace(evidence.Leader, evidence.Self.Report.Term);
+
+    /// <summary>Whether a majority of the voters has this finding about a member, or a worse one.</summary>
+    private static bool MajorityFinds(Evidence evidence, int node, Finding finding) =>
+        evidence.Configuration.HasMajority(
+            (evidence, node, finding),
+            static (voter, asked) => asked.evidence.CurrentReportOf(voter.Id)?.About(asked.node) >= asked.finding);
 }

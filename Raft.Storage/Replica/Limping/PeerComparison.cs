@@ -50,7 +50,7 @@ internal sealed class PeerComparison(EchoPeers peers)
     {
         // A time in the future is from an earlier run of this node, which had another clock.
         if (echo.SentAt <= now)
-            peer.OnReply(FindSlot(echo), now - echo.SentAt, echo.IsPadded);
+            peer.OnReply(FindSlot(echo), echo, now);
     }
 
     /// <summary>Judges the echoes that are answered or have timed out, and updates the peers' findings.</summary>

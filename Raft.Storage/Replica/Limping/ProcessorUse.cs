@@ -19,6 +19,9 @@ internal sealed class ProcessorUse(bool hasRealTime)
     /// <summary>Whether this process has recently lost much of its time, as its late timers show.</summary>
     public bool IsStarved => _overdueShare > StarvedShare;
 
+    /// <summary>The longest recent time for which a timer was overdue.</summary>
+    public RecentMaximum LongestPause { get; } = new(Thresholds.PauseMemory);
+
     /// <summary>Returns the recent use of the processor, in percent of one core, and at most 100.</summary>
     public byte MeasureLoad(TimeSpan now)
     {
@@ -35,9 +38,11 @@ internal sealed class ProcessorUse(bool hasRealTime)
     }
 
     /// <summary>Records after what time a timer has fired that was set to <paramref name="interval"/>.</summary>
-    public void OnTimer(TimeSpan interval, TimeSpan elapsed)
+    public void OnTimer(TimeSpan interval, TimeSpan elapsed, TimeSpan now)
     {
         TimeSpan overdue = elapsed - interval;
+        LongestPause.Add(overdue, now);
+
         double share = overdue > Thresholds.Margin ? overdue / elapsed : 0;
         double weight = Math.Min(1, elapsed / AveragePeriod);
         _overdueShare += (share - _overdueShare) * weight;

@@ -53,6 +53,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         Report.Flags = EchoFlags.None;
         Report.Set(EchoFlags.CanLead, CanLead(server));
         Report.Set(EchoFlags.IsStarved, processor.IsStarved);
+        Report.Set(EchoFlags.SeesNetworkDelay, SeesNetworkDelay(now));
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
     }
 
@@ -73,6 +74,20 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         bool isEligible = server.Configuration.Find(server.NodeId)?.CanLead() == true;
         bool hasSoundData = !server.NeedsSnapshot && server.HeldAt == 0;
         return isEligible && hasSoundData && !replica.Disk.IsFull;
+    }
+
+    /// <summary>A starved process delays its timers as well as its echoes, and a bad network only the echoes.</summary>
+    private bool SeesNetworkDelay(TimeSpan now)
+    {
+        TimeSpan explained = Thresholds.Margin + (Thresholds.PausesPerRoundTrip * processor.LongestPause.At(now));
+        int delayedVoters = 0;
+        foreach (EchoPeer peer in peers.All)
+        {
+            if (peer.Member.IsVoter && peer.LongestDelay.At(now) > explained)
+                delayedVoters++;
+        }
+
+        return delayedVoters >= peers.MajoritySize;
     }
 
     private bool MayBeDelayedByCatchUp(RaftServer server)

@@ -84,4 +84,15 @@ internal static class Thresholds
 
     /// <summary>Long waits must add up to this time, so that a short stall sends no clients away.</summary>
     public static readonly TimeSpan SlowTimeUntilUnready = TimeSpan.FromSeconds(3);
+
+    // 6. Is a member delayed by its network, or only by its process? See SelfMonitor.
+
+    /// <summary>A round trip passes several threads, so the process's pauses explain this multiple of one.</summary>
+    public const int PausesPerRoundTrip = 3;
+
+    /// <summary>A delay is remembered for longer than <see cref="MaxStreakGap"/>, and so outlasts its streak.</summary>
+    public static readonly TimeSpan DelayMemory = TimeSpan.FromSeconds(4);
+
+    /// <summary>A pause is remembered for longer than any delay that it has caused.</summary>
+    public static readonly TimeSpan PauseMemory = 2 * DelayMemory;
 }

@@ -1,3 +1,4 @@
+using Raft.Core;
 using Raft.Storage.Driver;
 
 namespace Raft.Storage.Limping;
@@ -21,7 +22,8 @@ internal static class WaitComparison
         if (evidence.Find(evidence.Leader) is not { } leader || leader.ReportAge > Thresholds.MaxLeaderReportAge)
             return false;
 
-        if (!IsMuchFaster(leader, evidence.Self) || !IsMajorityMuchFaster(evidence))
+        // Asking for a fast majority ensures that only a minority turns unready.
+        if (!IsMuchFaster(leader.Report, evidence) || !evidence.Configuration.HasMajority(evidence, CountsAsFast))
             return false;
 
         TimeSpan limit = evidence.IsSelfKnownToLimp ? Thresholds.LongWaitWhileLimping : Thresholds.LongWait;
@@ -33,21 +35,10 @@ internal static class WaitComparison
     private static bool WaitsAtLeast(Evidence evidence, TimeSpan limit) =>
         evidence.Self.Report.Wait.TotalMilliseconds >= StallTimer.Limit(limit, evidence.OldestProposalBytes);
 
-    /// <summary>This ensures that only a minority turns unready.</summary>
-    private static bool IsMajorityMuchFaster(Evidence evidence)
-    {
-        int fastVoters = 0;
-        foreach (MemberEvidence member in evidence.Members)
-        {
-            // A voter without a current report counts as fast, because the leader commits quickly with someone.
-            bool isFast = !member.HasCurrentReport || IsMuchFaster(member, evidence.Self);
-            if (member.IsVoter && isFast)
-                fastVoters++;
-        }
+    /// <summary>A voter without a current report counts as fast, because the leader commits quickly.</summary>
+    private static bool CountsAsFast(Member voter, Evidence evidence) =>
+        evidence.CurrentReportOf(voter.Id) is not { } report || IsMuchFaster(report, evidence);
 
-        return fastVoters >= evidence.MajoritySize;
-    }
-
-    private static bool IsMuchFaster(MemberEvidence other, MemberEvidence self) =>
-        !other.Report.Has(EchoFlags.IsUnready) && Thresholds.WaitFactor * other.Report.Wait <= self.Report.Wait;
+    private static bool IsMuchFaster(EchoReport other, Evidence evidence) =>
+        !other.Has(EchoFlags.IsUnready) && Thresholds.WaitFactor * other.Wait <= evidence.Self.Report.Wait;
 }

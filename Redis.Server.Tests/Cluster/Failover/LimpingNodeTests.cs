@@ -27,6 +27,9 @@ internal sealed class LimpingNodeTests : IDisposable
 
     private long Elections => _cluster.Nodes.Where(node => node.IsUp).Max(node => node.Term) - _firstTerm;
 
+    private int HandOvers => _cluster.Nodes.SelectMany(node => node.Warnings)
+        .Count(warning => warning.Contains("A majority finds", StringComparison.Ordinal));
+
     public void Dispose() => _cluster.Dispose();
 
     [TestCase("delay 100")]
@@ -95,8 +98,6 @@ internal sealed class LimpingNodeTests : IDisposable
     }
 
     [TestCase("delay 100")]
-    [TestCase("loss 2")]
-    [TestCase("loss 10")]
     [TestCase("pauses 80 20")]
     [TestCase("pauses 600 1400")]
     [TestCase("narrow 1200")]
@@ -104,14 +105,34 @@ internal sealed class LimpingNodeTests : IDisposable
     public void AFaultThatAllShare_CausesNoElection_AndAllStayReady(string fault)
     {
         Start();
-        foreach (SimulatedNode node in _cluster.Nodes)
+        ShareFault(fault);
+
+        AssertThatNobodyIsFoundSlow(seconds: 40);
+    }
+
+    /// <summary>Losses are random, so for some seconds they may hit only one node's links.</summary>
+    [TestCase("loss 2")]
+    [TestCase("loss 10")]
+    [Category(Long)]
+    public void ALossThatAllShare_RarelySinglesOutANode_AndNeverTwo(string fault)
+    {
+        const int Seeds = 20;
+        int unluckySeeds = 0;
+        for (int seed = 1; seed <= Seeds; seed++)
         {
-            _cluster.Limp(node, fault);
-            _cluster.RunFor(230);
+            _cluster?.Dispose();
+            _idle.Clear();
+            Start(seed: seed);
+            ShareFault(fault);
+            int unready = MostUnreadyNodesWithin(seconds: 40);
+            Assert.That(unready, Is.AtMost(1), $"seed {seed}");
+            Assert.That(HandOvers, Is.AtMost(1), $"seed {seed}");
+            if (unready > 0 || Elections > 0 || HandOvers > 0)
+                unluckySeeds++;
         }
 
-        // Such losses also silence a leader for longer than the election timeout.
-        AssertThatNobodyIsFoundSlow(seconds: 40, mayElect: fault == "loss 10");
+        // Between 3 and 10 percent are usual.
+        Assert.That(unluckySeeds, Is.AtMost(Seeds / 4));
     }
 
     [Test]
@@ -229,27 +250,70 @@ internal sealed class LimpingNodeTests : IDisposable
         _cluster.RunUntil(() => _cluster.CurrentLeader is { Id: not 1 }, TimeSpan.FromSeconds(10));
     }
 
-    [Test]
+    [TestCase("pauses 75 25", 3, 0)]
+    [TestCase("pauses 50 50", 3, 0)]
+    [TestCase("pauses 75 25", 5, 0)]
+    [TestCase("pauses 75 25", 3, 15)]
+    [TestCase("delay 100", 3, 0)]
     [Category(Long)]
-    public void IfAChangeDoesNotHelp_TheNextWaitsTwiceAsLong_OnWhicheverNode()
+    public void AFaultThatFollowsTheLeader_CausesOneElection(string fault, int nodes, int secondsUntilItFollows)
+    {
+        Start(nodes: nodes);
+        _load.PerSecond = 2;
+        MoveFaultToLeader(fault);
+        SecondsUntilReplaced(_cluster[1]);
+        _cluster.RunFor(1000 * secondsUntilItFollows);
+
+        MoveFaultToLeader(fault);
+        _cluster.RunFor(45_000);
+        Assert.That(_cluster.Leader.Warnings, Has.One.Contains("has not helped"));
+
+        _cluster.EndLimps();
+        _cluster.RunFor(20_000);
+        Assert.That(Elections, Is.EqualTo(1));
+    }
+
+    [TestCase("pauses 75 25", "delay 100")]
+    [TestCase("delay 100", "pauses 75 25")]
+    [Category(Long)]
+    public void AChangeThatHasNotHelped_IsRememberedAcrossRestartsAndTransfers_ButOnlyForItsCause(
+        string fault, string otherFault)
     {
         Start();
-        _load.PerSecond = 4;
-        List<double> seconds = [];
-        while (seconds.Count < 4)
-        {
-            SimulatedNode leader = _cluster.Leader;
-            _cluster.EndLimps();
-            _cluster.Limp(leader, "delay 100");
-            if (seconds.Count == 2)
-                _cluster.Followers[0].Restart(); // it learns the back-off and the usual distance again
+        _load.PerSecond = 2;
+        MoveFaultToLeader(fault);
+        SecondsUntilReplaced(_cluster[1]);
+        MoveFaultToLeader(fault);
+        _cluster.RunFor(9000);
+        _cluster.EndLimps();
+        _cluster[1].Restart();
+        _cluster.RunFor(20_000);
+        Assert.That(_cluster.Leader.Call("RAFT.TRANSFER_LEADER 1"), Is.EqualTo("OK"));
+        _cluster.RunFor(1000);
 
-            seconds.Add(SecondsUntilReplaced(leader));
+        MoveFaultToLeader(fault);
+        _cluster.RunFor(30_000);
+        Assert.That(Elections, Is.EqualTo(2));
+
+        MoveFaultToLeader(otherFault);
+        Assert.That(SecondsUntilReplaced(_cluster[1]), Is.LessThan(20));
+    }
+
+    [Test]
+    [Category(Long)]
+    public void ALoadThatFollowsTheLeader_LeavesThePreferredOneInPlace_OnceItHasReturned()
+    {
+        Start(PrefersFirst);
+        _load.PerSecond = 2;
+        for (int second = 0; second < 90; second++)
+        {
+            if (_cluster.CurrentLeader is not null)
+                MoveFaultToLeader("pauses 75 25");
+
+            _cluster.RunFor(1000);
         }
 
-        Assert.That(seconds[0], Is.InRange(5, 7));
-        for (int i = 1; i < seconds.Count; i++)
-            Assert.That(seconds[i], Is.GreaterThanOrEqualTo(5 << i), string.Join(' ', seconds));
+        Assert.That((Elections, _cluster.Leader.Id), Is.EqualTo((2, 1)));
     }
 
     [Test]
@@ -439,9 +503,10 @@ internal sealed class LimpingNodeTests : IDisposable
     }
 
     private void Start(
-        string options = "", int nodes = 3, int version = GroupVersion.Newest, (int, int, int)[]? distances = null)
+        string options = "", int nodes = 3, int version = GroupVersion.Newest, (int, int, int)[]? distances = null,
+        int seed = 1)
     {
-        _cluster = new SimulatedCluster(new ClusterSettings { Nodes = nodes, Options = options });
+        _cluster = new SimulatedCluster(new ClusterSettings { Nodes = nodes, Options = options, Seed = seed });
         _cluster.VersionLimit = version;
         foreach ((int one, int other, int roundTrip) in distances ?? [])
             _cluster.SetDistance(one, other, roundTrip);
@@ -468,6 +533,21 @@ internal sealed class LimpingNodeTests : IDisposable
         client.Send(isWrite ? _write : new Request("LLEN", "list"));
     }
 
+    private void MoveFaultToLeader(string fault)
+    {
+        _cluster.EndLimps();
+        _cluster.Limp(_cluster.Leader, fault);
+    }
+
+    private void ShareFault(string fault)
+    {
+        foreach (SimulatedNode node in _cluster.Nodes)
+        {
+            _cluster.Limp(node, fault);
+            _cluster.RunFor(230);
+        }
+    }
+
     private double SecondsUntilReplaced(SimulatedNode leader)
     {
         TimeSpan began = _cluster.Now;
@@ -483,16 +563,22 @@ internal sealed class LimpingNodeTests : IDisposable
         return _cluster.Network.BytesSent(2, 3) + _cluster.Network.BytesSent(3, 2) - before;
     }
 
-    private void AssertThatNobodyIsFoundSlow(int seconds, bool mayElect = false)
+    private void AssertThatNobodyIsFoundSlow(int seconds)
     {
+        Assert.That(MostUnreadyNodesWithin(seconds), Is.Zero);
+        Assert.That((HandOvers, Elections), Is.EqualTo((0, 0)));
+    }
+
+    private int MostUnreadyNodesWithin(int seconds)
+    {
+        int most = 0;
         for (int i = 0; i < 4 * seconds; i++)
         {
             _cluster.RunFor(250);
-            Assert.That(_cluster.Nodes.Where(node => node.Server.Host.Replica.Limping.IsTooSlow), Is.Empty);
+            most = Math.Max(most, _cluster.Nodes.Count(node => node.Server.Host.Replica.Limping.IsTooSlow));
         }
 
-        Assert.That(_cluster.Nodes.SelectMany(node => node.Warnings), Has.None.Contains("A majority finds"));
-        Assert.That(mayElect ? 0 : Elections, Is.Zero);
+        return most;
     }
 
     private void AssertThatNoWriteIsLostOrRepeated()

@@ -1,0 +1,145 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using NUnit.Framework;
+using Raft.Storage.Limping;
+
+namespace Raft.Core.Tests.Storage.Limping;
+
+/// <summary>Hours of verdicts, one a second. Nodes 1, 2 and 3 lead in turn, and all times are seconds.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class LeaderReplacementTests
+{
+    private const int Hour = 3600;
+    private const int TimeToVerdict = 6;
+
+    private readonly LeaderReplacement _replacement = new(NullLogger.Instance);
+    private readonly List<int> _attempts = [];
+    private int _now;
+    private long _term;
+    private int _slowFor;
+    private bool _handsOver = true;
+
+    [SetUp]
+    public void ElectTheFirstLeader() => Elect(1);
+
+    [Test]
+    public void AnHourlyJob_CostsOneChangeInAll([Values(20, 1800)] int length)
+    {
+        for (int i = 0; i < 4; i++)
+        {
+            Pass(length, LimpCause.Processor);
+            Pass(Hour - length);
+        }
+
+        Assert.That(_attempts, Has.Count.EqualTo(1));
+    }
+
+    [Test]
+    public void ALoadThatNeverEnds_CostsOneChangeAnHour()
+    {
+        Pass(3 * Hour, LimpCause.Processor);
+
+        Assert.That(_attempts, Has.Count.EqualTo(3));
+        Assert.That(GapsBetweenAttempts(), Is.All.InRange(Hour, Hour + 10));
+    }
+
+    [TestCase(Hour - 10, LimpCause.Processor, 1)]
+    [TestCase(Hour, LimpCause.Processor, 2)]
+    [TestCase(1, LimpCause.Network, 2)]
+    public void AChangeThatHasNotHelped_PreventsOthersForItsCause_ForAnHour(int pause, LimpCause next, int changes)
+    {
+        Pass(20, LimpCause.Processor);
+        Pass(pause);
+        Pass(60, next);
+
+        Assert.That(_attempts, Has.Count.EqualTo(changes));
+    }
+
+    [Test]
+    public void AlternatingCauses_CostOneChangeEach()
+    {
+        for (int i = 0; i < 10; i++)
+        {
+            Pass(TimeToVerdict, LimpCause.Processor);
+            Pass(TimeToVerdict, LimpCause.Network);
+        }
+
+        Assert.That(_attempts, Has.Count.EqualTo(2));
+    }
+
+    [TestCase(0, 280, 1)]
+    [TestCase(0, 300, 2)]
+    [TestCase(9, 20, 1)]
+    [TestCase(12, 20, 2)]
+    [TestCase(600, 0, 1)]
+    public void AChange_HasHelped_IfTheSuccessorStaysFast(int formerLeaderSlowFor, int allFastFor, int changes)
+    {
+        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(formerLeaderSlowFor, slowFollower: 1);
+        Pass(allFastFor);
+        Pass(TimeToVerdict, LimpCause.Processor);
+
+        Assert.That(_attempts, Has.Count.EqualTo(changes));
+    }
+
+    [Test]
+    public void ASlowNodeThatLeadsAgain_IsReplacedAgain()
+    {
+        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(20);
+        Elect(1);
+        Pass(TimeToVerdict, LimpCause.Processor);
+
+        Assert.That(_attempts, Has.Count.EqualTo(2));
+    }
+
+    [Test]
+    public void ALeaderThatDoesNotHandOver_IsIgnoredForAWhile_AndEverMoreRarely()
+    {
+        _handsOver = false;
+        Pass(TimeToVerdict + 1, LimpCause.Network);
+        Assert.That(_replacement.Ignores(1), Is.False);
+
+        Pass(1, LimpCause.Network);
+        Assert.That(_replacement.Ignores(1));
+
+        Pass(3, LimpCause.Network);
+        Assert.That(_replacement.Ignores(1), Is.False);
+
+        Pass(100, LimpCause.Network);
+        Assert.That(GapsBetweenAttempts(), Is.EqualTo((int[])[11, 21, 41]));
+    }
+
+    private IEnumerable<int> GapsBetweenAttempts() => _attempts.Zip(_attempts.Skip(1), (one, next) => next - one);
+
+    private void Elect(int leader)
+    {
+        _replacement.OnStateChanged(++_term, leader, TimeSpan.FromSeconds(_now));
+        _slowFor = 0;
+    }
+
+    /// <summary>Lets time pass, during which any leader has the given fault.</summary>
+    private void Pass(int seconds, LimpCause? fault = null, int slowFollower = 0)
+    {
+        for (int i = 0; i < seconds; i++)
+        {
+            _now++;
+            _slowFor = fault is null ? 0 : _slowFor + 1;
+            bool isSlow = _slowFor >= TimeToVerdict;
+            LimpVerdict verdict = new()
+            {
+                Slow = [isSlow ? _replacement.Leader : slowFollower],
+                IsLeaderSuspected = isSlow,
+                ShouldReplaceLeader = isSlow,
+                LeadersCause = fault ?? LimpCause.Processor,
+                MayForceElection = true,
+            };
+            bool wasUnderWay = _replacement.IsUnderWay;
+            _replacement.Update(verdict, _term, TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(_now));
+            if (_replacement.IsUnderWay && !wasUnderWay)
+                _attempts.Add(_now);
+
+            if (_replacement.IsUnderWay && _handsOver)
+                Elect((_replacement.Leader % 3) + 1);
+        }
+    }
+}
