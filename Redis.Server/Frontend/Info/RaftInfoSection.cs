@@ -97,7 +97,7 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         text.Append(CultureInfo.InvariantCulture, $"\r\n# raft_{name}\r\n");
 
     private static void Field(StringBuilder text, string name, object value) =>
-        text.Append(CultureInfo.InvariantCulture, $"raft_{name}:{value}\r\n");
+        InfoText.Fields(text, ($"raft_{name}", value));
 
     private static string NameOf(NodeState state) => state switch
     {

@@ -6,6 +6,9 @@ namespace Redis.Server.Frontend.Statistics;
 /// <summary>Formats the sections, fields and numbers of INFO.</summary>
 internal static class InfoText
 {
+    // Python ends a line at each of these.
+    private const string LineBreaks = "\r\n\v\f\u001c\u001d\u001e\u0085\u2028\u2029";
+
     public static void Section(StringBuilder text, string title,
         params ReadOnlySpan<(string Name, object Value)> fields)
     {
@@ -17,7 +20,8 @@ internal static class InfoText
     {
         foreach ((string name, object value) in fields)
         {
-            text.Append(CultureInfo.InvariantCulture, $"{name}:{value}\r\n");
+            object parsable = value is string words ? MakeParsable(words) : value;
+            text.Append(CultureInfo.InvariantCulture, $"{name}:{parsable}\r\n");
         }
     }
 
@@ -39,6 +43,27 @@ internal static class InfoText
     public static string Ratio(long part, long whole) => Decimal(whole == 0 ? 0 : (double)part / whole);
 
     public static string Percent(long part, long whole) => $"{Decimal(whole == 0 ? 0 : 100.0 * part / whole)}%";
+
+    /// <summary>
+    /// Keeps free text, such as a warning or a path, from breaking the parsers of clients. They split INFO into lines,
+    /// and redis-py takes any value that has both "," and "=" for a list of pairs.
+    /// </summary>
+    private static string MakeParsable(string value)
+    {
+        // This replaces bytes that are not UTF-8, as in a binary key, on which clients that decode replies fail.
+        string line = Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(value));
+        foreach (char lineBreak in LineBreaks)
+            line = line.Replace(lineBreak, ' ');
+
+        if (!line.Contains('=') || line.Split(',').All(IsPair))
+            return line;
+
+        // A comma without a blank is probably part of a path, which the reader needs as it is.
+        string withSemicolons = line.Replace(", ", "; ", StringComparison.Ordinal);
+        return withSemicolons.Contains(',') ? line.Replace('=', ':') : withSemicolons;
+    }
+
+    private static bool IsPair(string part) => part.Split('=', 2) is [string name, _] && !name.Contains(' ');
 
     private static string Scaled(long bytes, long unit, string suffix) => Decimal((double)bytes / unit) + suffix;
 }
