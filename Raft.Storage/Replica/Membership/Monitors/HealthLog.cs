@@ -11,8 +11,8 @@ internal sealed class HealthLog(MembershipContext context)
 {
     private const int MaxLagEntries = 50_000;
 
-    // By node id, the problem that was last logged; empty for a healthy member.
-    private readonly Dictionary<int, string> _problems = [];
+    // By node id, the problem that was last logged, and the leader's last index when that problem was last seen.
+    private readonly Dictionary<int, (string Text, long LastIndex)> _problems = [];
 
     // The acknowledged entry that was last reported as missing from this node's disk.
     private EntryId _reportedLostEntry;
@@ -29,7 +29,7 @@ internal sealed class HealthLog(MembershipContext context)
         CheckLostEntries(status.Forgotten);
         TimeSpan silenceLimit = context.SilenceLimit;
         foreach (PeerStatus peer in status.Peers)
-            CheckPeer(peer, silenceLimit);
+            CheckPeer(peer, status.Cursors.Last, silenceLimit);
 
         // Only a leader has the status of its peers.
         if (status.Role != RaftRole.Leader)
@@ -84,7 +84,7 @@ internal sealed class HealthLog(MembershipContext context)
     }
 
     /// <summary>Logs a member's problem when it begins, changes or ends.</summary>
-    private void CheckPeer(PeerStatus peer, TimeSpan silenceLimit)
+    private void CheckPeer(PeerStatus peer, long lastIndex, TimeSpan silenceLimit)
     {
         string problem = peer switch
         {
@@ -100,18 +100,21 @@ internal sealed class HealthLog(MembershipContext context)
                 $"has a clock that is {Math.Abs(skew) / 1000} s {(skew > 0 ? "ahead" : "behind")}: set it",
             _ => "",
         };
-        if (problem == _problems.GetValueOrDefault(peer.Id, ""))
-            return;
-
-        _problems[peer.Id] = problem;
+        bool hadProblem = _problems.TryGetValue(peer.Id, out (string Text, long LastIndex) known);
         if (problem.Length > 0)
         {
-            context.Logger.LogWarning(
-                "Node {NodeId} at {Address} {Problem}; it lacks {Entries} entries",
-                peer.Id, peer.Address, problem, peer.LagEntries);
+            _problems[peer.Id] = (problem, lastIndex);
+            if (problem != known.Text)
+            {
+                context.Logger.LogWarning(
+                    "Node {NodeId} at {Address} {Problem}; it lacks {Entries} entries",
+                    peer.Id, peer.Address, problem, peer.LagEntries);
+            }
         }
-        else
+        else if (hadProblem && peer.Match >= known.LastIndex)
         {
+            // Contact alone is no recovery, because a member whose disk hangs still forwards its clients' requests.
+            _problems.Remove(peer.Id);
             context.Logger.LogInformation("Node {NodeId} at {Address} is healthy again", peer.Id, peer.Address);
         }
     }
