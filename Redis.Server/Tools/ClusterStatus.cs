@@ -16,6 +16,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
+    // The alert's own text advises running this tool.
+    private static readonly Reading NoLeader = new(1, "The cluster has no leader: it refuses reads and writes. "
+        + "Start the nodes that do not answer. If all run, read their logs");
+
     // The warnings of releases before 0.8.0 keep their places and forms. All others are printed last.
     private static readonly string[] AboveTable = FieldsOf("restore", "archive");
     private static readonly string[] OfNode = FieldsOf("cluster", "access", "digest", "backup", "held", "options");
@@ -169,6 +173,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             ShowTable(output, seed, members, leader, lastIndex);
             ShowGroups(output);
             ShowOtherWarnings(output, [.. members.Where(member => member.Info is not null)], leader);
+            if (leader == 0 && seed.Number("raft_num_nodes") > 0)
+                ShowOfGroup(output, Conditions.NoLeader.Describe([NoLeader], node: ""));
         }
         output.Flush();
         return leader > 0;
@@ -228,9 +234,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         RaftInfo newest = members.Find(member => member.Id == leader)?.Info ?? seed;
         Array.ForEach(AboveTable, field => ShowOfGroup(output, newest.Field(field)));
         int width = MemberStatus.WidthOf(members.Select(member => member.Address));
-        output.WriteLine(MemberStatus.Headings(width));
+        int roleWidth = MemberStatus.RoleWidthOf(members);
+        output.WriteLine(MemberStatus.Headings(width, roleWidth));
         foreach (MemberStatus member in members)
-            output.WriteLine(member.ToLine(member.Id == leader, lastIndex, width));
+            output.WriteLine(member.ToLine(member.Id == leader, lastIndex, width, roleWidth));
         if (newest.Field("raft_source") is { Length: > 0 } source)
             output.WriteLine($"source {source}");
         ShowOfGroup(output, newest.Field("raft_source_warning"));

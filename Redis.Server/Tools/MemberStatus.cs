@@ -16,8 +16,13 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     /// <summary>The width of a column for these addresses.</summary>
     public static int WidthOf(IEnumerable<string> addresses) => addresses.Select(one => one.Length).Append(22).Max();
 
+    /// <summary>The width of the column of roles, which grows for "pre-candidate".</summary>
+    public static int RoleWidthOf(IEnumerable<MemberStatus> members) =>
+        members.Select(member => member.Info?.Role.Length ?? 0).Append(10).Max();
+
     /// <summary>The headings of the table.</summary>
-    public static string Headings(int width) => $"{"node",-5} {"address".PadRight(width)} {"role",-10} {"vote",-5} "
+    public static string Headings(int width, int roleWidth) =>
+        $"{"node",-5} {"address".PadRight(width)} {"role".PadRight(roleWidth)} {"vote",-5} "
         + $"{"applied",10} {"behind",8} {"log",10} {"snapshot",10} {"fsync avg",10} {"disk free",10}";
 
     /// <summary>Creates a row. The node at the member's address may turn out to be a different one.</summary>
@@ -51,7 +56,7 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
     public long? Lag(long lastIndex) =>
         Info is null ? null : Math.Max(0, lastIndex - Info.Number("raft_last_applied_index"));
 
-    public string ToLine(bool isCurrentLeader, long lastIndex, int width)
+    public string ToLine(bool isCurrentLeader, long lastIndex, int width, int roleWidth)
     {
         if (Info is null)
             return $"{Id,-5} {Address.PadRight(width)} {Failure}";
@@ -59,7 +64,7 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         string role = Info.IsLeader && !isCurrentLeader ? "deposed" // another node leads in a later term
             : Info.IsLearner ? "learner"
             : Info.Role;
-        return $"{Id,-5} {Address.PadRight(width)} {role,-10} {(Info.IsVoting ? "yes" : "no"),-5} "
+        return $"{Id,-5} {Address.PadRight(width)} {role.PadRight(roleWidth)} {(Info.IsVoting ? "yes" : "no"),-5} "
             + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "
             + $"{InfoText.HumanBytes(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
             + $"{Info.SyncMicroseconds + " µs",10} "

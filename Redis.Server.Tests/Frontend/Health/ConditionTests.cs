@@ -48,13 +48,14 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             Await("the log", () => log.Exists(line => Regex.IsMatch(line, pattern)),
                 fault.Logs is null ? (int)row.LogAfter.TotalSeconds + 70 : 10);
             asked = Cluster.Nodes.First(node => node.IsUp && node.Info().Field(field).Length > 0);
+            Assert.That(asked.Info().Field(field), Does.Not.Match("=.*,|,.*="), "redis-py would expect pairs");
         }
 
         (int code, string status) = views.Status(asked);
         TestContext.Out.WriteLine(status);
         Assert.That(status, Does.Contain(fault.Says));
         Assert.That(code, Is.EqualTo(status.Contains("leader none", StringComparison.Ordinal) ? 6 : 0));
-        if (row.Field is not null || row == Conditions.ClockOff)
+        if (row.Field is not null || row == Conditions.ClockOff || row == Conditions.NoLeader)
             Assert.That(status, Does.Match($"WARNING.*{Regex.Escape(fault.Says)}.*See docs/{row.Runbook}"));
 
         // The page shows a node that is down among the members, and knows nothing of Prometheus's jobs.
@@ -137,6 +138,58 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         Cluster.RunFor(30_000);
         Assert.That(Cluster[1].Warnings, Has.One.Contains("does not answer; it lacks"));
         Assert.That(Cluster[1].Warnings, Has.None.StartsWith(Conditions.MemberSilent.Name));
+    }
+
+    [Test]
+    public void AMemberWhoseDiskHangs_IsLoggedAsHealthy_OnlyOnceTheDiskReturns([Values(1, 3)] int hung)
+    {
+        List<string> log = [];
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Trace = log.Add });
+        Cluster[hung].SyncTime = Timeout.InfiniteTimeSpan;
+        Cluster[1].Call("RAFT.TRANSFER_LEADER 2");
+        for (int i = 0; i < 4; i++)
+        {
+            Cluster[hung].Connect().Send("INCR count");
+            Cluster.RunFor(7000);
+        }
+
+        Assert.That(log.Where(IsRecovery), Is.Empty);
+
+        Cluster[hung].SyncTime = TimeSpan.Zero;
+        Cluster.RunFor(3000);
+        Assert.That(log.Where(IsRecovery), Has.One.Items);
+
+        static bool IsRecovery(string line) => line.Contains("is healthy again", StringComparison.Ordinal);
+    }
+
+    [Test]
+    public void StatusWithoutALeader_KeepsItsColumns()
+    {
+        using HealthViews views = new(Cluster);
+        Each([2, 3], node => node.Crash());
+        Cluster.RunFor(6000);
+
+        string[] lines = views.Status(Cluster[1]).Text.Split('\n');
+        Assert.That(lines[2], Does.Contain("pre-candidate"));
+        Assert.That(lines[2][lines[1].IndexOf("vote", StringComparison.Ordinal)..], Does.StartWith("yes"));
+    }
+
+    [TestCase("allkeys-lru", "0", "allkeys-lru evicts keys only once maxmemory is set")]
+    [TestCase("volatile-lru", "0", "volatile-lru evicts keys only once maxmemory is set")]
+    [TestCase("volatile-lru", "2mb", "volatile-lru evicts only keys that have an expiry")]
+    [TestCase("noeviction", "0", "or add a group. See docs")]
+    public void AFullCacheThatDoesNotEvict_IsToldWhy(string policy, string maxMemory, string expected)
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings
+        {
+            Nodes = 1,
+            Memory = 32 << 20,
+            Options = $"--maxmemory {maxMemory} --maxmemory-policy {policy}",
+        });
+        for (int key = 0; Cluster[1].Call($"SETRANGE {key} 50000 x") == "50001"; key++)
+            Assert.That(key, Is.LessThan(1000), "a write is refused");
+
+        Assert.That(Cluster[1].Info().Field("raft_memory_full_warning"), Does.Contain(expected));
     }
 
     [Test]
@@ -238,7 +291,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
 
     private Case CaseOf(string name) => name switch
     {
-        "NoLeader" => new("leader none", () => Each([2, 3], node => node.Crash()), StartAll),
+        "NoLeader" => new("has no leader", () => Each([2, 3], node => node.Crash()), StartAll),
         "MemberSilent" => new("Node 3 of the cluster has not answered", () => Cluster[3].Crash(), StartAll,
             Logs: "Node 3 at .* does not answer"),
         "ChangeStreamStalled" => new("records no changes", () => Cluster[1].Call("SET changes mine"),

@@ -74,7 +74,7 @@ internal sealed class HealthCondition
 
     /// <summary>The warning of the cluster page.</summary>
     public PageWarning Fire(Reading reading, string node) =>
-        new(Name, Severity, Summary(new ReadingTerms(reading, node)), Action);
+        new(Name, Severity, Summary(new ReadingTerms(reading, node)), ActionFor(reading));
 
     /// <summary>The warning of INFO, status and the log, on one line.</summary>
     public string Describe(IEnumerable<Reading> readings, string node)
@@ -84,5 +84,7 @@ internal sealed class HealthCondition
     }
 
     private string TextOf(Reading reading, string node) =>
-        reading.Text ?? $"{Summary(new ReadingTerms(reading, node))}. {Action}";
+        reading.Text ?? $"{Summary(new ReadingTerms(reading, node))}. {ActionFor(reading)}";
+
+    private string ActionFor(Reading reading) => reading.Hint is null ? Action : $"{Action} {reading.Hint}";
 }

@@ -30,7 +30,7 @@ internal static class Measurements
         if (node.Capacity.CanEvict || limit <= 0)
             return Healthy;
 
-        return new Reading(100.0 * node.Capacity.UsedMemory / limit);
+        return new Reading(100.0 * node.Capacity.UsedMemory / limit) { Hint = WhyNothingIsEvicted(node) };
     }
 
     public static Reading DataDifference(ModuleContext node)
@@ -143,6 +143,20 @@ internal static class Measurements
                 Labels = [("peer", $"{member.NodeId}"), ("cause", member.Cause.ToString().ToLowerInvariant())],
             })
             .DefaultIfEmpty(Healthy);
+
+    private static string? WhyNothingIsEvicted(ModuleContext node)
+    {
+        if (node.Options.Data.Eviction.Scope == EvictionScope.None)
+            return null;
+
+        string policy = node.Options.Table.Find("maxmemory-policy")!.Text;
+        return node.Options.Data.Evicts switch
+        {
+            EvictionScope.None => $"The policy {policy} evicts keys only once maxmemory is set.",
+            EvictionScope.Volatile => $"The policy {policy} evicts only keys that have an expiry.",
+            _ => null,
+        };
+    }
 
     private static Reading Fault(string text) => new(1, text);
 }

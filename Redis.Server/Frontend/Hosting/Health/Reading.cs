@@ -11,6 +11,9 @@ internal sealed record Reading(double Value, string? Text = null, double Limit =
     /// <summary>The labels of its sample in Prometheus.</summary>
     public (string Name, string Text)[] Labels { get; init; } = [];
 
+    /// <summary>A sentence that follows the condition's action, if this case has a particular cause.</summary>
+    public string? Hint { get; init; }
+
     /// <summary>The number of faults that these texts describe. Empty ones do not count.</summary>
     public static Reading Count(params IReadOnlyList<string?> faults) =>
         new(faults.Count(text => !string.IsNullOrEmpty(text)), string.Join("; ", faults));
