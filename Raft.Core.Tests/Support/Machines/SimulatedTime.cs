@@ -8,6 +8,8 @@ internal sealed class SimulatedTime(Scheduler scheduler, SimulatedProcess proces
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
+    public override TimeZoneInfo LocalTimeZone => TimeZoneInfo.Utc;
+
     // Each machine was booted at another time.
     public override long GetTimestamp() => scheduler.Now.Ticks + (process.Machine.Id * TimeSpan.TicksPerHour);
 

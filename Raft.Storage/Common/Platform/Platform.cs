@@ -62,6 +62,9 @@ public static class Platform
     /// <summary><see cref="TaskScheduler.Default"/>.</summary>
     internal static TaskScheduler Pool => Simulation?.Pool ?? TaskScheduler.Default;
 
+    /// <summary><see cref="Environment.SystemPageSize"/>.</summary>
+    internal static int PageSize => IsSimulated ? 4096 : Environment.SystemPageSize;
+
     /// <summary>The time since a <see cref="Timestamp"/>.</summary>
     public static TimeSpan ElapsedSince(long timestamp) => Stopwatch.GetElapsedTime(timestamp, Timestamp);
 

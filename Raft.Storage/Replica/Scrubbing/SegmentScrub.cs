@@ -39,7 +39,7 @@ internal sealed class SegmentScrub(RaftLog log, SegmentFile segment, IDisk disk,
         {
             // Evict the file from the page cache, so that the reads reach the device. Keep the last, partial page: the
             // log's next write goes there, and would have to wait for the page to be read again.
-            file.EvictFromCache(0, _end - (_end % Environment.SystemPageSize));
+            file.EvictFromCache(0, _end - (_end % Platform.PageSize));
             if (!IsHeaderIntact(file))
                 return "its header cannot be read";
 

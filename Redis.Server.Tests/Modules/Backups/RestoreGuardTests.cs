@@ -92,7 +92,7 @@ internal sealed class RestoreGuardTests : FreshSimulation
         if (isLoaded)
             Restore($"CHECK {id}");
 
-        Restore($"PIECE {id} {NodeHeap.OfProcess.Bytes / 64} x");
+        Restore($"PIECE {id} {NodeHeap.Simulated.Bytes / 64} x");
         Assert.That(Restore($"END {id}"), isLoaded ? Is.EqualTo("1") : Does.StartWith("-TRYAGAIN"));
         Assert.That(Cluster[1].Call("GET k"), Is.EqualTo(isLoaded ? "v" : "old"));
     }

@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Clients;
 /// </summary>
 internal sealed class ClientEviction(ClientRegistry registry, ServerOptions options, ILogger logger)
 {
-    private static readonly long LargeBuffersBytes = NodeHeap.OfProcess.Bytes / HeapBudget.ClientBuffersDivisor;
+    private static long LargeBuffersBytes => NodeHeap.OfProcess.Bytes / HeapBudget.ClientBuffersDivisor;
 
     /// <summary>The limit in bytes, or 0 for none. A negative option value is a percentage of maxmemory.</summary>
     private long Limit => options.MaxMemoryClients switch

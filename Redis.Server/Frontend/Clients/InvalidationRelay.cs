@@ -32,7 +32,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     // Not an option, because the receiver relies on the sender's value.
     private const long MaxSilenceMilliseconds = 60_000;
 
-    private static readonly long MaxQueuedBytes =
+    private static long MaxQueuedBytes =>
         Math.Min(64 << 20, NodeHeap.OfProcess.Bytes / HeapBudget.RelayDivisor);
 
     private readonly Dictionary<int, Feed> _feeds = [];

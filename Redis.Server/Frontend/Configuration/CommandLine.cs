@@ -31,8 +31,8 @@ internal static class CommandLine
     {
         ServerOptions options = new(modules);
         ConfigReader reader = new();
-        List<Directive> directives =
-            [.. reader.ReadText(DefaultsVariable, Environment.GetEnvironmentVariable(DefaultsVariable) ?? "")];
+        string? defaults = Platform.IsSimulated ? null : Environment.GetEnvironmentVariable(DefaultsVariable);
+        List<Directive> directives = [.. reader.ReadText(DefaultsVariable, defaults ?? "")];
         int first = 0;
         int last = arguments.Count;
         bool fromStandardInput = false;

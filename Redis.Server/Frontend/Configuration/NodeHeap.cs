@@ -8,8 +8,20 @@ namespace Redis.Server.Frontend.Configuration;
 /// </param>
 internal sealed record NodeHeap(long Bytes, bool IsLimited, long? EarlierBytes = null)
 {
-    /// <summary>The heap of this process. The host replaces it once, before anything is sized by it.</summary>
-    public static NodeHeap OfProcess { get; set; } = Measure();
+    private static NodeHeap _ofProcess = Measure();
+
+    /// <summary>What a simulated node has in place of the process's heap, on every machine.</summary>
+    public static NodeHeap Simulated { get; } = new(16L << 30, IsLimited: false);
+
+    /// <summary>
+    /// The heap of this process. The host replaces it once, before anything is sized by it. Do not keep its size in a
+    /// static field, which simulated nodes would share with real ones.
+    /// </summary>
+    public static NodeHeap OfProcess
+    {
+        get => Platform.IsSimulated ? Simulated : _ofProcess;
+        set => _ofProcess = value;
+    }
 
     /// <summary>The heap that the runtime chose: three quarters of a container.</summary>
     public long DefaultBytes => EarlierBytes ?? Bytes;

@@ -221,7 +221,7 @@ internal sealed class ServerOptions(OptionTable table)
         : Port;
 
     /// <summary>The heap that this node announces to its group. A simulated node has its own.</summary>
-    public NodeHeap Heap { get; set; } = NodeHeap.Measure();
+    public NodeHeap Heap { get; set; } = NodeHeap.OfProcess;
 
     /// <summary>
     /// The paths from loadmodule directives. This server cannot load Redis modules, so it only logs the paths.

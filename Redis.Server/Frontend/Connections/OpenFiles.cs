@@ -8,12 +8,18 @@ internal static partial class OpenFiles
     // OPEN_MAX: macOS refuses a higher soft limit, regardless of the hard limit.
     private const ulong MaxOnMacOS = 10240;
 
+    // A simulated node has no descriptors, and the same limit on every machine.
+    private const long SimulatedLimit = 65536;
+
     /// <summary>
     /// Raises the soft limit to the hard limit (ulimit -Hn) and returns it, or long.MaxValue if there is none. CoreCLR
     /// does this at startup, but Native AOT does not.
     /// </summary>
     public static long RaiseLimit()
     {
+        if (Platform.IsSimulated)
+            return SimulatedLimit;
+
         // RLIMIT_NOFILE of the kernel's headers. Windows has no such limit.
         int resource = OperatingSystem.IsLinux() ? 7 : OperatingSystem.IsMacOS() ? 8 : -1;
         if (resource < 0 || ReadLimit(resource, out ResourceLimit limit) != 0)
@@ -28,8 +34,8 @@ internal static partial class OpenFiles
     }
 
     /// <summary>The number of open descriptors.</summary>
-    public static int Count =>
-        Directory.Exists(DescriptorDirectory) ? Directory.EnumerateFileSystemEntries(DescriptorDirectory).Count() : 0;
+    public static int Count => !Platform.IsSimulated && Directory.Exists(DescriptorDirectory)
+        ? Directory.EnumerateFileSystemEntries(DescriptorDirectory).Count() : 0;
 
     private static string DescriptorDirectory => OperatingSystem.IsLinux() ? "/proc/self/fd" : "/dev/fd";
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Redis.Server.Frontend.Clients;
 using Redis.Server.Frontend.Cluster;
 using Redis.Server.Frontend.Configuration;
@@ -17,17 +16,15 @@ internal sealed class MemoryUsage
     public MemoryUsage(ServerOptions options, Databases databases, Scripts scripts, IGroupView group,
         NodeCapacity capacity, ClientRegistry clients, CommandMeter meter)
     {
-        using Process process = Process.GetCurrentProcess();
-        GCMemoryInfo heap = GC.GetGCMemoryInfo();
         Used = capacity.UsedMemory;
         StoredReplyBytes = databases.StoredReplies.CountedBytes;
         Overhead = databases.TableBytes + scripts.Bytes + StoredReplyBytes;
         Peak = Math.Max(meter.Sampler.PeakMemory, Used);
         Keys = databases.Count;
-        Resident = process.WorkingSet64;
-        Allocated = GC.GetTotalMemory(forceFullCollection: false);
-        Committed = Math.Max(heap.TotalCommittedBytes, Allocated);
-        System = heap.TotalAvailableMemoryBytes;
+        Resident = ProcessUsage.ResidentBytes;
+        Allocated = ProcessUsage.ObjectBytes;
+        Committed = Math.Max(ProcessUsage.CommittedBytes, Allocated);
+        System = NodeHeap.OfProcess.Bytes;
         Clients = clients.BufferBytes;
         LogCache = group.Statistics.CacheBytes;
         Limit = options.Data.MaxMemory > 0 && capacity.MaxMemory < MemoryBudget.Unlimited

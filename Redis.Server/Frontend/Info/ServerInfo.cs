@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
@@ -251,9 +250,9 @@ internal sealed class ServerInfo
 
     private static void WriteCpu(StringBuilder text)
     {
-        using Process process = Process.GetCurrentProcess();
-        string system = Seconds(process.PrivilegedProcessorTime);
-        string user = Seconds(process.UserProcessorTime);
+        Environment.ProcessCpuUsage used = ProcessUsage.Cpu;
+        string system = Seconds(used.PrivilegedTime);
+        string user = Seconds(used.UserTime);
         InfoText.Section(text, "CPU",
             ("used_cpu_sys", system),
             ("used_cpu_user", user),

@@ -15,7 +15,7 @@ internal sealed class IncomingCopy : IDisposable
     // When more bytes than this wait to be parsed, the leader stops reading further chunks from the sender. At twice
     // this size the apply thread blocks, so further chunks stay in the log. The limit scales with the heap, which must
     // also hold both the old and the new dataset.
-    private static readonly long MaxQueuedBytes =
+    private static long MaxQueuedBytes =>
         Math.Clamp(NodeHeap.OfProcess.Bytes / HeapBudget.IncomingChunksDivisor, 1024 * 1024, 32 * 1024 * 1024);
 
     private readonly ChunkStream _chunks = new();

@@ -31,12 +31,12 @@ internal sealed class HeapGuard
         _uncheckedBytes = 0;
         long headroom =
             Math.Min(_memory / SmallHeadroomDivisor, Math.Clamp(_memory / HeadroomDivisor, MinHeadroom, MaxHeadroom));
-        if (GC.GetTotalMemory(forceFullCollection: false) + bytes <= _memory - headroom)
+        if (ProcessUsage.ObjectBytes + bytes <= _memory - headroom)
             return;
 
         // The second limit is lower, so that a nearly full heap is not collected at every check.
         GC.Collect();
-        if (GC.GetTotalMemory(forceFullCollection: false) + bytes > _memory - headroom - (headroom / 8))
+        if (ProcessUsage.ObjectBytes + bytes > _memory - headroom - (headroom / 8))
             throw new InsufficientMemoryException($"its {InfoText.HumanBytes(_memory)} of memory are nearly used up");
     }
 }

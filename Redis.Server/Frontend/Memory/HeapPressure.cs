@@ -1,4 +1,5 @@
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Statistics;
 
 namespace Redis.Server.Frontend.Memory;
 
@@ -41,11 +42,6 @@ internal sealed class HeapPressure
     private const int MinSnapshotPace = 3;
     private const int MaxSnapshotPace = 32;
 
-    private static readonly long HeapBytes = NodeHeap.OfProcess.Bytes;
-    private static readonly long Headroom = Math.Min(HeapBytes / HeapBudget.HeadroomDivisor, MaxHeadroom);
-    private static readonly int FullDivisor =
-        NodeHeap.OfProcess.IsLimited ? HeapBudget.HeadroomDivisor : MachineHeadroomDivisor;
-
     private readonly List<(Func<bool> IsHolding, Action Release)> _holders = [];
     private readonly List<(Func<bool> IsHolding, Action Release)> _keepers = [];
     private long _dataLimit = MemoryBudget.Unlimited;
@@ -57,6 +53,13 @@ internal sealed class HeapPressure
     /// memory than it counts. Thread-safe.
     /// </summary>
     public long DataLimit => Volatile.Read(ref _dataLimit);
+
+    private static long HeapBytes => NodeHeap.OfProcess.Bytes;
+
+    private static long Headroom => Math.Min(HeapBytes / HeapBudget.HeadroomDivisor, MaxHeadroom);
+
+    private static int FullDivisor =>
+        NodeHeap.OfProcess.IsLimited ? HeapBudget.HeadroomDivisor : MachineHeadroomDivisor;
 
     /// <summary>Registers something that can give memory back. Holders are asked in the order of these calls.</summary>
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
@@ -119,7 +122,7 @@ internal sealed class HeapPressure
     /// </summary>
     public static long SnapshotPaceFor(long data)
     {
-        long pace = data / Math.Max(FullAt(HeapBytes) - GC.GetTotalMemory(false), 1);
+        long pace = data / Math.Max(FullAt(HeapBytes) - ProcessUsage.ObjectBytes, 1);
         return pace < MinSnapshotPace ? 0 : Math.Min(pace, MaxSnapshotPace);
     }
 
@@ -135,7 +138,7 @@ internal sealed class HeapPressure
         if (data - _measuredData < memory / MeasuredGrowthDivisor && start < _nextMeasurement)
             return;
 
-        long minData = memory / LeastDataDivisor, live = data < minData ? 0 : GC.GetTotalMemory(false);
+        long minData = memory / LeastDataDivisor, live = data < minData ? 0 : ProcessUsage.ObjectBytes;
 
         // A large heap is not stopped for what may be only garbage.
         if (live > full && memory > MaxSmallHeap && MeasureSurvivors() < nearlyFull)
@@ -143,7 +146,7 @@ internal sealed class HeapPressure
         if (live > full)
         {
             GC.Collect();
-            live = GC.GetTotalMemory(false);
+            live = ProcessUsage.ObjectBytes;
         }
 
         // What this node alone holds gives way before any write does.
@@ -154,7 +157,7 @@ internal sealed class HeapPressure
 
             _holders[i].Release();
             GC.Collect();
-            live = GC.GetTotalMemory(false);
+            live = ProcessUsage.ObjectBytes;
         }
 
         Volatile.Write(ref _dataLimit, live <= full ? MemoryBudget.Unlimited
@@ -180,14 +183,14 @@ internal sealed class HeapPressure
     private static long FullAt(long memory) => memory - Math.Clamp(
         Math.Clamp(memory / CollectorDivisor, MinCollectorBytes, MaxCollectorBytes), memory / FullDivisor, memory / 4);
 
-    private static bool IsFull() => GC.GetTotalMemory(false) > FullAt(HeapBytes);
+    private static bool IsFull() => ProcessUsage.ObjectBytes > FullAt(HeapBytes);
 
     /// <summary>
     /// Garbage must not be left to the runtime, which lets large objects take the last byte below the limit. The next
     /// small allocation may then fail on any thread, and end the process.
     /// </summary>
     private static bool MayHaveGarbage() =>
-        HeapBytes <= MaxSmallHeap && GC.GetTotalMemory(false) - MeasureSurvivors() > Headroom / 2;
+        HeapBytes <= MaxSmallHeap && ProcessUsage.ObjectBytes - MeasureSurvivors() > Headroom / 2;
 
     private static long MeasureSurvivors()
     {
@@ -196,14 +199,19 @@ internal sealed class HeapPressure
     }
 
     private static bool IsBelowLimit(long bytes) =>
-        bytes <= HeapBytes - Headroom - GC.GetTotalMemory(false) - MeasureUnusedBytes(bytes);
+        bytes <= HeapBytes - Headroom - ProcessUsage.ObjectBytes - MeasureUnusedBytes(bytes);
 
     /// <summary>
     /// The committed memory without objects, if it counts for these bytes. That is what the last collection has left,
     /// and what a background collection has freed since.
     /// </summary>
-    private static long MeasureUnusedBytes(long bytes) =>
-        (bytes >= LargeBytes || HeapBytes <= MaxSmallHeap) && GC.GetGCMemoryInfo(GCKind.Any) is var last
-            ? last.TotalCommittedBytes - Math.Min(last.HeapSizeBytes - last.FragmentedBytes, GC.GetTotalMemory(false))
-            : 0;
+    private static long MeasureUnusedBytes(long bytes)
+    {
+        bool counts = bytes >= LargeBytes || HeapBytes <= MaxSmallHeap;
+        if (!counts || Platform.IsSimulated)
+            return 0;
+
+        GCMemoryInfo last = GC.GetGCMemoryInfo(GCKind.Any);
+        return last.TotalCommittedBytes - Math.Min(last.HeapSizeBytes - last.FragmentedBytes, ProcessUsage.ObjectBytes);
+    }
 }

@@ -27,7 +27,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
     private const int DeadlockMilliseconds = 5000;
 
     // The limit of unparsed input that is buffered while earlier requests are still in progress.
-    private static readonly long MaxReadAhead =
+    private static long MaxReadAhead =>
         Math.Clamp(NodeHeap.OfProcess.Bytes / HeapBudget.ReadAheadDivisor, 64 * 1024, 1024 * 1024);
 
     private readonly ClientSocket _socket = client.Socket;

@@ -12,7 +12,8 @@ internal sealed class HotKeyTracker
     private readonly TopKeys? _topByBytes;
     private readonly long _startedAt = Platform.UnixMilliseconds;
     private readonly long _startTimestamp = Platform.Timestamp;
-    private readonly Environment.ProcessCpuUsage _cpuAtStart = Environment.CpuUsage;
+    private readonly Environment.ProcessCpuUsage _cpuAtStart = ProcessUsage.Cpu;
+    private readonly Random _random = Platform.NewRandom();
     private Environment.ProcessCpuUsage _cpuAtStop;
     private TimeSpan _duration;
 
@@ -49,7 +50,7 @@ internal sealed class HotKeyTracker
     {
         Affinity.Require(ThreadRole.Apply);
         _duration = Platform.ElapsedSince(_startTimestamp);
-        _cpuAtStop = Environment.CpuUsage;
+        _cpuAtStop = ProcessUsage.Cpu;
         IsActive = false;
     }
 
@@ -68,7 +69,7 @@ internal sealed class HotKeyTracker
         }
 
         _selected.Add(nanoseconds, bytes);
-        if (_options.SampleRatio > 1 && Random.Shared.NextInt64(_options.SampleRatio) > 0)
+        if (_options.SampleRatio > 1 && _random.NextInt64(_options.SampleRatio) > 0)
             return;
         _sampled.Add(nanoseconds, bytes);
         foreach (KeyPosition key in _keys)
@@ -83,7 +84,7 @@ internal sealed class HotKeyTracker
     {
         Affinity.Require(ThreadRole.Apply);
         bool isActive = IsActive;
-        Environment.ProcessCpuUsage used = isActive ? Environment.CpuUsage : _cpuAtStop;
+        Environment.ProcessCpuUsage used = isActive ? ProcessUsage.Cpu : _cpuAtStop;
         TimeSpan duration = isActive ? Platform.ElapsedSince(_startTimestamp) : _duration;
         bool hasSlots = _options.Slots is not null, isSampled = hasSlots && _options.SampleRatio > 1;
         reply.ArrayHeader(1);

@@ -149,9 +149,10 @@ internal static class NodeMetrics
     {
         metrics.Gauge("process.clock.seconds", "Unix time by this machine's clock",
             () => (Platform.UnixMilliseconds + node.Options.Raft.Failures.ClockOffset) / 1000.0, "s");
-        metrics.Gauge("process.resident.memory.bytes", "Resident memory of the process", () => Environment.WorkingSet);
+        metrics.Gauge("process.resident.memory.bytes", "Resident memory of the process",
+            () => ProcessUsage.ResidentBytes);
         metrics.Counter("process.cpu.seconds", "CPU time of the process",
-            () => Environment.CpuUsage.TotalTime.TotalSeconds, "s");
+            () => ProcessUsage.Cpu.TotalTime.TotalSeconds, "s");
         metrics.Counter("process.gc.allocated.bytes", "Bytes allocated on the managed heap",
             () => GC.GetTotalAllocatedBytes());
         metrics.Counter("process.gc.pause.seconds", "Total duration of garbage collection pauses",

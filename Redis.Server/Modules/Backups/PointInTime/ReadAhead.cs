@@ -53,7 +53,7 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
     // A reader may skip planned files, but seldom more than this many in a row.
     private const int MaxUpcoming = 256;
 
-    private static readonly long MaxBytes = NodeHeap.OfProcess.Bytes / HeapBudget.RestoreReadAheadDivisor;
+    private static long MaxBytes => NodeHeap.OfProcess.Bytes / HeapBudget.RestoreReadAheadDivisor;
 
     private readonly IEnumerator<LogRange> _plan =
         (slots.Count > 1 ? plan.Where(range => !range.IsNodeLog) : []).GetEnumerator();
