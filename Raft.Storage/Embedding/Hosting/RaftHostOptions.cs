@@ -163,7 +163,7 @@ public sealed class RaftHostOptions
         return node with
         {
             Certificate = files.Current.TargetCertificate,
-            CertificateChain = [.. files.Current.IntermediateCertificates],
+            CertificateChain = [.. TlsHandshake.IntermediatesOf(files.Current)],
             CertificateFiles = files,
             Authorities = authorities,
         };

@@ -167,7 +167,8 @@ public sealed class RenewableCertificate
     private static string? FindTimeFault(SslStreamCertificateContext pair)
     {
         DateTime now = Platform.UtcNow.UtcDateTime;
-        foreach (X509Certificate2 certificate in pair.IntermediateCertificates.Take(1).Prepend(pair.TargetCertificate))
+        X509Certificate2[] issuers = TlsHandshake.IntermediatesOf(pair);
+        foreach (X509Certificate2 certificate in issuers.Take(1).Prepend(pair.TargetCertificate))
         {
             (DateTime from, DateTime to) =
                 (certificate.NotBefore.ToUniversalTime(), certificate.NotAfter.ToUniversalTime());

@@ -49,8 +49,7 @@ public static class TlsHandshake
         X509Certificate2 certificate, X509Certificate2Collection chain, X509Certificate2Collection authorities)
     {
         var context = SslStreamCertificateContext.Create(certificate, [.. chain, .. authorities], offline: true);
-        X509Certificate2Collection wanted =
-            [.. chain.Where(link => !link.SubjectName.RawData.AsSpan().SequenceEqual(link.IssuerName.RawData))];
+        X509Certificate2Collection wanted = [.. chain.Where(link => !IsSelfIssued(link))];
         if (wanted.All(context.IntermediateCertificates.Contains))
             return context;
 
@@ -58,13 +57,24 @@ public static class TlsHandshake
         // peers with an older root need. With a trust list that has no root, it follows the chain to its end.
         var whole = SslStreamCertificateContext.Create(
             certificate, wanted, offline: true, SslCertificateTrust.CreateForX509Collection(wanted));
-        return whole.IntermediateCertificates.Count > context.IntermediateCertificates.Count ? whole : context;
+        return IntermediatesOf(whole).Length > IntermediatesOf(context).Length ? whole : context;
+    }
+
+    /// <summary>The chain between a certificate and its root. On Windows, .NET's own list includes the root.</summary>
+    internal static X509Certificate2[] IntermediatesOf(SslStreamCertificateContext context)
+    {
+        X509Certificate2[] chain = [.. context.IntermediateCertificates];
+        bool endsWithRoot = OperatingSystem.IsWindows() && chain.Length > 0 && IsSelfIssued(chain[^1]);
+        return endsWithRoot ? chain[..^1] : chain;
     }
 
     /// <summary>Runs the client's side of the handshake.</summary>
     internal static Task<Transport> ConnectAsync(
         SocketTransport socket, SslClientAuthenticationOptions options, CancellationToken cancellation) =>
         RunAsync(socket, stream => stream.AuthenticateAsClientAsync(options, cancellation));
+
+    private static bool IsSelfIssued(X509Certificate2 certificate) =>
+        certificate.SubjectName.RawData.AsSpan().SequenceEqual(certificate.IssuerName.RawData);
 
     private static async Task<Transport> RunAsync(SocketTransport socket, Func<TlsStream, Task> authenticate)
     {

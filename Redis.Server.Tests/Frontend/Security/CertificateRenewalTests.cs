@@ -89,13 +89,17 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
 
         SslStreamCertificateContext context = TlsHandshake.CreateContext(node, [issuer, newRoot, cross], [newRoot]);
 
-        Assert.That(context.IntermediateCertificates.Select(sent => sent.Thumbprint),
+        Assert.That(TlsHandshake.IntermediatesOf(context).Select(sent => sent.Thumbprint),
             Is.EqualTo(new[] { issuer.Thumbprint, cross.Thumbprint }));
     }
 
-    [Test]
-    public async Task AnotherFileInTheDirectoryOfAuthorities_IsSkippedWithAWarning(
-        [Values("key", "empty", "binary", "damaged", "dead link", "link to itself")] string kind)
+    [TestCase("key")]
+    [TestCase("empty")]
+    [TestCase("binary")]
+    [TestCase("damaged")]
+    [TestCase("dead link", ExcludePlatform = "Win")] // symbolic links need a privilege there
+    [TestCase("link to itself", ExcludePlatform = "Win")]
+    public async Task AnotherFileInTheDirectoryOfAuthorities_IsSkippedWithAWarning(string kind)
     {
         string directory = Directory.CreateDirectory(_directory["authorities"]).FullName;
         string other = Path.Combine(directory, "other.pem");

@@ -40,7 +40,7 @@ internal sealed record CertificateExpiry(
         Dictionary<string, (string Option, string Path)> files, bool verifiesClients)
     {
         X509Certificate2 own = identity.TargetCertificate;
-        X509Certificate2[] chain = [own, .. identity.IntermediateCertificates];
+        X509Certificate2[] chain = [own, .. TlsHandshake.IntermediatesOf(identity)];
 
         // During CA rotation the trust store has two CA certificates with the same subject. One valid certificate is
         // enough, so use the later expiry.

@@ -142,8 +142,8 @@ internal sealed class TlsSettings
     private string? FindServerFault(SslStreamCertificateContext pair)
     {
         bool verifies = _peersUseTls || IsIssuedByAuthority(_identity.Current, ServerUsage);
-        if (!verifies && _identity.Current.IntermediateCertificates.Count > 0
-            && pair.IntermediateCertificates.Count == 0 && !IsIssuedByAuthority(pair, ServerUsage))
+        if (!verifies && TlsHandshake.IntermediatesOf(_identity.Current).Length > 0
+            && TlsHandshake.IntermediatesOf(pair).Length == 0 && !IsIssuedByAuthority(pair, ServerUsage))
         {
             return "its file lacks the intermediate certificates";
         }
