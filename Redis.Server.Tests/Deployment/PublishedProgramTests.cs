@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Deployment;
 
@@ -57,8 +58,9 @@ internal sealed class PublishedProgramTests
         {
             string sample = Path.Combine(directory, "redis-raft.conf");
             string text = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "redis-raft.conf"));
+            string line = $"dir {ConfigTokenizer.Quote(directory)}";
             await File.WriteAllTextAsync(sample,
-                text.Replace("dir /var/lib/redis-raft", $"dir {directory}", StringComparison.Ordinal));
+                text.Replace("dir /var/lib/redis-raft", line, StringComparison.Ordinal));
             (int code, string output) = await ExternalProcess.RunAsync(Bare("--check-config", sample));
             Assert.That((code, output.Trim()), Is.EqualTo((0, "The configuration is valid.")));
             (code, output) = await ExternalProcess.RunAsync(Bare("--check-config", "--raft.bootstrap", "a:1,a:1"));

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Protocol;
 using Redis.Server.Tools;
 using Redis.Server.Tools.Subcommands;
 
@@ -74,7 +75,8 @@ internal sealed class LocalClusterPlanTests
         Assert.Multiple(() =>
         {
             Assert.That(plan.ToolOptions,
-                Is.EqualTo($" -a secret --tls --cacert {authority.CaFile} --cert {files[1]} --key {files[3]}"));
+                Is.EqualTo($" -a secret --tls --cacert {ConfigTokenizer.Quote(authority.CaFile)}"
+                    + $" --cert {ConfigTokenizer.Quote(files[1])} --key {ConfigTokenizer.Quote(files[3])}"));
             Assert.That(string.Join(' ', plan.ArgumentsOf(2)),
                 Does.StartWith("--tls-cluster yes --port 0 --tls-port 7002 ")
                     .And.Contain("--raft.cluster-password secret --requirepass secret"));

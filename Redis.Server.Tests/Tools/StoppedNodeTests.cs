@@ -3,6 +3,7 @@ using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Raft.Storage;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Protocol;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Tools;
@@ -104,7 +105,8 @@ internal sealed class StoppedNodeTests : IDisposable
     {
         Directory.CreateDirectory(_aside);
         File.WriteAllText(Path.Combine(Directory.CreateDirectory(_directory["recovering"]).FullName, "dump.rdb"), "x");
-        File.WriteAllLines(_directory["node.conf"], [$"dir '{_directory.Path}'", "raft.addr 127.0.0.1:7001"]);
+        File.WriteAllLines(_directory["node.conf"],
+            [$"dir {ConfigTokenizer.Quote(_directory.Path)}", "raft.addr 127.0.0.1:7001"]);
         using StringWriter output = new();
 
         Assert.That(Tool.Run("recover", [_directory["node.conf"], "--yes"], output), Is.Zero, $"{output}");

@@ -120,7 +120,7 @@ internal sealed class SocketLoopTests
     }
 
     [Test]
-    public async Task NewConnections_AreServedInAcceptOrder_WheneverTheirDataArrives()
+    public async Task NewConnectionsOfOneLoop_AreServedInAcceptOrder_WheneverTheirDataArrives()
     {
         using Socket listener = new(SocketType.Stream, ProtocolType.Tcp);
         listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
@@ -136,12 +136,13 @@ internal sealed class SocketLoopTests
             transport => _ = TakeAsync(transport),
             transport => _ = TakeAsync(transport),
         ];
+        SocketLoop loop = SocketLoop.Next;
         for (int i = 0; i < clients.Length; i++)
         {
             await clients[i].ConnectAsync(listener.LocalEndPoint!);
             if (i == 2)
                 clients[i].Send([2]);
-            SocketLoop.Register(await listener.AcceptAsync(), begins[i]);
+            loop.Accept(await listener.AcceptAsync(), begins[i]);
         }
 
         allCame.Set();

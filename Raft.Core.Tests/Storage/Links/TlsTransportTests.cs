@@ -14,9 +14,9 @@ internal sealed class TlsTransportTests
 {
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(30);
 
-    private X509Certificate2 _certificate;
-    private Socket _client;
-    private Socket _accepted;
+    private X509Certificate2 _certificate = null!;
+    private Socket _client = null!;
+    private Socket _accepted = null!;
 
     [SetUp]
     public async Task ConnectAsync()

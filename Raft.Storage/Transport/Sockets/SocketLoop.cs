@@ -85,12 +85,14 @@ public sealed class SocketLoop
     /// <summary>The source of events elsewhere.</summary>
     internal CompletionQueue Completions { get; } = UsesEpoll ? null! : new();
 
+    /// <summary>The loop for the next socket. The loops are used in rotation.</summary>
+    internal static SocketLoop Next => All.Value[(uint)Interlocked.Increment(ref _registered) % All.Value.Length];
+
     private static bool UsesEpoll { get; } =
         OperatingSystem.IsLinux() && Environment.GetEnvironmentVariable(SwitchVariable) != "0";
 
-    private static SocketLoop Next => All.Value[(uint)Interlocked.Increment(ref _registered) % All.Value.Length];
-
-    private static SocketLoop[] Running => All.IsValueCreated ? All.Value : [];
+    // A simulated node has no part in the loops of its process.
+    private static SocketLoop[] Running => All.IsValueCreated && !Platform.IsSimulated ? All.Value : [];
 
     /// <summary>
     /// Marks the start of inline work that may take long. Disposing the result marks the end. Meanwhile
@@ -131,17 +133,19 @@ public sealed class SocketLoop
     /// ran on another thread, the new connection's first request could overtake a request that arrived earlier on a
     /// different connection.
     /// </summary>
-    internal static void Register(Socket socket, Action<Transport> onAccepted)
+    internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Accept(socket, onAccepted);
+
+    /// <summary>The same for this loop. Only the connections of one loop are served in order.</summary>
+    internal void Accept(Socket socket, Action<Transport> onAccepted)
     {
-        SocketLoop loop = Next;
         if (UsesEpoll)
         {
-            loop.Add(socket, onAccepted);
+            Add(socket, onAccepted);
         }
         else
         {
-            SocketTransport transport = new(socket, loop);
-            loop.Completions.OnCompleted(() => onAccepted(transport));
+            SocketTransport transport = new(socket, this);
+            Completions.OnCompleted(() => onAccepted(transport));
         }
     }
 

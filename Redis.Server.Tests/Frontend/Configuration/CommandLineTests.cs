@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Protocol;
 
 namespace Redis.Server.Tests.Frontend.Configuration;
 
@@ -74,7 +75,7 @@ internal sealed class CommandLineTests
     {
         Write("a.conf", "timeout 1\n");
         Write("b.conf", "timeout 2\n");
-        string file = Write("redis.cfg", $"include {_directory}/*.conf\n");
+        string file = Write("redis.cfg", Include($"{_directory}/*.conf"));
         Assert.That(Parse(file).ClientTimeout, Is.EqualTo(TimeSpan.FromSeconds(2)));
     }
 
@@ -91,7 +92,7 @@ internal sealed class CommandLineTests
         Directory.CreateDirectory(Path.Combine(folder, "cache"));
         foreach ((string name, int number) in new[] { ("b.conf", 2), ("a.conf", 1), (".hidden.conf", 3) })
             File.WriteAllText(Path.Combine(folder, name), $"timeout {number}\n");
-        ServerOptions options = Parse(Write("redis.cfg", $"include {folder}/{pattern}"));
+        ServerOptions options = Parse(Write("redis.cfg", Include($"{folder}/{pattern}")));
         Assert.That(options.ClientTimeout.Seconds, Is.EqualTo(timeout));
         Assert.That(Refusal("--include", folder), Does.Contain("it is a directory"));
         Assert.That(Refusal("--include", ""), Does.Contain("wrong number of arguments"));
@@ -101,7 +102,7 @@ internal sealed class CommandLineTests
     public void Include_IsRelativeToTheDirectoryInEffect()
     {
         Write("more.conf", "timeout 1\n");
-        string file = Write("redis.cfg", $"dir {_directory}\ninclude more.conf\n");
+        string file = Write("redis.cfg", $"dir {ConfigTokenizer.Quote(_directory)}\ninclude more.conf\n");
         Assert.That(Parse(file).ClientTimeout.Seconds, Is.EqualTo(1));
         Assert.That(Refusal("--include", "more.conf"), Does.Contain("can't open the config file"));
     }
@@ -129,7 +130,7 @@ internal sealed class CommandLineTests
     [Test]
     public void Include_OfItself_IsRefused()
     {
-        string file = Write("loop.conf", $"include {_directory}/loop.conf\n");
+        string file = Write("loop.conf", Include($"{_directory}/loop.conf"));
         Assert.That(Refusal(file), Does.Contain("files include each other"));
     }
 
@@ -343,6 +344,8 @@ internal sealed class CommandLineTests
 
     private static string Refusal(params string[] arguments) =>
         Assert.Throws<ConfigurationException>(() => Parse(arguments))!.Report;
+
+    private static string Include(string path) => $"include {ConfigTokenizer.Quote(path)}\n";
 
     private string Write(string name, string text)
     {

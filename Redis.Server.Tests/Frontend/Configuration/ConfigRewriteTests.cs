@@ -78,7 +78,7 @@ internal sealed class ConfigRewriteTests
         try
         {
             string file = Path.Combine(directory, "redis.conf");
-            File.WriteAllText(file, $"port 7000\ndir {directory}\n");
+            File.WriteAllText(file, $"port 7000\ndir {ConfigTokenizer.Quote(directory)}\n");
             ServerOptions options =
                 CommandLine.Parse(ModuleList.All, [file, "--raft.addr", "localhost:7000"], TextReader.Null);
             options.Table.Set([("raft.follower-proxy", "yes")]);

@@ -461,7 +461,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
     private void Follow(int node, string pattern)
     {
         Assert.That(_advice, Does.Match(pattern));
-        Send(node, Regex.Match(_advice, pattern).Value);
+        Send(node, Request.Utf8(Regex.Match(_advice, pattern).Value));
     }
 
     private void Send(int node, string command) => Assert.That(Cluster[node].Call(command), Is.EqualTo("OK"), command);

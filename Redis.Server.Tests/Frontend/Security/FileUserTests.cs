@@ -92,7 +92,7 @@ internal sealed class FileUserTests : FreshSimulation
     {
         Start();
         File.WriteAllText(FilePath, "user bob on\nuser eve bad\n");
-        Assert.That(Cluster[1].Call("ACL LOAD"), Does.StartWith($"-ERR {FilePath}:2: Syntax error."));
+        Assert.That(Cluster[1].Call("ACL LOAD"), Does.StartWith($"-ERR {Request.Utf8(FilePath)}:2: Syntax error."));
         Assert.That(Cluster[1].Call("ACL USERS"), Is.EqualTo("[ann, default]"));
 
         File.Delete(FilePath);

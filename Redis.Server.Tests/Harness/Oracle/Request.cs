@@ -27,6 +27,11 @@ internal sealed record Request(byte[][] Args)
         return new Request(words);
     }
 
+    /// <summary>
+    /// The UTF-8 bytes of a text such as a path, with one character for each, as the tests write requests and replies.
+    /// </summary>
+    public static string Utf8(string text) => Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
+
     /// <summary>The command's name in lower case.</summary>
     public string Name => Encoding.Latin1.GetString(Args[0]).ToLowerInvariant();
 

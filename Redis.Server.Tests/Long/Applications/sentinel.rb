@@ -47,7 +47,11 @@ def sidekiq
     def perform(number) = say("! #{number}")
   end
   Object.const_set(:Walk, job)
-  Sidekiq::Launcher.new(Sidekiq.options.merge(queues: ['default'], concurrency: 2)).run
+  # Since 6.5, the module itself holds the options, and the launcher calls its other methods too.
+  config = Sidekiq.respond_to?(:[]=) ? Sidekiq : Sidekiq.options
+  config[:queues] = ['default']
+  config[:concurrency] = 2
+  Sidekiq::Launcher.new(config).run
   ->(number) { Walk.perform_async(number) }
 end
 
