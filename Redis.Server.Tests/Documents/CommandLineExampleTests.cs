@@ -20,9 +20,10 @@ internal sealed partial class CommandLineExampleTests
     private static readonly string[] CliOptionsWithValue = ["-h", "-p", "-a", "-n", "--cert", "--key", "--cacert",
         "--user", "--pass", "--rdb"];
 
-    private static string[] Targets =>
-        [.. Target().Matches(File.ReadAllText(SourceTree.PathOf("build.cake")))
-            .Select(target => target.Groups[1].Value)];
+    private static string BuildScript => string.Concat(Directory.GetFiles(SourceTree.PathOf(".ci", "cake"))
+        .Append(SourceTree.PathOf("build.cake")).Select(File.ReadAllText));
+
+    private static string[] Targets => [.. Target().Matches(BuildScript).Select(target => target.Groups[1].Value)];
 
     [TestCaseSource(typeof(CommandLineExamples), nameof(CommandLineExamples.Documents))]
     public void EveryCommandOptionAndTarget_Exists(string document)
@@ -92,9 +93,9 @@ internal sealed partial class CommandLineExampleTests
     [Test]
     public void TheWorkflow_CallsTargetsAndOptionsThatExist()
     {
-        string build = File.ReadAllText(SourceTree.PathOf("build.cake"));
+        string build = BuildScript;
         string[] files = [.. Directory.GetFiles(SourceTree.PathOf(".github", "workflows"), "*.yml"),
-            SourceTree.PathOf(".ci", "run")];
+            .. Directory.GetFiles(SourceTree.PathOf(".ci"))];
         string[] lines = [
             .. files.SelectMany(File.ReadAllLines).Where(line => line.Contains("--target=", StringComparison.Ordinal))];
         Assert.That(lines, Is.Not.Empty);

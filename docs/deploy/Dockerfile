@@ -10,7 +10,7 @@ FROM $SDK AS programs
 ENV NuGetAudit=false
 WORKDIR /context
 COPY . .
-# The options are those of the target Publish in build.cake.
+# The options are those of the target Publish in .ci/cake/publish.cake.
 RUN set -e; mkdir /programs; \
     if [ -f redis-raft-server ]; then \
         cp redis-raft-server /programs; \

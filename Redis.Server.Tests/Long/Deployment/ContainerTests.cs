@@ -432,7 +432,7 @@ internal sealed class ContainerTests
         Assert.That(text, Does.Not.Match(@"--(chmod|link|mount)\b|<<|# *syntax=|TARGETARCH"), "these need BuildKit");
         static string[] PropertiesIn(string file) => [.. Regex.Matches(file, @"-p:[\w=/.]+").Select(one => one.Value)];
         Assert.That(PropertiesIn(text),
-            Is.Not.Empty.And.SubsetOf(PropertiesIn(File.ReadAllText(SourceTree.PathOf("build.cake")))));
+            Is.Not.Empty.And.SubsetOf(PropertiesIn(File.ReadAllText(SourceTree.PathOf(".ci", "cake", "publish.cake")))));
         Assert.That(Compose, Does.Contain($"/dotnet/sdk:{Environment.Version.ToString(2)}\n"));
         Assert.That(File.ReadAllText(SourceTree.PathOf("docs", "deployment.md")),
             Does.Contain($"-t redis-on-raft:{ServerVersion.Text} "), "the tag in kubernetes.yml");

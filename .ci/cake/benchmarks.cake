@@ -1,0 +1,64 @@
+// The benchmarks. benchmarks/README.md explains them.
+
+// Forwards the remaining options (--rounds=5 --quick) to one of this repository's programs.
+string PassedOn(params string[] names) => string.Join(' ', names.Where(HasArgument).Select(
+    name => Argument(name, "") is { Length: > 0 } value ? $"--{name} \"{value}\"" : $"--{name}"));
+
+void Benchmarks(string arguments) => DotNetRun("benchmarks/benchmarks.csproj", arguments,
+    new DotNetRunSettings { Configuration = configuration, NoBuild = true });
+
+Task("Benchmark")
+    .Description("Runs the microbenchmarks with BenchmarkDotNet; --filter=*Name* selects some.")
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"--filter {Argument("filter", "*")} --artifacts {artifacts}/benchmarks"));
+
+// A target that runs one command of the benchmark program, and forwards the listed options.
+void BenchmarkTask(string name, string command, string[] options, string description) => Task(name)
+    .Description(description)
+    .IsDependentOn("Build")
+    .Does(() => Benchmarks($"{command} {PassedOn(options)}"));
+
+BenchmarkTask("Allocations", "allocations", ["record"],
+    "Runs the microbenchmarks briefly, and fails if one crashes or allocates more than benchmarks/allocations.json; "
+    + "--record rewrites that file.");
+BenchmarkTask("ClusterBenchmark", "cluster",
+    ["rounds", "quick", "wide", "tls", "replicated", "open-loop", "baseline", "etcd", "redisraft", "redisraft-server",
+        "recorded", "only", "output", "draw"],
+    "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --replicated, "
+    + "--open-loop, --baseline=SERVER, --etcd=PROGRAM, --redisraft=MODULE, --redisraft-server=PROGRAM, "
+    + "--recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
+BenchmarkTask("RoundTrips", "round-trips", ["link", "nodes", "only", "quick", "etcd", "server"],
+    "Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, "
+    + "--only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.");
+BenchmarkTask("Limping", "limping", ["only", "etcd", "server"],
+    "Measures the latency at two healthy nodes while the third limps, beside etcd if it is installed; --only=NAME, "
+    + "--etcd=PROGRAM, --server=SERVER.");
+BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "tls", "baseline", "server"],
+    "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, "
+    + "--only=NAME, --quick, --tls, --baseline=SERVER, --server=SERVER.");
+BenchmarkTask("Idle", "idle", ["quick", "server"],
+    "Measures the processor time of idle nodes, and of nodes with waiting workers, against redis-server; --quick, "
+    + "--server=SERVER.");
+BenchmarkTask("SocketBenchmark", "sockets", ["only", "quick", "rounds", "baseline"],
+    "Compares the epoll loop with System.IO.Pipelines by processor time per request; --quick, --rounds=N, "
+    + "--only=NAME, --baseline=SERVER.");
+BenchmarkTask("Endurance", "endurance", ["minutes", "rate", "output"],
+    "Measures the memory and GC pauses of three nodes under a mixed load; --minutes=N (60), --rate=N, --output=FILE.");
+BenchmarkTask("LargeCluster", "large-cluster", ["gigabytes", "only"],
+    "Takes three large nodes through failover, catch-up, backup, expiry and a join; --gigabytes=N, --only=NAME.");
+BenchmarkTask("Bystander", "bystander", ["rounds", "only"],
+    "Compares the longest wait of a small request beside large work with redis-server's; --rounds=N, --only=NAME.");
+BenchmarkTask("Density", "density", ["only", "server"],
+    "Compares the items that a full node holds in containers of 128 MB to 1 GB with redis-server's; --only=TEXT, "
+    + "--server=SERVER.");
+BenchmarkTask("MemoryBenchmark", "memory", ["only", "keys", "wait"],
+    "Measures the memory used by a million small values in one node and in redis-server; --only=NAME, --keys=N, "
+    + "--wait=SECONDS.");
+
+Task("LibraryBenchmark")
+    .Description("Compares RaftNode with other Raft libraries, on Linux; --libraries=raft,dotnext,kommander, "
+        + "--rounds=N, --only=LOAD, --failover, --groups, --output=FILE; --verify checks with strace that writes wait "
+        + "for a follower's disk.")
+    .Does(() => DotNetRun("benchmarks/LibraryBenchmark/LibraryBenchmark.csproj",
+        PassedOn("libraries", "rounds", "milliseconds", "only", "failover", "groups", "verify", "output"),
+        new DotNetRunSettings { Configuration = configuration }));

@@ -1,0 +1,62 @@
+// The NuGet packages, and their public API.
+
+Task("Pack")
+    .Description("Makes the NuGet packages of Raft.Core, Raft.Storage and the server as a tool in artifacts/packages.")
+    .IsDependentOn("Build")
+    .Does(() =>
+{
+    CleanDirectory(artifacts + Directory("packages")); // a stale package is not always rebuilt
+    foreach (var project in new[] { "Raft.Core", "Raft.Storage", "Redis.Server" })
+    {
+        DotNetPack($"{project}/{project}.csproj", new DotNetPackSettings
+        {
+            Configuration = configuration,
+            NoBuild = true,
+            OutputDirectory = artifacts + Directory("packages"),
+            ArgumentCustomization = arguments => arguments.Append("-p:IsRelease=true"),
+        });
+    }
+});
+
+Task("ApiCompatibility")
+    .Description("Validates that the packages break no public API of the previous release, which it packs from the "
+        + "history; --release=COMMIT.")
+    .IsDependentOn("Build")
+    .Does(() =>
+{
+    var commit = Argument("release", "8ba5686f");
+    var directory = MakeAbsolute(artifacts + Directory("api-compatibility"));
+    CleanDirectory(directory);
+    Call(".", "git", $"archive --output \"{directory}/sources.tar\" {commit}");
+    Call(directory, "tar", "-xf sources.tar");
+    foreach (var project in new[] { "Raft.Core", "Raft.Storage" })
+    {
+        Call(directory, "dotnet", $"pack {project} --output baseline -p:RunAnalyzers=false -p:NuGetAudit=false");
+        var baseline = GetFiles($"{directory}/baseline/{project}.*.nupkg").Single();
+        Call(".", "dotnet", $"pack {project} --no-build --configuration {configuration}"
+            + $" --output \"{directory}/current\""
+            + $" -p:EnablePackageValidation=true \"-p:PackageValidationBaselinePath={baseline}\""
+            + " -p:ApiCompatEnableRuleCannotChangeParameterName=true");
+    }
+});
+
+Task("ApiReference")
+    .Description("Builds the API reference of Raft.Core and Raft.Storage with docfx in artifacts/api; warnings are "
+        + "errors.")
+    .Does(() =>
+{
+    CleanDirectory(artifacts + Directory("api"));
+    CleanDirectory(artifacts + Directory("api-metadata"));
+    Call(".", "dotnet", "docfx docs/api/docfx.json --warningsAsErrors");
+});
+
+Task("PackageCheck")
+    .Description("Runs only the tests that use the packages alone: the manual's first example, and the server as a "
+        + "tool.")
+    .IsDependentOn("Build")
+    .Does(() => DotNetTest(solution, new DotNetTestSettings
+    {
+        Configuration = configuration,
+        NoBuild = true,
+        Filter = "FullyQualifiedName~LibraryPackageTests|FullyQualifiedName~ToolPackageTests",
+    }));
