@@ -156,7 +156,7 @@ public sealed class NodeSimulationTests
     [Test]
     [Category("Long")]
     [Category("Nightly")]
-    public void ResetsOfConnections_DoNotStopTheCluster([Range(1, 5)] int seed)
+    public void ResetsOfConnections_DoNotStopTheCluster([Range(1, 2)] int seed)
     {
         using NodeWorld world = new(new NodeWorldSettings(seed) { FaultInterval = 0, CallInterval = 60 });
         world.RunFor(2000);

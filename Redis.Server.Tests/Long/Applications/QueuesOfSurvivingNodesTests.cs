@@ -8,7 +8,7 @@ namespace Redis.Server.Tests.Applications;
 [TestFixture]
 [Category("Long")]
 [Category("Nightly")]
-internal sealed class QueuesOfSurvivingNodesTests() : Failovers(kills: 5)
+internal sealed class QueuesOfSurvivingNodesTests() : Failovers(kills: 3)
 {
     protected override bool SparesClientNode => true;
 

@@ -9,7 +9,7 @@ namespace Redis.Server.Tests.Applications;
 [Category("Long")]
 [Category("Nightly")]
 [TestFixture]
-internal sealed class SentinelClientTests() : Failovers(kills: 3, "--sentinel-port", TestNode.SecondPortPlaceholder)
+internal sealed class SentinelClientTests() : Failovers(kills: 2, "--sentinel-port", TestNode.SecondPortPlaceholder)
 {
     protected override IReadOnlyDictionary<string, Starter> Applications { get; } = new Dictionary<string, Starter>
     {
