@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the container image with buildah, as root, without a registry or a daemon. Everything is kept in DIRECTORY.
-#   image.sh base DIRECTORY             makes a stand-in for Debian's image from Debian's packages
+#   image.sh base DIRECTORY             makes a stand-in for Debian's image from Debian's packages, unless it is there
 #   image.sh build DIRECTORY PROGRAM    builds the target standalone with the published program
 #   image.sh source DIRECTORY           builds it from source, on a stand-in for the image of the .NET SDK
 # ImageTests run it if REDIS_RAFT_IMAGES names the directory.
@@ -18,6 +18,7 @@ build_standalone() {
 
 case $1 in
     base)
+        if [ -d "$images/root" ] && builder inspect --type image debian:bookworm-slim >/dev/null; then exit 0; fi
         rm -rf "$images"
         mkdir -p "$images"
         timeout 600 mmdebstrap --quiet --variant=minbase bookworm "$images/base"

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
 # Installs what a stage of .ci/run needs: Debian's packages system-wide, and the others into DIRECTORY.
-#   install.sh linters DIRECTORY     for the first stage
-#   install.sh programs DIRECTORY    the servers and clients of the second stage
+#   install.sh linters DIRECTORY     for the gate
+#   install.sh programs DIRECTORY    the servers and clients of the long tests
+#   install.sh image DIRECTORY       the base of the container image, after the programs
 # The distribution fixes the versions of its packages. The others are pinned here and in node/package-lock.json.
+# What is already there in the right version is kept.
 # A failure is only reported here. The checks that lack a program then fail the run.
 set -uo pipefail
 here=$(dirname "$0")
@@ -27,12 +29,17 @@ from_debian() {
     as_root service redis-server stop || true
 }
 
-from_conda() { # folder package...
+from_conda() { # folder package=version option...
+    # A package is recorded when it has been linked, after those that it depends on.
+    compgen -G "$tools/$1/conda-meta/${2/=/-}-*.json" && return
     rm -rf "${tools:?}/$1"
     timeout 300 micromamba create -y -p "$tools/$1" -c conda-forge "${@:2}"
 }
 
 from_npm() {
+    # npm writes its own lock file last.
+    [ -e "$tools/node/node_modules/.package-lock.json" ] && cmp {"$here","$tools"}/node/package-lock.json && return
+    rm -rf "${tools:?}/node"
     mkdir -p "$tools/node"
     cp "$here"/node/package*.json "$tools/node"
     timeout 300 npm ci --no-audit --no-fund --prefix "$tools/node"
@@ -45,17 +52,16 @@ case $1 in
     programs)
         # Debian's redis-server is 7.0. The tests of the manual simulate machines with iproute2. Ubuntu needs Debian's
         # keys to make the base of the image.
-        {
-            retry from_debian redis-server redis-tools iproute2 openssl e2fsprogs haproxy buildah mmdebstrap \
-                debian-archive-keyring python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq
-            retry "$here/image.sh" base "$tools/images"
-        } &
+        retry from_debian redis-server redis-tools iproute2 openssl e2fsprogs haproxy buildah mmdebstrap \
+            debian-archive-keyring curl python3-redis python3-celery python3-rq ruby-redis ruby-sidekiq &
         retry from_npm &
         # Debian 12 lacks these.
         [ -x "${REDIS6_SERVER:-}" ] || retry from_conda redis6 redis-server=6.2.6
         [ -x "${REDIS8_SERVER:-}" ] || retry from_conda redis8 redis-server=8.8.0
         retry from_conda valkey valkey-server=9.1.0
         retry from_conda helm kubernetes-helm=4.2.0
-        retry from_conda huey --no-deps huey=2.6.0
+        retry from_conda huey huey=2.6.0 --no-deps
         wait ;;
+    image)
+        retry "$here/image.sh" base "$tools" ;;
 esac

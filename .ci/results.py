@@ -1,7 +1,6 @@
 """Reads the NUnit results of .ci/run, which has one directory for each run of tests.
 
-results.py remaining DEFAULT_DIR    prints the selection of tests for the second stage
-results.py report DIR...            prints the summary, and fails on a failure or an unexpected skip
+results.py DIR...    prints the summary, and fails on a failure or an unexpected skip
 """
 import sys
 from collections import Counter
@@ -11,8 +10,8 @@ from xml.etree import ElementTree
 
 HERE = Path(__file__).resolve().parent
 LIBRARIES, SERVER, LONG = "Raft.Core.Tests", "Redis.Server.Tests", "Redis.Server.Tests.Long"
-# The projects that have tests in a run, if they are not the first two.
-PROJECTS = {"smoke": [LIBRARIES, LONG], "rest": [LIBRARIES, SERVER, LONG]}
+# The projects that must have tests in a run, if they are not the first two. Those of a subject may be in any.
+PROJECTS = {"smoke": [LIBRARIES, LONG], "rest": [LIBRARIES, SERVER, LONG], "subject": []}
 
 
 def read(directory, query):
@@ -25,17 +24,6 @@ def fixture(node):
 
 def is_skipped(case):
     return case.get("result") not in ("Passed", "Failed")
-
-
-def repeated(cases):
-    """Selects the fixtures that compared only with a recording of Redis."""
-    recorded = {file.name.partition(".")[0] for file in (HERE.parent / "Redis.Server.Tests/Recordings").iterdir()}
-    return {f"class == {case.get('classname')}" for case in cases if fixture(case) in recorded}
-
-
-def remaining(default):
-    wanted = " or ".join(["(cat == Long and cat != Gate)", *sorted(repeated(read(default, ".//test-case")))])
-    print(f"cat != Nightly and cat != Schedules and ({wanted})")  # the gate has run the schedules
 
 
 def merge(first, second):
@@ -58,6 +46,8 @@ def report(*directories):
     for directory in directories:
         assemblies = read(directory, ".//test-suite[@type='Assembly']")
         passed = {suite.get("name") for suite in assemblies if suite.get("passed") != "0"}
+        if not passed:
+            problems.append(f"No test passed in {directory}.")
         problems += [f"No test of {project} passed in {directory}."
                      for project in PROJECTS.get(Path(directory).name, [LIBRARIES, SERVER])
                      if f"{project}.dll" not in passed]
@@ -85,4 +75,4 @@ def report(*directories):
 
 
 if __name__ == "__main__":
-    sys.exit({"remaining": remaining, "report": report}[sys.argv[1]](*sys.argv[2:]))
+    sys.exit(report(*sys.argv[1:]))

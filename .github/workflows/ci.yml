@@ -1,4 +1,4 @@
-# The same scripts and Cake targets that anybody can call. Each push runs both stages of .ci/run. A tag v1.2.3 is released.
+# The same scripts and Cake targets that anybody can call. Each push runs .ci/run --full. A tag v1.2.3 is released.
 name: CI
 
 on:
@@ -49,10 +49,47 @@ jobs:
         if: ${{ !cancelled() }}
         with: {name: microbenchmarks, path: artifacts/benchmarks, if-no-files-found: ignore}
 
+  list-parts:
+    if: startsWith(github.ref, 'refs/tags/v') || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        shell: bash
+        run: |
+          names=$(.ci/run --release --list | cut -d ' ' -f 1 | jq -Rnc '[inputs]')
+          echo "names=$names" >> "$GITHUB_OUTPUT"
+
+  # The parts of .ci/run --release. Each machine also builds and installs what its part needs.
+  parts:
+    needs: list-parts
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.list-parts.outputs.names) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0}
+      - uses: actions/setup-dotnet@v5
+        with: {global-json-file: global.json}
+      - uses: mamba-org/setup-micromamba@v2
+        with: {init-shell: none}
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: sudo git config --system --add safe.directory '*'
+      - run: sudo -H env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" .ci/run --release ${{ matrix.part }}
+      - uses: actions/upload-artifact@v5
+        if: failure()
+        with: {name: "part-${{ matrix.part }}", path: artifacts/parts}
+
   # README's commands in a new copy. It runs beside the gate, which has no time for a second build.
   newcomer:
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 25
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-dotnet@v5
@@ -212,7 +249,7 @@ jobs:
   # add each once it has passed.
   release:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: [gate, newcomer, packages, publish]
+    needs: [gate, parts, packages, publish]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -242,7 +279,6 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          - dotnet cake --target=PlantedBugs
           - sudo apt-get install -y --no-install-recommends wine wine64 && dotnet cake --target=Wine
           - export PROPERTY_SEED=$RANDOM$RANDOM && echo "seed $PROPERTY_SEED" && dotnet test -c Release
           - dotnet cake --target=Explore

@@ -79,7 +79,7 @@ internal sealed record ScheduleProperty<T>(Arbitrary<T> Schedules, Func<T, Excep
 /// <summary>What the generators of schedules share.</summary>
 internal static class ScheduleProperty
 {
-    /// <summary><c>.ci/run</c> runs these long tests in the background, with a second fixed seed.</summary>
+    /// <summary><c>.ci/run</c> runs these long tests in the background.</summary>
     public const string Category = "Schedules";
 
     /// <summary>Seeds for the parts of a run that a schedule does not list, such as the delays of messages.</summary>
