@@ -55,8 +55,8 @@ internal sealed class CertificateAdviceTests : IDisposable
         Assert.That(tls.CertificateExpiries.Select(one => one.Option),
             Is.EqualTo(["tls-cert-file", "tls-cert-file", option]));
         Assert.That(tls.CertificateExpiries[2].Warning, Does.EndWith(more.Length == 0
-            ? $"CONFIG SET {option} '{_directory["ca.crt"]}'"
-            : $"a.pem, and load it with CONFIG SET {option} '{all}'"));
+            ? $"CONFIG SET {option} {CertificateExpiry.Quote(_directory["ca.crt"])}"
+            : $"a.pem, and load it with CONFIG SET {option} {CertificateExpiry.Quote(all)}"));
         Assert.That(tls.ChainExpiries.Single().Subject, Is.EqualTo("CN=node"));
     }
 

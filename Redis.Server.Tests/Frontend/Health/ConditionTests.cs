@@ -412,7 +412,7 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         }, () =>
         {
             File.WriteAllText(_directory["ca.crt"], renewed);
-            Follow(2, "CONFIG SET tls-ca-cert-file '[^']+'");
+            Follow(2, @"CONFIG SET tls-ca-cert-file '(\\'|[^'])+'");
         });
     }
 

@@ -20,7 +20,7 @@ internal sealed class FileUserTests : FreshSimulation
     [SetUp]
     public void CreateFile()
     {
-        _directory = Directory.CreateTempSubdirectory("users").FullName;
+        _directory = Directory.CreateTempSubdirectory("users ë李").FullName;
         File.WriteAllText(FilePath, Ann);
     }
 
@@ -34,6 +34,7 @@ internal sealed class FileUserTests : FreshSimulation
     [TestCase("user ann off", "WARNING: Duplicate user 'ann' found on line 3. ")]
     [TestCase("user bob (+get", "FILE:3: Unmatched parenthesis in selector definition.")]
     [TestCase("user bob bad worse on", "FILE:3: Syntax error. ")]
+    [TestCase("user bob -李 on", "FILE:3: Error in applying operation '-李': Unknown command or category name in ACL. ")]
     [TestCase("user bob -x on", "FILE:3: Error in applying operation '-x': Unknown command or category name in ACL. ")]
     public void AnInvalidLine_FailsTheWholeFile(string line, string error)
     {

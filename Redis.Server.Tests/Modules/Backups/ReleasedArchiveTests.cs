@@ -153,7 +153,7 @@ internal sealed class ReleasedArchiveTests
         File.WriteAllText(path, $"""
             #!/bin/sh
             PATH=$PATH:/usr/bin:/bin
-            cd '{Store}'
+            cd '{Store.Replace("'", @"'\''", StringComparison.Ordinal)}'
             [ $1 = get ] || exec ls
             {beforeGet}
             exec cat "$2"

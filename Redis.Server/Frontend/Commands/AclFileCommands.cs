@@ -22,7 +22,7 @@ internal sealed class AclFileCommands(ServerOptions options, UserDirectory users
         else if (AclFile.Load(FilePath, users.Rules, notUtf8, out Dictionary<string, AclRights> loaded)
             is { } errors)
         {
-            reply.Error($"ERR {errors}");
+            reply.Error(ByteText.Encode($"ERR {errors}"));
         }
         else
         {

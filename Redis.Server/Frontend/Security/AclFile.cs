@@ -11,7 +11,7 @@ internal static class AclFile
     /// <param name="rules">The rule interpreter.</param>
     /// <param name="notUtf8">Receives the location of each line that is not valid UTF-8.</param>
     /// <param name="users">The loaded users by name, including the default user.</param>
-    /// <returns>Null on success; otherwise all errors in the file.</returns>
+    /// <returns>Null on success; otherwise all errors in the file, as <see cref="ByteText"/>.</returns>
     public static string? Load(string path, AclRules rules, List<string> notUtf8,
         out Dictionary<string, AclRights> users)
     {
@@ -74,11 +74,11 @@ internal static class AclFile
         }
         else if (!AclRules.IsValidName(words[1]))
         {
-            errors.Append($"'{path}:{number}: username '{AclText.Decode(words[1])}' contains invalid characters. ");
+            errors.Append($"'{path}:{number}: username '{ByteText.Decode(words[1])}' contains invalid characters. ");
         }
         else if (users.ContainsKey(AclText.Decode(words[1])))
         {
-            errors.Append($"WARNING: Duplicate user '{AclText.Decode(words[1])}' found on line {number}. ");
+            errors.Append($"WARNING: Duplicate user '{ByteText.Decode(words[1])}' found on line {number}. ");
         }
         else if (!AclRules.TryJoinSelectors([.. words.Skip(2).Select(word => AclText.Decode(word))],
             out List<string> merged, out _))
@@ -127,7 +127,8 @@ internal static class AclFile
             isValid &= error == AclRuleError.None;
             if (error == AclRuleError.UnknownCommand)
             {
-                errors.Append($"{place}: Error in applying operation '{rule}': {error.Text()}. ");
+                string text = ByteText.Decode(AclText.Bytes(rule));
+                errors.Append($"{place}: Error in applying operation '{text}': {error.Text()}. ");
             }
             else if (error != AclRuleError.None && !hasReportedError)
             {

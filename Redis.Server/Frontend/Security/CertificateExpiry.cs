@@ -24,11 +24,14 @@ internal sealed record CertificateExpiry(
         ? $"expires on {CertificateCheck.FormatTime(ExpiresAt)}, in {Left.Days} days. Then other"
         : $"expired on {CertificateCheck.FormatTime(ExpiresAt)}. Other")
         + $" nodes and clients refuse this node: renew it in {Path}, " + (Option != Chain
-            ? $"and load it with CONFIG SET {Option} '{OptionValue}'"
+            ? $"and load it with CONFIG SET {Option} {Quote(OptionValue!)}"
             : Refusal is null ? "from where it loads by itself with its key"
             : $"whose new content is not loaded: {Refusal}");
 
     private string? OptionValue => Option == "tls-ca-cert-dir" ? System.IO.Path.GetDirectoryName(Path) : Path;
+
+    /// <summary>Quotes a path for redis-cli. Single quotes keep the backslashes of Windows.</summary>
+    public static string Quote(string path) => $"'{path.Replace("'", @"\'", StringComparison.Ordinal)}'";
 
     /// <param name="file">The option that names the chain, and its value.</param>
     /// <param name="identity">The chain.</param>
