@@ -25,6 +25,8 @@ try
         return DensityBenchmark.Run(rows);
     if (args is ["endurance", .. string[] hours])
         return EnduranceBenchmark.Run(hours);
+    if (args is ["first-seconds", .. string[] programs])
+        return FirstSecondsBenchmark.Run(programs);
     if (args is ["idle", .. string[] window])
         return IdleBenchmark.Run(window);
     if (args is ["large-cluster", .. string[] size])

@@ -1,3 +1,7 @@
+using System.Globalization;
+using Benchmarks.Measuring;
+using Redis.Server.Protocol;
+
 namespace Benchmarks.ClusterBenchmark;
 
 /// <summary>
@@ -61,6 +65,19 @@ internal sealed record Load(string Command, int Clients, int Pipeline, int Reque
     ];
 
     public string Name => $"{Command} c={Clients} P={Pipeline}" + (ValueBytes == 64 ? "" : $" {Size(ValueBytes)}");
+
+    /// <summary>Returns the SETs per second. Each is followed by <paramref name="suffix"/>.</summary>
+    public double RunSetsFor(TimeSpan duration, int port, byte[] suffix)
+    {
+        byte[] request = [.. RespClient.Request("SET", $"key:{0:D12}", new string('x', ValueBytes)), .. suffix];
+        int digits = request.AsSpan().IndexOf("key:"u8) + "key:".Length;
+        using PipelinedLoad clients = new(port, Clients, pipeline: 1);
+        return Math.Round(clients.RunFor(duration, lines: suffix.Length > 0 ? 2 : 1, () =>
+        {
+            _ = Random.Shared.Next(Keys).TryFormat(request.AsSpan(digits), out _, "D12", CultureInfo.InvariantCulture);
+            return request;
+        }));
+    }
 
     /// <summary>Formats a size, such as 3 B or 16 KiB.</summary>
     public static string Size(int bytes) => bytes >= 1024 ? $"{bytes / 1024} KiB" : $"{bytes} B";

@@ -26,8 +26,8 @@ internal static class ReplicatedBenchmark
         {
             // The first round warms up.
             (double Redis, double Cluster)[] rounds = [.. Enumerable.Range(0, 1 + plan.Rounds).Select(_ =>
-                (Measure(load, targets.AddressOf(Targets.Replicated).Port, ReplicatedRedis.Wait),
-                    Measure(load, targets.AddressOf(Targets.Cluster).Port, [])))];
+                (load.RunSetsFor(Duration, targets.AddressOf(Targets.Replicated).Port, ReplicatedRedis.Wait),
+                    load.RunSetsFor(Duration, targets.AddressOf(Targets.Cluster).Port, [])))];
             ReplicatedFigures figures = new(load.Name, [.. rounds.Skip(1).Select(round => round.Redis)],
                 [.. rounds.Skip(1).Select(round => round.Cluster)], load.Goal);
             Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
@@ -46,20 +46,6 @@ internal static class ReplicatedBenchmark
         }
 
         return all;
-    }
-
-    /// <summary>Returns the SETs per second. Each is followed by <paramref name="suffix"/>.</summary>
-    private static double Measure(Load load, int port, byte[] suffix)
-    {
-        byte[] request = [.. RespClient.Request("SET", $"key:{0:D12}", new string('x', load.ValueBytes)), .. suffix];
-        int digits = request.AsSpan().IndexOf("key:"u8) + "key:".Length;
-        using PipelinedLoad clients = new(port, load.Clients, pipeline: 1);
-        return Math.Round(clients.RunFor(Duration, lines: suffix.Length > 0 ? 2 : 1, () =>
-        {
-            _ = Random.Shared.Next(load.Keys)
-                .TryFormat(request.AsSpan(digits), out _, "D12", CultureInfo.InvariantCulture);
-            return request;
-        }));
     }
 }
 

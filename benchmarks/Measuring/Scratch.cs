@@ -14,6 +14,7 @@ internal static class Scratch
     public static int Use(string name, Func<string, int> benchmark)
     {
         string directory = Path.GetFullPath(Path.Combine("artifacts", $"{name}-{Environment.ProcessId}"));
+        using StealTimeMonitor monitor = new();
         try
         {
             return benchmark(directory);
