@@ -26,6 +26,22 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
     }
 
     [Test]
+    public void ADeferredUpgrade_IsReportedOnlyOnceAllMembersAreKnown_AndLeavesNodesReady()
+    {
+        Form(Previous);
+        Cluster[3].Crash();
+        Cluster[2].Restart();
+        Cluster.RunFor(Cluster.Settings.ElectionTimeout * 4);
+        Assert.That(Cluster[2].Call("INFO raft"), Does.Not.Contain("raft_upgrade_warning"));
+
+        Cluster[3].Start();
+        AssertVersion(Previous);
+
+        Assert.That(Cluster[2].Call("INFO raft"), Does.Contain("raft_upgrade_warning"));
+        Assert.That(Cluster[2].Call("RAFT.HEALTH"), Does.EndWith(" ready"));
+    }
+
+    [Test]
     public void ANodeWithoutTheLimit_RaisesTheVersion_OnlyOnceItLeads()
     {
         Form(Previous);

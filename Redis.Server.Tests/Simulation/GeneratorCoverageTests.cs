@@ -29,6 +29,7 @@ public sealed class GeneratorCoverageTests
         ("All simulated nodes get it from their machine or from the election timeout",
             "raft.id raft.addr raft.bootstrap raft.election-timeout raft.request-timeout raft.periodic-interval bind "
             + "port protected-mode dir"),
+        ("The feature Upgrade sets and raises it, through SimulatedCluster.VersionLimit", "raft.max-group-version"),
         ("The simulated network has one port of plain TCP",
             "tls-* raft.tls-enabled tcp-* unixsocket* sentinel-* metrics-*"),
         ("It concerns the real process, its log output or the names of files",

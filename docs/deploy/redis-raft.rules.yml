@@ -323,3 +323,13 @@ groups:
           summary: "{{ $labels.instance }} is not ready: its requests wait much longer than those of the other nodes"
           action: "Look at its other warnings, its slow commands and its number of clients."
           runbook: "docs/troubleshooting.md#a-node-limps"
+
+      - alert: RedisRaftUpgradeDeferred
+        expr: max by (job) (raft_upgrade_deferred) > 0
+        for: 1h
+        labels:
+          severity: info
+        annotations:
+          summary: "All members of {{ $labels.job }} could run a higher group version"
+          action: "Once you no longer need a rollback, set raft.max-group-version to 0 on all nodes."
+          runbook: "docs/upgrades.md#keep-a-rollback-possible"

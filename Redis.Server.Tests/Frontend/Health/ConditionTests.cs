@@ -296,6 +296,12 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
             Logs: "Node 3 at .* does not answer"),
         "ChangeStreamStalled" => new("records no changes", () => Cluster[1].Call("SET changes mine"),
             () => Cluster[1].Call("RENAME changes mine"), "--change-stream changes"),
+        "UpgradeDeferred" => new("could run a higher group version", () =>
+        {
+            Cluster.VersionLimit--;
+            Each([1, 2, 3], node => node.Crash());
+            Each([1, 2, 3], node => Replace(node, ""));
+        }, () => Cluster.VersionLimit++),
         "NodeDown" => new("no answer", () => Cluster[3].Crash(), StartAll),
         "SeveralLeaders" or "ForeignClusters" => new("another cluster",
             () => Replace(Cluster[3], $"--raft.bootstrap {Cluster[3].Address}"),

@@ -487,6 +487,20 @@ internal static class Conditions
         Gauge = new("raft.requests.waiting.long", "1 while this node's requests wait much longer than the others'"),
     });
 
+    public static HealthCondition UpgradeDeferred { get; } = Add(new()
+    {
+        Name = "RedisRaftUpgradeDeferred",
+        Severity = Notice,
+        Meaning = "All members could run a higher group version, but `raft.max-group-version` forbids it",
+        Summary = terms => $"All members of {terms.Cluster} could run a higher group version",
+        Action = "Once you no longer need a rollback, set raft.max-group-version to 0 on all nodes.",
+        Runbook = "upgrades.md#keep-a-rollback-possible",
+        Field = "raft_upgrade_warning",
+        IsOfGroup = true,
+        Gauge = new("raft.upgrade.deferred", "1 while raft.max-group-version forbids a version that all members know"),
+        AlertAfter = "1h",
+    });
+
     private static HealthCondition Add(HealthCondition row)
     {
         Rows.Add(row);
