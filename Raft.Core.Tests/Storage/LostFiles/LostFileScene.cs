@@ -56,6 +56,9 @@ internal sealed class LostFileScene
 
     public int VictimId => _victim == Victim.LoneNode ? 1 : 2;
 
+    /// <summary>Whether enough nodes have data for a majority to find that the victim's differs.</summary>
+    public bool CanDiverge => _victim is not (Victim.LoneNode or Victim.VoterBesideWitness);
+
     /// <summary>The number of acknowledged writes.</summary>
     public long Writes { get; private set; }
 

@@ -151,7 +151,7 @@ internal sealed class LostFileTests
             from at in OffsetsIn(content, scene.Earlier[^1].GetValueOrDefault(path, []))
             from older in scene.Earlier.Select(files => files.GetValueOrDefault(path))
             from foreign in scene.OfOthers.Select(files => files.GetValueOrDefault(path)).DefaultIfEmpty()
-            where row.Name != "raft.diverged" || scene.OfOthers.Any() // a lone node has nobody to differ from
+            where row.Name != "raft.diverged" || scene.CanDiverge
             select new Cell(row, path, fault, at, fault.Apply(content, at, older, foreign));
         return cells.DistinctBy(cell => (cell.Path, cell.Content is null ? null : Convert.ToHexString(cell.Content)));
     }

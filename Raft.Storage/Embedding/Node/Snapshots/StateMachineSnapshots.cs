@@ -132,6 +132,9 @@ internal sealed class StateMachineSnapshots<TResult>(
         Proposals.Restore(content >= NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
         StreamSlice machineState = new(state, state.Position, state.Length - state.Position);
+        if (machine is not WitnessStateMachine<TResult> && WitnessStateMachine<TResult>.HasSaved(machineState))
+            throw new SnapshotDamagedException(store.Path, "is that of a witness, and has no data");
+
         // If the state machine has its own database, restore that database only if it is older than the snapshot, or if
         // its state differs from the majority's.
         if (durable?.CheckpointIndex >= snapshot.Id.Last.Index && !replica().Digests.IsDiverged)
