@@ -85,6 +85,27 @@ public sealed class NodeBackupTests
         Assert.That(() => cluster[0].BackupAsync(Stream.Null), Throws.InstanceOf<NotSupportedException>());
     }
 
+    [Test]
+    public void ABackup_IsRefused_IfItsNodeFailsAfterTheReadWasConfirmed([Values] bool captures)
+    {
+        using SimulatedNodes<byte[]> cluster =
+            SimulatedNodes.Start(1, _ => new ScriptedMachine { Captures = captures });
+        using MemoryStream destination = new();
+        cluster[1].MayFail = true;
+        Task backup = cluster[1].Begin(node =>
+        {
+            _ = node.ReadAsync(() => Platform.TryWait(node.Completion, TimeSpan.FromSeconds(1)));
+            return node.BackupAsync(destination);
+        });
+        cluster.RunFor(100);
+
+        cluster[1].Run(() => cluster[1].Node.Member.Step(_ => throw new IOException("The disk has failed.")));
+
+        Assert.That(() => cluster.Await(backup),
+            Throws.TypeOf<RaftUnavailableException>().With.Message.Contains("The disk has failed."));
+        Assert.That(destination.Length, Is.Zero);
+    }
+
     private static void WriteForEver(Stream stream)
     {
         byte[] block = new byte[10_000];

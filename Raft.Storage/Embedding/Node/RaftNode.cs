@@ -453,8 +453,14 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 () =>
                 {
                     abandoned.ThrowIfCancellationRequested();
+
+                    // A confirmed read still runs after Raft has stopped, but the members are then unknown.
+                    ClusterConfiguration members = _member.Replica.ConfigurationAt(_loop.AppliedIndex);
+                    if (members.Members.Count == 0)
+                        throw _failures.Stopped();
+
                     Volatile.Write(ref hasBegun, true);
-                    return _loop.Snapshots.BackUp(stream);
+                    return _loop.Snapshots.BackUp(stream, members);
                 },
                 CancellationToken.None).ConfigureAwait(false);
             if (writeView is not null)

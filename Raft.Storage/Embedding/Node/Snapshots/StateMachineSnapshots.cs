@@ -78,12 +78,11 @@ internal sealed class StateMachineSnapshots<TResult>(
     /// <returns>
     /// Null if the backup has been written; otherwise a function that writes it, and may run on any thread.
     /// </returns>
-    public Action? BackUp(Stream destination)
+    public Action? BackUp(Stream destination, ClusterConfiguration members)
     {
         Affinity.Require(ThreadRole.Apply);
         ApplyLoop loop = replica().Loop;
-        SnapshotCapture capture =
-            Capture(loop.LastApplied, loop.ClusterTime, replica().ConfigurationAt(loop.AppliedIndex), isBackup: true);
+        SnapshotCapture capture = Capture(loop.LastApplied, loop.ClusterTime, members, isBackup: true);
         if (capture.IsConcurrent)
             return Write;
 
