@@ -54,6 +54,13 @@ public sealed class ThriftyReadQuorumTests
     }
 
     [Test]
+    public void Nobody_IsSpare_AfterTheMembersHaveChanged()
+    {
+        _spare.OnMembersChanged(Voters(5));
+        Assert.That(Ask(2), Is.EqualTo("2 3"));
+    }
+
+    [Test]
     public void TheReplyOfALearner_MakesNoVoterSpare()
     {
         _spare.OnRoundConfirmed(Voters(4).With(new Member(2, IsVoter: false, "2")), leader: 1);

@@ -498,7 +498,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _roundTrips.ForgetRemoved(configuration);
         _syncTimes.ForgetRemoved(configuration);
         Acknowledgers.ForgetRemoved(configuration);
-        _readQuorum.ForgetRemoved(configuration);
+        _readQuorum.OnMembersChanged(configuration);
 
         static string Describe(Member one) => $"{one.Id} at {one.Address}{(one.IsVoter ? "" : " (no vote)")}";
     }

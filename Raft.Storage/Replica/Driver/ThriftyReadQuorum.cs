@@ -90,7 +90,13 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
         return voter is not null;
     }
 
-    public void ForgetRemoved(ClusterConfiguration members) => _voters.RemoveAll(voter => members.HasRemoved(voter.Id));
+    /// <summary>The voters that confirmed the last round may be no majority of the new members.</summary>
+    public void OnMembersChanged(ClusterConfiguration members)
+    {
+        _voters.RemoveAll(voter => members.HasRemoved(voter.Id));
+        foreach (Voter voter in _voters)
+            voter.IsSpare = false;
+    }
 
     /// <summary>Called when this member steps down.</summary>
     public void Reset()
