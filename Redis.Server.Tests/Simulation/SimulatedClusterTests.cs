@@ -132,4 +132,18 @@ public sealed class SimulatedClusterTests
             return trace;
         }
     }
+
+    [Test]
+    public void AVoteThatIsNotOnTheDisk_FailsTheSimulation([Values("", "--requirepass secret")] string options)
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = options });
+        cluster.ComparesStatesAtEnd = false;
+        var driver = cluster[3].Server.Host.Consensus.Replica.Driver;
+        Raft.Core.VoteReply vote = new(cluster[3].Term, IsPreVote: false, Granted: true, StoreId: 0);
+
+        cluster[3].Post(() => driver.Steps.Step(_ => driver.Send(2, vote)));
+
+        Assert.That(() => cluster.RunFor(1),
+            Throws.TypeOf<SimulationException>().With.Message.StartsWith("promise: n3 sends VoteReply"));
+    }
 }

@@ -121,11 +121,11 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     /// <summary>Whether it is loading a snapshot that the leader has sent.</summary>
     public bool IsInstallingSnapshot => IsUp && Server.Host.Status.IsInstalling;
 
+    public override ReplicaFiles? OpenFiles => Server.Host.Startup.Files;
+
     private SimulatedCluster Cluster => (SimulatedCluster)World;
 
     private int VersionLimit => Cluster.VersionLimit < GroupVersion.Newest ? Cluster.VersionLimit : 0;
-
-    protected override RaftLog? Log => Server.Host.Startup.Files?.Log;
 
     protected override void Launch(SimulatedProcess process)
     {

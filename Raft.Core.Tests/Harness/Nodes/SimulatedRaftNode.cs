@@ -42,7 +42,7 @@ internal class SimulatedRaftNode<TResult>(SimulatedWorld world, int id) : Simula
     public bool SeesAllMembers => IsUp && Node is { Member: { IsBootstrapping: false, State.Leader: not 0 } }
         && Node.Members.Count(member => member.HasIntendedRole()) == World.Machines.Count();
 
-    protected override RaftLog? Log => Node.Member.Replica.Files?.Log;
+    public override ReplicaFiles? OpenFiles => Node.Member.Replica.Files;
 
     /// <summary>Calls the node now, from a thread of its program. No time passes.</summary>
     public T Begin<T>(Func<RaftNode<TResult>, T> call)

@@ -20,6 +20,11 @@ internal sealed class FaultyFile
     /// <summary>The length after a power cut that loses all unsynced changes.</summary>
     public long DurableLength => _durable.Count;
 
+    /// <summary>The content after such a power cut.</summary>
+    public ReadOnlySpan<byte> DurableContent => CollectionsMarshal.AsSpan(_durable);
+
+    public bool HasUnsyncedWrites => _dirty.Count > 0;
+
     public FaultyFile Clone() => new() { _durable = [.. _durable], _seen = [.. _seen] };
 
     public int Read(Span<byte> buffer, long offset)

@@ -22,14 +22,29 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
     {
         IDiskFile? file = null;
         Change(() => file = disk.Open(path, how));
+        if (how == DiskOpen.ReadWrite)
+            process.Synced.OnOpened(path);
+
         return new OpenFile(this, process, file!);
     }
 
-    public void Rename(string from, string to) => Change(() => disk.Rename(from, to));
+    public void Rename(string from, string to)
+    {
+        Change(() => disk.Rename(from, to));
+        process.Synced.OnRenamed(from, to);
+    }
 
-    public void Delete(string path) => Change(() => disk.Delete(path));
+    public void Delete(string path)
+    {
+        Change(() => disk.Delete(path));
+        process.Synced.OnDeleted(path);
+    }
 
-    public void SyncDirectory(string path) => Change(() => disk.SyncDirectory(path));
+    public void SyncDirectory(string path)
+    {
+        Change(() => disk.SyncDirectory(path));
+        process.Synced.OnDirectorySynced();
+    }
 
     public long FreeBytes(string directory) => disk.FreeBytes(directory);
 
@@ -90,6 +105,7 @@ internal sealed class ProcessDisk(SimulatedProcess process, FaultyDisk disk) : I
             owner.WaitForDisk(_unsynced);
             _unsynced = 0;
             disk.Change(file.Sync);
+            owner.Synced.OnSynced(Path);
         }
 
         public void Dispose() => file.Dispose();

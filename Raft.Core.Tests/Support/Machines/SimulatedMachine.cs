@@ -66,10 +66,13 @@ internal abstract class SimulatedMachine(SimulatedWorld world, int id)
     /// <summary>Null from a crash until the next start.</summary>
     public SimulatedProcess? Process { get; private set; }
 
+    /// <summary>The files of the running node, once it has opened them.</summary>
+    public abstract ReplicaFiles? OpenFiles { get; }
+
     protected SimulatedWorld World => world;
 
     /// <summary>The open log of the running process, if any.</summary>
-    protected abstract RaftLog? Log { get; }
+    protected RaftLog? Log => OpenFiles?.Log;
 
     /// <summary>Starts the process, unless it runs. It then loads its data as time passes.</summary>
     public void Start() => world.Scheduler.Invoke(() =>

@@ -32,10 +32,14 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         (_world, _scheduler, Machine) = (world, world.Scheduler, machine);
         Time = new SimulatedTime(_scheduler, this);
         Disk = new ProcessDisk(this, machine.Disk);
+        Synced = new SyncedState(machine.Disk);
+        StartedAt = world.Now;
         Names = new NameCache(name => world.NameServers.LookUpAsync(this, name), Time);
     }
 
     public SimulatedMachine Machine { get; }
+
+    public TimeSpan StartedAt { get; }
 
     public bool IsAlive { get; private set; } = true;
 
@@ -55,6 +59,8 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
     public Random Random => _world.Random;
 
     public IDisk Disk { get; }
+
+    public SyncedState Synced { get; }
 
     public TaskScheduler Pool => this;
 
@@ -107,6 +113,14 @@ internal sealed class SimulatedProcess : TaskScheduler, ISimulatedPlatform
         Enter(work);
         if (IsAlive && IsServer)
             Machine.AfterEvent();
+    }
+
+    /// <summary>Reads a value that depends on this process's clock, from outside its events.</summary>
+    public T Inspect<T>(Func<T> read)
+    {
+        T value = default!;
+        Enter(() => value = read());
+        return value;
     }
 
     /// <summary>From now on nothing that it does has an effect.</summary>

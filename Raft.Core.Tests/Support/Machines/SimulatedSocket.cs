@@ -15,6 +15,7 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
     private readonly IPEndPoint _local;
     private readonly Action _arrive;
     private readonly Action _wake;
+    private readonly SentFrames _frames = new();
 
     // Sent from this end and not arrived yet. An empty segment is the end of the stream.
     private readonly Queue<(byte[] Bytes, TimeSpan At)> _inFlight = [];
@@ -117,6 +118,9 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
         if (bytes.IsEmpty)
             return ValueTask.CompletedTask;
 
+        if (Process is { IsServer: true } && Peer.Process is { IsServer: true })
+            CheckPromises(bytes);
+
         _unread += bytes.Length;
         BytesSent += bytes.Length;
         int rate = _world.Network.RateOf(this);
@@ -130,6 +134,15 @@ internal sealed class SimulatedSocket : Transport, IValueTaskSource<int>
 
         _windowOpened = new TaskCompletionSource();
         return new ValueTask(_windowOpened.Task);
+    }
+
+    private void CheckPromises(ReadOnlyMemory<byte> bytes)
+    {
+        foreach (ReadOnlyMemory<byte> frame in _frames.Split(bytes, Peer._frames))
+        {
+            if (PromiseChecker.FindBroken(frame, Process!, Peer.Process!) is { } promise)
+                _world.Scheduler.Fail(new SimulationException("promise", $"n{NodeId} sends {promise} before its sync"));
+        }
     }
 
     public override void SetUserTimeout(TimeSpan limit) => _silenceLimit = limit;
