@@ -44,6 +44,9 @@ internal enum Condition
 
     /// <summary>The leader's disk has no space for any entry, not even for a deletion.</summary>
     FullDisk = 1 << 18,
+
+    /// <summary>Its outage has lasted for the timeout, and it still loads its data or has to replay its log.</summary>
+    OverdueAtStart = 1 << 19,
 }
 
 /// <summary>When a node was in which condition.</summary>

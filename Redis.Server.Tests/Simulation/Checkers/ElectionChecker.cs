@@ -12,6 +12,7 @@ internal sealed class ElectionChecker(SimulatedCluster cluster, Faults faults, P
     private readonly Dictionary<int, Metadata> _saved = [];
     private readonly Dictionary<long, int> _leaders = [];
     private int? _mostLeaders;
+    private SimulatedNode? _latestLeader;
 
     private bool HasOtherCause => procedures.Current is not null || faults.IsStuck || faults.IsChangingMembers
         || faults.HasFatalEntry || cluster.Settings.Options.Contains("preferred-leader", StringComparison.Ordinal)
@@ -38,6 +39,9 @@ internal sealed class ElectionChecker(SimulatedCluster cluster, Faults faults, P
             _saved[saved.NodeId] = saved;
         }
 
+        if (node == _latestLeader && !node.IsLeader)
+            OnSteppedDown(node);
+
         if (!node.IsLeader)
             return;
 
@@ -47,8 +51,16 @@ internal sealed class ElectionChecker(SimulatedCluster cluster, Faults faults, P
             throw new SimulationException("two leaders", $"n{node.Id} also leads term {node.Term}");
     }
 
+    private void OnSteppedDown(SimulatedNode leader)
+    {
+        _latestLeader = null;
+        if (_mostLeaders is not null && Exemptions.StepDownForUnsyncedEntries(leader, cluster))
+            _mostLeaders++;
+    }
+
     private void CheckElection(SimulatedNode leader)
     {
+        _latestLeader = leader;
         ClusterConfiguration? members = leader.Server.Host.Replica.Read<ClusterConfiguration?>(
             static server => server.Configuration, null);
         if (members is not null && !Majorities.Agree(members, HasSavedVote))

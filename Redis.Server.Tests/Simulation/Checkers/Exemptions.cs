@@ -134,6 +134,18 @@ internal static class Exemptions
     /// <summary>A node that has not heard from its leader lately does not know how far cluster time is.</summary>
     public static bool LateExpiry(Operation read) => Use(read.Met(Outage));
 
+    // Elections.
+
+    /// <summary>
+    /// A leader steps down once a sync has taken an election timeout, if more entries wait for its disk than it may
+    /// hold, and a majority has faster disks.
+    /// </summary>
+    public static bool StepDownForUnsyncedEntries(SimulatedNode leader, SimulatedCluster cluster) =>
+        Use(leader.OpenFiles?.Log is { } log
+            && leader.Process!.Inspect(() => log.Statistics.Running) > cluster.Settings.ElectionTimeout
+            && log.UnwrittenBytes > cluster.Settings.QueueBytes
+            && cluster.Members.Count(other => other.SyncTime < leader.SyncTime) > leader.Voters / 2);
+
     // Connections that a node has closed.
 
     public static bool ClosedWithNode(ClientHistory client) => Use(client.HasEndedWithNode);
@@ -152,6 +164,11 @@ internal static class Exemptions
                 || (client.Name[0] is Workload.Subscriber or Workload.Tracker
                     && client.Node.Past.Was(Condition.Expired, client.EndedAt, client.EndedAt)
                     && client.Node.Past.Was(Outage, client.EndedAt, client.EndedAt))));
+
+    /// <summary>A node that loads or has just restarted may do so from one timeout, in place of an error.</summary>
+    public static bool ClosedAfterOneTimeoutAtStart(ClientHistory client) =>
+        Use(client.Awaited.Any(one => one.GetsNoError)
+            && client.Node.Past.Was(Condition.OverdueAtStart, client.EndedAt, client.EndedAt));
 
     /// <summary>A request that times out behind a stalled script keeps its slot, so its connection ends.</summary>
     public static bool ClosedBehindScript(ClientHistory client) =>

@@ -75,7 +75,8 @@ internal static class ServiceChecker
     private static void CheckEnd(ClientHistory client, RunHistory history)
     {
         if (!(Exemptions.ClosedWithNode(client) || Exemptions.ClosedByOperator(client)
-            || Exemptions.ClosedAfterTwoTimeouts(client) || Exemptions.ClosedBehindScript(client)
+            || Exemptions.ClosedAfterTwoTimeouts(client) || Exemptions.ClosedAfterOneTimeoutAtStart(client)
+            || Exemptions.ClosedBehindScript(client)
             || Exemptions.ClosedInsteadOfError(client) || Exemptions.ClosedAfterRefusedSubscription(client)
             || Exemptions.ClosedForMissedMessages(client) || Exemptions.ClosedForOutputLimit(client, history)
             || Exemptions.ClosedForNewRole(client) || Exemptions.ClosedWithUser(client, history)))

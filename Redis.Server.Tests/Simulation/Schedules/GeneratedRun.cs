@@ -280,7 +280,12 @@ internal sealed class GeneratedRun : IDisposable
         if (node is { IsLeader: true, MayFailOnDisk: true } && !node.Server.Host.Replica.Disk.HasSpaceForChanges(256))
             _cluster.Nodes.ToList().ForEach(member => member.Past.Note(Condition.FullDisk));
 
-        if (node.Server.Host.Consensus.Group.Outage != OutageStage.Expired)
+        GroupView group = node.Server.Host.Consensus.Group;
+        bool isStarting = !node.IsLoaded || !group.SupportsProposalIds;
+        TimeSpan timeoutAgo = _cluster.Now - ResponseTimeout + TimeSpan.FromMilliseconds(1); // the node's clock rounds
+        node.Past.Note(Condition.OverdueAtStart, isStarting && node.Process!.StartedAt <= timeoutAgo
+            && node.Past.HasHeldSince(Condition.Unhealthy, timeoutAgo));
+        if (group.Outage != OutageStage.Expired)
             return;
 
         // A node sends its clients away only when it or the cluster has been disturbed for twice the timeout.

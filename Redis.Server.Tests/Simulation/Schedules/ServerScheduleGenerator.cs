@@ -354,15 +354,12 @@ internal sealed class ServerScheduleGenerator
         Add($"slow-syncs {AnyNode()} {Pick(0, 20, 600, -1)}");
         Add(Pick("isolate leader", Crash("leader"), $"transfer {Follower()}"));
         Traffic(_random.Next(12 * Election), 30);
-
-        // A node that starts into a long outage disconnects its clients early, which docs/reliability.md lists.
         if (_random.Next(2) == 0)
         {
             string victim = AnyNode();
             Add(Crash(victim));
             Add($"start {victim}");
-            Traffic(_random.Next(Election), 15);
-            Add("heal");
+            Traffic(_random.Next(12 * Election), 15);
         }
     }
 
