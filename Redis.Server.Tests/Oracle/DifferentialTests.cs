@@ -10,9 +10,10 @@ namespace Redis.Server.Tests.Oracle;
 /// Every family alone and all of them mixed: generated sequences give the same replies and leave the same dataset as a
 /// real redis-server, in RESP2 and RESP3. A failure prints the shrunk sequence as redis-cli lines and FsCheck's seed.
 /// </summary>
-[TestFixture(5, false)]
-[TestFixture(40, true, Category = "Long")]
-internal sealed class DifferentialTests(int runs, bool isLong)
+[TestFixture(OracleRelease.Redis88, 5, false)]
+[TestFixture(OracleRelease.Redis88, 40, true, Category = "Long")]
+[TestFixture(OracleRelease.Redis70, 40, true, Category = "Long", Description = "The mode of old logs")]
+internal sealed class DifferentialTests(OracleRelease release, int runs, bool isLong)
 {
     private const int MaxLength = 100;
     private const int LeastCommandsPerRun = 250;
@@ -45,24 +46,21 @@ internal sealed class DifferentialTests(int runs, bool isLong)
 
     [TestCaseSource(nameof(Families))]
     [LongInGate(DefaultCases = 5)]
-    public void AFamily_AnswersAsRedis(CommandFamily family) =>
-        Check(family.Name, [family], family.Requests);
+    public void AFamily_AnswersAsRedis(CommandFamily family) => Check(family.Name, [family]);
 
     [Category("Long")]
     [Test]
-    public void AllFamiliesTogether_AnswerAsRedis() =>
-        Check("all", Families, Gen.OneOf(Families.Select(family => family.Requests).ToArray()));
+    public void AllFamiliesTogether_AnswerAsRedis() => Check("all", Families);
 
-    [Category("Long")]
-    [Test]
-    public void Payloads_AreThoseOfRedis70() =>
-        Compare(DumpFamily.Exact.Name, new Comparison([DumpFamily.Exact], ReferenceRedis.Live(OracleRelease.Redis70)),
-            DumpFamily.Exact.Requests);
-
-    private void Check(string name, IReadOnlyList<CommandFamily> families, Gen<Request> requests)
+    private void Check(string name, IReadOnlyList<CommandFamily> families)
     {
+        if (release == OracleRelease.Redis70)
+            families = [.. families.Select(family => family.ForRedis70())];
+
+        Gen<Request> requests =
+            families is [var only] ? only.Requests : Gen.OneOf(families.Select(family => family.Requests).ToArray());
         if (isLong || families.Count > 1 || Environment.GetEnvironmentVariable("REDIS_ORACLE_SEED") != null)
-            Compare(name, new Comparison(families, ReferenceRedis.Live(OracleRelease.Redis88)), requests);
+            Compare(name, new Comparison(families, ReferenceRedis.Live(release)), requests);
         else
             ReferenceRedis.Check(redis => Compare(name, new Comparison(families, redis), requests));
     }

@@ -12,6 +12,8 @@ namespace Redis.Server.Tests.Oracle;
 [TestFixture]
 internal sealed class EdgeCaseTests
 {
+    private const string EndOfRedis70 = "# Redis 7.0 lacks what follows.";
+
     private static string Cases => SourceTree.PathOf("Redis.Server.Tests", "Oracle", "Cases");
 
     private static IEnumerable<string> Files => Directory.GetFiles(Cases, "*.txt")
@@ -21,13 +23,21 @@ internal sealed class EdgeCaseTests
     public void EveryCase_IsAnsweredAsByRedis([ValueSource(nameof(Files))] string file, [Values(2, 3)] int version) =>
         ReferenceRedis.Check(redis => Compare(redis, file, version));
 
+    [Test]
+    [Category("Long")]
+    public void TheModeOfOldLogs_AnswersAsRedis70(
+        [Values("bitmaps", "collections", "expiry", "keys", "sortedsets", "streams", "strings")] string name,
+        [Values(2, 3)] int version) => Compare(ReferenceRedis.Live(OracleRelease.Redis70), $"{name}.txt", version);
+
     private static void Compare(ReferenceRedis redis, string file, int version)
     {
-        ReplyTable rules = new(AllFamilies.List);
+        bool isOld = redis.Release == OracleRelease.Redis70;
+        ReplyTable rules = new(AllFamilies.List.Select(family => isOld ? family.ForRedis70() : family));
+        string[] lines = File.ReadAllLines(Path.Combine(Cases, file));
         StringBuilder differences = new();
-        foreach (Request[] block in Blocks(File.ReadAllLines(Path.Combine(Cases, file))))
+        foreach (Request[] block in Blocks(isOld ? [.. lines.TakeWhile(line => line != EndOfRedis70)] : lines))
         {
-            using LocalExecutor local = new() { Writer = { Version = version } };
+            using LocalExecutor local = new(redis.Release) { Writer = { Version = version } };
             local.Now = redis.TimeOf(block, version);
             Reply[] theirs = redis.Run(block, version);
             for (int i = 0; i < block.Length; i++)
@@ -35,7 +45,7 @@ internal sealed class EdgeCaseTests
                 Reply ours = local.Run(block[i]);
 
                 // The rules for order, chance and time would accept any error. XREAD has one text of Redis 7.4.
-                bool isExact = ours.Kind == '-' && block[i].Name != "xread";
+                bool isExact = ours.Kind == '-' && !isOld && block[i].Name != "xread";
                 if (isExact ? !ours.Raw.SequenceEqual(theirs[i].Raw) : !rules.AreAlike(block[i], ours, theirs[i]))
                     differences.Append($"{block[i]}\n   ours: {ours}\n  redis: {theirs[i]}\n");
             }

@@ -63,7 +63,10 @@ internal static class BitmapFamily
         Words.Command("BITCOUNT", Words.OneOf("list"), Words.Maybe(Words.Integer, Words.Integer)));
 
     public static CommandFamily Instance { get; } = new("bitmaps", Gen.Frequency((3, Common), (1, Differences)),
-        new Dictionary<string, ReplyRule>());
+        new Dictionary<string, ReplyRule>())
+    {
+        OlderRequests = Common,
+    };
 
     /// <summary>
     /// Whether a BITFIELD overflowed. If it still created or grew its string, we report a change and Redis does not.

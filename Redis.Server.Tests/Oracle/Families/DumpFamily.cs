@@ -40,16 +40,12 @@ internal static class DumpFamily
         new Dictionary<string, ReplyRule>
         {
             ["dump"] = ReplyRule.SameShape("what 7.0 can read is written in its form"),
-        });
-
-    /// <summary>For a comparison with Redis 7.0, whose payloads are ours byte for byte.</summary>
-    public static CommandFamily Exact { get; } = Instance with
+        })
     {
-        Rules = new Dictionary<string, ReplyRule>
+        // The payloads of Redis 7.0 are ours byte for byte.
+        OlderRules = new Dictionary<string, ReplyRule>
         {
             ["dump"] = ReplyRule.When("the elements of a table come in the order of a hash table", AreAlike),
-            ["object"] = ReplyRule.When("short lists and small sets are listpacks",
-                (ours, theirs) => ours.AsString == "listpack" && theirs.AsString is "quicklist" or "hashtable"),
         },
     };
 

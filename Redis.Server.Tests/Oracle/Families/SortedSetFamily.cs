@@ -124,11 +124,28 @@ internal static class SortedSetFamily
         Words.Command("ZUNION", Counting, Words.Maybe(Words.Text("WITHSCORES"))),
         Words.Command("ZINTER", Counting, Words.Text("WITHSCORES")));
 
+    private static readonly Gen<Request> Common = Gen.Frequency((4, Changes), (4, Reads), (2, ByMember));
+
+    private static readonly ReplyRule WithoutScore = ReplyRule.When("WITHSCORE is refused in the words for a script",
+        (ours, theirs) => ours.AsString.StartsWith("ERR Wrong number of args", StringComparison.Ordinal)
+            && theirs.AsString.StartsWith("ERR wrong number of arguments", StringComparison.Ordinal));
+
     public static CommandFamily Instance { get; } = new("sorted sets",
-        Gen.Frequency((3, Gen.Frequency((4, Changes), (4, Reads), (2, ByMember))), (1, Counts)),
+        Gen.Frequency((3, Common), (1, Counts)),
         new Dictionary<string, ReplyRule>
         {
             ["zscan"] = ReplyRule.Scan(TableOrder),
             ["zrandmember"] = ReplyRule.SameShape("random"),
-        });
+        })
+    {
+        OlderRequests = Common,
+        OlderRules = new Dictionary<string, ReplyRule>
+        {
+            ["zrank"] = WithoutScore,
+            ["zrevrank"] = WithoutScore,
+            ["blpop"] = ReplyRule.When("no script of an old log can call it",
+                (ours, theirs) => ours.AsString == "ERR timeout is out of range"
+                    && theirs.AsString == "ERR timeout is negative"),
+        },
+    };
 }

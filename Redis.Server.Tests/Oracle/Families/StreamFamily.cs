@@ -122,7 +122,16 @@ internal static class StreamFamily
                 (ours, theirs) => Claimed(ours) == Claimed(theirs)),
             ["xinfo"] = ReplyRule.When("the clocks differ; the index is another one",
                 (ours, theirs) => Informed(ours) == Informed(theirs)),
-        });
+        })
+    {
+        OlderRequests = Common,
+        OlderRules = new Dictionary<string, ReplyRule>
+        {
+            ["xreadgroup"] = ReplyRule.When("names the signs for ids that 7.4 has", AreBothUnbalanced),
+            ["xinfo"] = ReplyRule.When("says what 7.4 says of consumers and progress; the index is another one",
+                (ours, theirs) => AsInRedis70(ours) == AsInRedis70(theirs)),
+        },
+    };
 
     private static byte[][] Part(string word) => [System.Text.Encoding.ASCII.GetBytes(word)];
 
@@ -146,6 +155,31 @@ internal static class StreamFamily
         bool holdsClaimed = reply.Elements.All(entry => entry.Elements.Length == 4);
         IEnumerable<string> parts = reply.Elements.Where((_, i) => !isClaimed || i != 2).Select(Claimed);
         return $"{reply.Kind}[{string.Join(' ', holdsClaimed ? parts.Order(StringComparer.Ordinal) : parts)}]";
+    }
+
+    /// <summary>
+    /// The fields that mean the same in 7.0. Only consumers with pending entries are included, because 7.0 does not
+    /// create a consumer that receives nothing.
+    /// </summary>
+    private static string AsInRedis70(Reply reply)
+    {
+        if (reply.Elements.Length == 0)
+            return reply is { Kind: '*', AsString: "0" } ? "[]" : Informed(reply);
+
+        if (reply.Elements[0].AsString is not ("name" or "length"))
+            return $"[{string.Join(' ', reply.Elements.Select(AsInRedis70).Where(text => text.Length > 0))}]";
+
+        Dictionary<string, Reply> fields = reply.Elements.Chunk(2)
+            .ToDictionary(pair => pair[0].AsString, pair => pair[1]);
+        bool isConsumer = fields.ContainsKey("idle") || fields.ContainsKey("seen-time");
+        if (isConsumer && fields.GetValueOrDefault("pel-count", fields["pending"]).AsString == "0")
+            return "";
+
+        string[] left = ["radix-tree-nodes", "entries-read", "lag", "idle", "inactive", "seen-time", "active-time"];
+        IEnumerable<string> kept = fields
+            .Where(field => !left.Contains(field.Key) && field is not { Key: "consumers", Value.Kind: ':' })
+            .Select(field => $"{field.Key}: {AsInRedis70(field.Value)}");
+        return $"{{{string.Join(' ', kept)}}}";
     }
 
     /// <summary>The reply without times, and without the number of nodes of an index that only Redis has.</summary>

@@ -88,7 +88,10 @@ internal static class StringFamily
             Words.Value));
 
     public static CommandFamily Instance { get; } = new("strings", Gen.Frequency((3, Plain), (1, Conditional)),
-        new Dictionary<string, ReplyRule>());
+        new Dictionary<string, ReplyRule>())
+    {
+        OlderRequests = Plain,
+    };
 
     /// <summary>
     /// A relative time so short that it may pass while the batch runs would make the two clocks disagree.
