@@ -86,6 +86,42 @@ public sealed class ElectionTests
     }
 
     [Test]
+    public void TheVotesOfAnEarlierCampaign_DoNotAddToALateOne()
+    {
+        LoneServer server = new(2, 0);
+        byte[] fourVoters = server.Server.Configuration.With(new Member(4, IsVoter: true, "", 4)).Encode();
+        server.Append(2, server.Last, 2, new LogEntry(new EntryId(2, 2), EntryType.Configuration, 0, fourVoters));
+        server.Server.Periodic(Instant);
+        Campaign();
+        server.Server.Receive(2, new VoteReply(3, IsPreVote: false, Granted: true, 2));
+        Campaign();
+        server.Server.Periodic(server.Server.UntilCampaign);
+
+        server.Server.Receive(3, new VoteReply(4, IsPreVote: false, Granted: true, 3));
+        Assert.That(server.Server.Role, Is.EqualTo(RaftRole.PreCandidate));
+        server.Server.Receive(4, new VoteReply(4, IsPreVote: false, Granted: true, 4));
+        Assert.That(server.Server.Role, Is.EqualTo(RaftRole.Leader));
+
+        void Campaign()
+        {
+            server.BecomeCandidate();
+            server.Server.Receive(3, new VoteReply(server.Server.Term + 1, IsPreVote: true, Granted: true, 3));
+        }
+    }
+
+    [Test]
+    public void ACampaignThatWasRefused_DoesNotLengthenTheNext()
+    {
+        LoneServer server = new(2, 0);
+        server.BecomeCandidate();
+        server.Server.Receive(3, new VoteReply(3, IsPreVote: false, Granted: false, 3));
+        server.BecomeCandidate();
+
+        Assert.That(server.Server.Term, Is.EqualTo(4));
+        Assert.That(server.Server.UntilCampaign, Is.LessThan(2 * server.Server.Options.ElectionTimeout));
+    }
+
+    [Test]
     public void ACandidate_WaitsLongerAfterEachCampaignThatTimedOut_UntilItKnowsALeader()
     {
         LoneServer server = new(2, 0);

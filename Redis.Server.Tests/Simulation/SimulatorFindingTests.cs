@@ -5,6 +5,7 @@ using Redis.Server.Engine.Commands;
 using Redis.Server.Engine.Effects;
 using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -342,5 +343,33 @@ public sealed class SimulatorFindingTests
 
         Assert.That(worker.IsClosed);
         Assert.That(cluster[1].Call("GET forbidden"), Is.EqualTo("nil"));
+    }
+
+    [Test]
+    public void NameServersThatAreSlowerThanTheConnectionTimeout_OnlyDelayARestartedNode()
+    {
+        using SimulatedCluster cluster =
+            SimulatedCluster.Start(new() { UsesNames = true, Options = "--raft.connection-timeout 600" });
+        cluster.NameServers.Latency = TimeSpan.FromSeconds(1);
+        cluster[3].Restart();
+        cluster.RunFor(3000);
+
+        Assert.That(cluster[3].Call("SET key value"), Is.EqualTo("OK"));
+    }
+
+    [Test]
+    public void AClientThatLeavesBeforeItsRequestsRun_LeavesNoWatchOrTracking()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new() { Nodes = 1 });
+        using SimulatedClient client = cluster[1].Connect();
+        client.Call("HELLO 3");
+        cluster[1].SyncTime = TimeSpan.FromMilliseconds(500);
+        client.Send("SET key value", "WATCH key", "CLIENT TRACKING ON");
+        cluster.RunFor(10);
+        cluster[1].Post(() => cluster[1].Server.Parts.Clients.InAnyOrder.Single().End(ConnectionState.Killed));
+        cluster.RunFor(2000);
+
+        Assert.That(cluster[1].Call("INFO clients"),
+            Does.Contain("total_watched_keys:0").And.Contain("tracking_clients:0"));
     }
 }

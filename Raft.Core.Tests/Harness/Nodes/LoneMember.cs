@@ -68,6 +68,12 @@ internal sealed class LoneMember
         Replica.Step(server => server.BootstrapTogether(
             [new Member(1, true, "", files.Identity.StoreId), new Member(2, true, "", 2), new Member(3, true, "", 3)]));
         files.Log!.Syncer.SyncOnce();
+        WinElection();
+    }
+
+    /// <summary>As <see cref="Lead"/>, for a replica that runs as a follower.</summary>
+    public void WinElection()
+    {
         while (Replica.State.Role == RaftRole.Follower)
             Replica.Step(static server => server.Periodic(server.Options.ElectionTimeout));
 

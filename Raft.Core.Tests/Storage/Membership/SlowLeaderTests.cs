@@ -159,6 +159,31 @@ internal sealed class SlowLeaderTests : IDisposable
         Assert.That(Elections, Is.Zero);
     }
 
+    [Test]
+    public void AReplacedLeaderThatLeadsAgain_DoesItsWork_AndEndsItBeforeItIsReplacedAgain()
+    {
+        Start();
+        RaftOptions? options = OptionsOfRaft();
+        _cluster.Limp(_cluster[1], "delay 100");
+        _cluster.RunUntil(() => !_cluster[1].IsLeader);
+        _cluster.Network.Heal();
+        _cluster.RunFor(10_000);
+        _cluster[1].Call(node => node.HandOverToAsync(node.NodeId));
+
+        using CancellationTokenSource stop = new();
+        Task work = _cluster[1].Begin(node => node.Member.Leadership.Work.RunAsync(
+            () => Platform.Delay(Timeout.InfiniteTimeSpan, stop.Token), stop));
+        _cluster.RunFor(1000);
+        Assert.That(_cluster[1].Node.Member.Leadership.Work.IsRunning);
+        Assert.That(OptionsOfRaft(), Is.EqualTo(options), "the longer time limit was only for that transfer");
+
+        _cluster.Limp(_cluster[1], "delay 100");
+        _cluster.RunUntil(() => !_cluster[1].IsLeader, TimeSpan.FromMinutes(3));
+        Assert.That(work.IsCanceled);
+
+        RaftOptions? OptionsOfRaft() => _cluster[1].Node.Member.Inspect<RaftOptions?>(server => server.Options, null);
+    }
+
     private void Start(Func<RaftNodeOptions, RaftNodeOptions>? options = null)
     {
         _cluster = SimulatedNodes.Start(3, _ => new ScriptedMachine { OnApply = _ => [] }, options);

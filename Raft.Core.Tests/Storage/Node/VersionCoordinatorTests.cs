@@ -124,6 +124,49 @@ public sealed class VersionCoordinatorTests
         Assert.That(NodeCodec.ReadMembershipRequest(ref reader, PeerCodec.Kind(wire.Frames[0])), Is.EqualTo(join));
     }
 
+    [Test]
+    public void AVersionOfAnEarlierTerm_IsAppendedAgain_BecauseItMayHaveBeenOverwritten()
+    {
+        LoneMember lone = new();
+        lone.Lead();
+        VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
+        lone.Replica.Step(server => versions.OnProposed(server, 2));
+        lone.Replica.Step(server => server.Receive(2, new AppendReply(server.Term + 1, false, 0, default, 0, 2)));
+        lone.WinElection();
+
+        Assert.That(lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version), -1), Is.EqualTo(2));
+    }
+
+    [Test]
+    public void AReport_IsRepeatedForAMembersFirstOne_ButNotForItsSecond()
+    {
+        LoneMember lone = new();
+        lone.Lead();
+        VersionReports reports = new(lone.Options with { ApplicationVersion = 1 }, lone, _ => NodeCodec.Version);
+        lone.Replica.Step(reports.Send);
+        lone.Sent.Clear();
+        for (int oldest = 0; oldest <= 1; oldest++)
+        {
+            lone.Replica.Step(_ => reports.Receive(2, new VersionReport(1, oldest, 0)));
+            lone.Replica.Step(reports.Send);
+
+            Assert.That((lone.Sent.Count, reports.Of(2).Oldest), Is.EqualTo((1, oldest)));
+        }
+    }
+
+    [Test]
+    public void ARetirement_IsNotWithdrawnByAnEarlierRequest_AndNeedsNoSnapshotBeforeItsVersion()
+    {
+        LoneMember lone = new();
+        lone.Lead();
+        VersionReports reports = new(lone.Options, lone, _ => NodeCodec.Version);
+        VersionRetirement retirement = new(lone.Replica, new(lone.Options, _ => { }, NullLogger.Instance), reports);
+        lone.Replica.Step(_ => retirement.Request(3));
+        lone.Replica.Step(_ => retirement.Request(2));
+
+        Assert.That((reports.Own.RetiresBefore, retirement.NeedsSnapshot), Is.EqualTo((3, false)));
+    }
+
     private static VersionCoordinator Coordinator(LoneMember lone, int own, Func<int, int?> offerOf)
     {
         RaftNodeOptions options = lone.Options with { ApplicationVersion = own };

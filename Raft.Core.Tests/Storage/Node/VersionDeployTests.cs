@@ -209,6 +209,78 @@ internal sealed class VersionDeployTests
             Throws.TypeOf<RaftUnavailableException>().With.Message.Contains("applies no version before 2"));
     }
 
+    [Test]
+    public void ARetirement_WaitsForALearner()
+    {
+        using SimulatedNodes<long> cluster = StartInVersion2();
+        SimulatedRaftNode<long> learner = cluster.AddNode();
+        StartAsLearner(learner, offer: 2);
+        learner.Read(() => 0);
+        learner.Stop();
+
+        Assert.That(() => cluster[1].Call(node => node.RetireVersionsBeforeAsync(2)),
+            Throws.TypeOf<RaftUnavailableException>().With.Message.Contains("Node 4 has not"));
+        learner.Start();
+        cluster[1].Call(node => node.RetireVersionsBeforeAsync(2));
+    }
+
+    [Test]
+    public void AVersion_WaitsForTheOfferOfALearner_AndThenForItsReplay()
+    {
+        using SimulatedNodes<long> cluster = Start(1);
+        SimulatedRaftNode<long> learner = cluster.AddNode();
+        StartAsLearner(learner, offer: 1);
+        learner.Read(() => 0);
+        Deploy(cluster[1], offer: 2);
+        cluster.RunFor(2000);
+        Assert.That(cluster[1].Node.ActiveVersion, Is.EqualTo(1));
+
+        learner.Stop();
+        StartAsLearner(learner, offer: 2, Build.Slow);
+        cluster.RunFor(4000);
+        Assert.That(cluster[1].Node.ActiveVersion, Is.EqualTo(1));
+        cluster.RunUntil(() => cluster[1].Node.ActiveVersion == 2);
+    }
+
+    [Test]
+    public void ARetirementAfterAnotherDeploy_RemovesAllEarlierVersions([Values] bool isSecond)
+    {
+        using SimulatedNodes<long> cluster = StartInVersion2();
+        if (isSecond)
+            cluster[2].Call(node => node.RetireVersionsBeforeAsync(2));
+
+        cluster[1].Propose(1);
+        long lastOfVersion2 = cluster[1].Node.Member.Replica.Loop.AppliedIndex;
+        RestartAll(cluster, offer: 3);
+        cluster[2].Call(node => node.RetireVersionsBeforeAsync(3));
+
+        Assert.That(cluster.Nodes.Select(node => node.OpenFiles!.Log!.Base.Index), Is.All.GreaterThan(lastOfVersion2));
+    }
+
+    [Test]
+    public void ASnapshot_DoesNotRetireItsOwnVersion_IfTheNextBeginsAndIsBackedUpMeanwhile()
+    {
+        ScriptedMachine machine = new() { Captures = true, OnSave = _ => Platform.Sleep(8000) };
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
+            2, id => id == 1 ? machine : new ScriptedMachine(),
+            options => options with { ApplicationVersion = options.Address == options.Members[0] ? 2 : 1 });
+        cluster[1].Propose(1);
+        Task snapshot = cluster[1].Begin(node => node.TakeSnapshotAsync());
+        cluster[2].Stop();
+        cluster[2].ConfigureNode = options => options with { ApplicationVersion = 2 };
+        cluster[2].Start();
+        cluster.RunUntil(() => cluster[1].Node.ActiveVersion == 2);
+        machine.OnSave = _ => { };
+        cluster[1].Call(node => node.BackupAsync(Stream.Null));
+        cluster[2].Call(node => node.TakeSnapshotAsync());
+        Assert.That(snapshot.IsCompleted, Is.False);
+
+        cluster.Await(snapshot);
+        cluster.RunFor(500);
+        Assert.That(cluster[1].Node.OldestVersionInUse, Is.EqualTo(1));
+        cluster[2].Call(node => node.RetireVersionsBeforeAsync(2));
+    }
+
     /// <summary>Starts a cluster in version 1, in which all nodes have applied one payment.</summary>
     private static SimulatedNodes<long> Start(int nodes)
     {
@@ -239,6 +311,18 @@ internal sealed class VersionDeployTests
     {
         Restart(node, offer, build, oldest);
         node.Read(() => 0);
+    }
+
+    private static void StartAsLearner(SimulatedRaftNode<long> node, int offer, Build build = Build.Correct)
+    {
+        node.CreateStateMachine = _ => new Till(build);
+        node.ConfigureNode = options => options with
+        {
+            ApplicationVersion = offer,
+            Role = MemberRole.Learner,
+            Members = [options.Members[0]],
+        };
+        node.Start();
     }
 
     private static void RestartAll(SimulatedNodes<long> cluster, int offer, Build build = Build.Correct)

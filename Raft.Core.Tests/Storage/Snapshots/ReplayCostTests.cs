@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Driver;
 
 namespace Raft.Core.Tests.Storage.Snapshots;
 
@@ -115,6 +116,52 @@ internal sealed class ReplayCostTests
         cluster.RunUntil(() => cluster[1].Node.Completion.IsCompleted);
 
         Assert.That(cluster[1].Node.Completion.Exception?.InnerException, Is.TypeOf<NotSupportedException>());
+    }
+
+    [Test]
+    public void TheWaitOfASnapshotsSlicesForEntries_IsNoPartOfItsCost_NorOfTheNextOnes()
+    {
+        using SimulatedNodes<int> cluster = Start(saveSeconds: 0);
+        ApplyLoop loop = cluster[1].Node.Member.Replica.Loop;
+        ReplayCost cost = new(loop, cluster[1].Process!.Time);
+        for (int round = 0; round < 2; round++)
+        {
+            // The snapshot waits three seconds for an entry, and then takes one. So ten seconds of entries may follow.
+            cost.OnCapturing();
+            _ = cluster[1].Begin(node => node.ProposeAsync(new byte[] { 3 }));
+            cluster.RunFor(100);
+            cluster[1].Call(_ => Platform.RunLong(() => loop.InvokeInSlices(() => true, mustPause: () => false)));
+            cluster.RunFor(1000);
+            cost.OnWritten();
+
+            cluster[1].Propose(6);
+            Assert.That(cost.IsTooHigh, Is.False);
+            cluster[1].Propose(2);
+            Assert.That(cost.IsTooHigh);
+        }
+    }
+
+    [Test]
+    public void AfterASnapshotHasSucceeded_TheNextFailureIsRetriedAsSoonAsTheFirst()
+    {
+        ScriptedMachine machine = new() { OnApply = ApplySlowly };
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(1, _ => machine);
+        for (int round = 1; round <= 2; round++)
+        {
+            machine.OnSave = _ => throw new NotSupportedException();
+            cluster[1].Propose(1);
+            cluster.RunFor(17_000);
+            Assert.That(cluster[1].Messages, Has.Exactly(3 * round).StartsWith("No snapshot was taken"));
+
+            machine.OnSave = snapshot => snapshot.WriteByte(0);
+            cluster[1].Call(node => node.TakeSnapshotAsync());
+        }
+
+        static byte[] ApplySlowly(LogEntry entry)
+        {
+            Platform.Sleep(6000);
+            return [];
+        }
     }
 
     /// <summary>Threads wake at once, so a snapshot costs exactly the time that Save takes.</summary>

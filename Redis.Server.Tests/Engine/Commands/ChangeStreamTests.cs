@@ -11,12 +11,15 @@ using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Values;
 using Redis.Server.Modules.RedisReplication;
 using Redis.Server.Protocol;
+using Redis.Server.Snapshots;
 
 namespace Redis.Server.Tests.Engine.Commands;
 
 /// <summary>The rows of the table in docs/changes.md, on one engine.</summary>
 internal sealed class ChangeStreamTests
 {
+    private const string ManyEvents = "EVAL \"for i = 1, 600 do redis.call('INCR', 'counter') end\" 0";
+
     private static readonly ChangeStreamOptions On = new("changes");
 
     private LocalExecutor _node = null!;
@@ -252,6 +255,8 @@ internal sealed class ChangeStreamTests
 
     [TestCase("XADD changes 1-1 a b; XGROUP CREATE changes g 0; SET a 1", "0 a set")]
     [TestCase("RPUSH changes x; SET a 1; DEL changes; SET b 1", "reset stream, 0 b set")]
+    [TestCase("SELECT 1; XADD changes 1-1 a b", "1 changes xadd")]
+    [TestCase("RPUSH l x; RPOPLPUSH l changes; DEL changes", "reset stream")]
     public void CommandsOfAnUpstreamRedis_AreRecorded_AndNeverFailOverTheStreamsKey(string commands, string events)
     {
         _node.Context.Step.BeginEntry(new EntryPosition(1, 5), _node.Now);
@@ -261,6 +266,123 @@ internal sealed class ChangeStreamTests
 
         Assert.That(after.StopReason, Is.Empty);
         Assert.That(Follow(), Is.EqualTo(events));
+    }
+
+    [TestCase("SET a 1")]
+    [TestCase("SWAPDB 1 2")]
+    [TestCase("DEL changes")]
+    [TestCase("FLUSHALL")]
+    [TestCase(ManyEvents)]
+    [TestCase(null, Description = "a lower length")]
+    public void ARunningSnapshot_HasTheStreamAsItWas(string? request)
+    {
+        Configure(On with { MaxLength = 500 });
+        for (int round = 0; round < 2; round++)
+        {
+            Run(ManyEvents, ManyEvents);
+            Digest before = Digest.Of(_node.Databases);
+            SnapshotSink sink = new(long.MaxValue);
+            using SnapshotView view = SnapshotView.Begin(_node.Databases, [], sink, compress: false);
+            if (request is null)
+                Configure(On with { MaxLength = 10 - round });
+            else
+                Run(request, request);
+
+            Assert.That(DigestOf(view, sink), Is.EqualTo(before));
+        }
+    }
+
+    [Test]
+    public void TheNodesThatASnapshotHasYetToWrite_AreNotReused()
+    {
+        string events = $"EVAL \"for i = 1, 1500 do redis.call('SET', '{new string('k', 1000)}', i) end\" 0";
+        Configure(On with { MaxLength = 1500 });
+        Run(events);
+        Digest before = Digest.Of(_node.Databases);
+        SnapshotSink sink = new(long.MaxValue);
+        using SnapshotView view = SnapshotView.Begin(_node.Databases, [], sink, compress: false);
+
+        Run(events.Replace('k', 'n'));
+
+        Assert.That(DigestOf(view, sink), Is.EqualTo(before));
+    }
+
+    [Test]
+    public void ALoadedState_ReplacesAllOfTheEarlierOne(
+        [Values("SET a 1", "SET changes mine", "EXPIRE changes 100")] string request)
+    {
+        Run(request);
+        (bool, int) before = (Changes.IsStalled, Changes.CountPinned(EvictionScope.Volatile));
+        RdbExtras saved = [];
+        Changes.Save(saved);
+
+        Changes.Restore([]);
+        RdbExtras empty = [];
+        Changes.Save(empty);
+        Assert.That(empty, Is.Empty);
+        Assert.That(Changes.CountPinned(EvictionScope.Volatile), Is.Zero);
+
+        Changes.Restore(saved);
+        Assert.That((Changes.IsStalled, Changes.CountPinned(EvictionScope.Volatile)), Is.EqualTo(before));
+    }
+
+    [Test]
+    public void ALoadedState_TurnsTheStreamOffAndOn_AndNoEventIsRecordedTwice()
+    {
+        RdbExtras saved = [];
+        Changes.Save(saved);
+        foreach (ChangeStreamOptions? options in (ChangeStreamOptions?[])[On with { Patterns = "b" }, null, On, On])
+        {
+            _node.Options = _node.Options with { ChangeStream = options };
+            Changes.Restore(saved);
+            Assert.That(Changes.IsRecording, Is.EqualTo(options is not null));
+        }
+
+        Run("SET a 1");
+        Assert.That(Follow(), Is.EqualTo("0 a set"));
+    }
+
+    [Test]
+    public void AStalledStream_IsNotPinned_AndNoLongerStalledOnceItIsOff()
+    {
+        Run("SET changes mine");
+        Assert.That(Changes.IsPinned(_node.Keyspace, "changes"u8), Is.False);
+        Assert.That(Changes.CountPinned(EvictionScope.AllKeys), Is.Zero);
+
+        Configure(null);
+        Assert.That(Changes.IsStalled, Is.False);
+    }
+
+    [Test]
+    public void AStreamThatLosesItsExpiry_NoLongerCountsAsVolatile([Values("PERSIST", "DEL")] string command)
+    {
+        Run("EXPIRE changes 100", $"{command} changes");
+
+        Assert.That(Changes.CountPinned(EvictionScope.Volatile), Is.Zero);
+    }
+
+    [Test]
+    public void AStreamThatReturnsAfterAStall_GetsAReset()
+    {
+        Run("EVAL \"redis.call('RENAME', 'changes', 'aside') redis.call('SET', 'changes', 1)\" 0", "SET lost 1");
+        Run("RENAME aside changes");
+
+        Assert.That(Follow(), Is.EqualTo("0 aside rename_from, reset stream"));
+    }
+
+    [Test]
+    public void TrimmingWithinAScript_BoundsEveryGroup_AndKeepsTheScriptsDatabase()
+    {
+        Run(ManyEvents, ManyEvents);
+        foreach (string group in (string[])["g", "h"])
+            Run($"XGROUP CREATE changes {group} 0", $"XREADGROUP GROUP {group} c STREAMS changes >");
+
+        Configure(On with { MaxLength = 10 });
+        Assert.That(Stream.Groups.Select(group => group.PendingCount), Is.All.EqualTo(1010));
+
+        _node.Database = 2;
+        Run("EVAL \"for i = 1, 200 do redis.call('SET', string.rep('k', 1000) .. i, 1) end\" 0");
+        Assert.That(_node.Databases[2].Count, Is.EqualTo(200));
     }
 
     [Test]
@@ -279,6 +401,20 @@ internal sealed class ChangeStreamTests
             Assert.That(() => Changes.Restore(new RdbExtras { { "raft-change-stream", damaged } }),
                 Throws.TypeOf<FormatException>());
         }
+    }
+
+    private static Digest DigestOf(SnapshotView view, SnapshotSink sink)
+    {
+        while (!view.Step(100_000))
+        {
+        }
+
+        using MemoryStream file = new();
+        sink.WriteTo(file);
+        file.Position = 0;
+        Databases loaded = new();
+        new RdbReader(file, new DataOptions()).Load(loaded);
+        return Digest.Of(loaded);
     }
 
     private void Configure(ChangeStreamOptions? changes, DataOptions? others = null) => _node.ApplyPayload(

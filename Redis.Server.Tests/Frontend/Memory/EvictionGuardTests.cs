@@ -79,6 +79,31 @@ internal sealed class EvictionGuardTests()
     }
 
     [Test]
+    public void AfterAStallOfEvictionHasEnded_WritesWaitAgain()
+    {
+        DeferredWrites writes = new(Cluster[1].Server.Context);
+        bool Large() => writes.TryAdmit(default, NoSpace, 1, "large"u8);
+        bool Small() => writes.TryAdmit(default, AmpleSpace, 1, "small"u8);
+
+        for (int round = 0; round < 2; round++)
+            Assert.That((After(0, Large), After(1100, Large), After(0, Small)), Is.EqualTo((false, true, true)));
+    }
+
+    [Test]
+    public void OfTwoDeferredWrites_TheOneThatIsLeft_SetsTheTarget()
+    {
+        DeferredWrites writes = new(Cluster[1].Server.Context);
+        After(0, () => writes.TryAdmit(default, NoSpace, 1, "first"u8));
+        After(0, () => writes.TryAdmit(default, NoSpace - 1, 1, "second"u8));
+        Assert.That(writes.Target, Is.EqualTo(NoSpace - 1));
+
+        writes.Forget("second"u8);
+        Assert.That((writes.Target, writes.IsDeferring), Is.EqualTo((NoSpace, true)));
+        writes.Forget("first"u8);
+        Assert.That(writes.IsDeferring, Is.False);
+    }
+
+    [Test]
     public void AfterABrokenConnection_ReadsAreReportedAgain()
     {
         Cluster[1].Call("SET key value");

@@ -94,6 +94,67 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
         AssertAlike();
     }
 
+    [Test]
+    public void ASecondDebt_HoldsWritesAsLongAsTheFirst([Values("paid", "forgiven", "ended")] string first) =>
+        SimulatedProgram.Run(() =>
+        {
+            int releases = 0;
+            SnapshotBackpressure backpressure = new(Window) { Released = () => releases++ };
+            for (int round = 1; round <= 2; round++)
+            {
+                backpressure.OnApplied(allocated: Window, pace: 1);
+                Assert.That(backpressure.MustHold(), Is.False, "no earlier debt is left");
+                backpressure.OnApplied(allocated: 1, pace: 1);
+                Assert.That(backpressure.MustHold(), "and no credit");
+                Platform.Sleep(400);
+                Assert.That(backpressure.MustHold());
+
+                if (first == "paid")
+                    backpressure.OnWritten(10 * Window);
+                else if (first == "ended")
+                    backpressure.End();
+
+                Platform.Sleep(3000);
+                Assert.That(backpressure.MustHold(), Is.False);
+                Assert.That(releases, Is.EqualTo(first == "forgiven" ? 0 : round));
+            }
+        });
+
+    [Test]
+    public void AdmittedWrites_CountOnlyUntilTheyAreApplied() => SimulatedProgram.Run(() =>
+    {
+        SnapshotBackpressure backpressure = new(Window);
+        for (int round = 0; round < 2; round++)
+        {
+            backpressure.OnApplied(allocated: 0, pace: 1);
+            backpressure.OnAdmitted(Window / 2);
+            Assert.That(backpressure.MustHold(), Is.False);
+            backpressure.OnAdmitted(Window / 2);
+            Assert.That(backpressure.MustHold());
+            Platform.Sleep(3000);
+        }
+    });
+
+    [Test]
+    public void ASnapshot_OwesNothingForEarlierWrites_AndHoldsNoneOnceItIsAbandoned()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 1L << 30 });
+        Assert.That(Cluster[1].Call("SETRANGE filler 9000000 x"), Is.EqualTo("9000001"));
+        Cluster[1].Server.Host.SnapshotFormat.MeasurePace = static _ => 3;
+        Cluster[1].StallSnapshotWriting();
+        Cluster[1].Call("BGSAVE");
+        Cluster.RunUntil(() => Backpressure.IsActive);
+        TimeSpan began = Cluster.Now;
+        for (int write = 0; write < 3; write++)
+            Assert.That(Cluster[1].Call("DEL absent"), Is.EqualTo("0"));
+
+        Assert.That((Cluster.Now - began).TotalMilliseconds, Is.LessThan(100));
+        var host = Cluster[1].Server.Host;
+        Cluster[1].Post(() => host.ApplyLoop.Post(host.SnapshotFormat.ReleaseView));
+        Cluster.RunFor(10);
+        Assert.That((Backpressure.IsActive, Cluster[1].Server.Host.ApplyLoop.IsSlowed), Is.EqualTo((false, false)));
+    }
+
     private void Start(string policy = "noeviction") => Cluster = SimulatedCluster.Start(
         new ClusterSettings { Memory = Heap, Options = $"--maxmemory 60mb --maxmemory-policy {policy}" });
 

@@ -152,6 +152,23 @@ internal sealed class TlsMemoryTests
         Assert.That(process.Memory.MayShakeHands(pending), Is.EqualTo(expected));
     }
 
+    [Test]
+    public void ASecondWaveOfClients_IsTreatedAsTheFirst([Values] bool isCache)
+    {
+        Process process = new() { IsCache = isCache };
+        int accepted = process.Connect(700);
+        long data = process.Data;
+        int warnings = process.Warnings.Count;
+        process.Clients = 0;
+        process.Run(10);
+        Assert.That(process.Memory.DataLimit, Is.AtLeast(MaxData));
+
+        process.Data = MaxData;
+        Assert.That((process.Connect(200), process.Data), Is.EqualTo((200, MaxData)));
+        Assert.That((200 + process.Connect(500), process.Data), Is.EqualTo((accepted, data)));
+        Assert.That(process.Warnings, Has.Count.EqualTo(2 * warnings));
+    }
+
     private sealed class Process
     {
         private readonly ResidentLimit _limit;

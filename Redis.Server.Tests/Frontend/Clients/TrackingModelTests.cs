@@ -1,0 +1,57 @@
+using NUnit.Framework;
+using Redis.Server.Engine.Tracking;
+
+namespace Redis.Server.Tests.Frontend.Clients;
+
+/// <summary>The table of tracked keys against a set of pairs, while clients leave and return between sweeps.</summary>
+internal sealed class TrackingModelTests
+{
+    [Test]
+    public void AnySteps_InvalidateEachReadOnce_AndLeaveNothing([Range(1, 3)] int seed)
+    {
+        Random random = new(seed);
+        TrackingTable table = new();
+        TrackingSession[] sessions = [.. Enumerable.Range(0, 12).Select(_ => new TrackingSession(null!))];
+        HashSet<(TrackingSession Session, byte Key)> model = [];
+        for (int step = 0; step < 3000; step++)
+        {
+            TrackingSession session = sessions[random.Next(sessions.Length)];
+            byte key = (byte)random.Next(10 * seed);
+            switch (random.Next(100))
+            {
+                case 0:
+                    table.Clear(sessions);
+                    model.Clear();
+                    break;
+                case < 10:
+                    table.Remove(session);
+                    model.RemoveWhere(read => read.Session == session);
+                    break;
+                case < 20:
+                    table.Remove([key], OnRemoved);
+                    Assert.That(model.All(read => read.Key != key));
+                    break;
+                case < 23 when table.KeyCount > 0:
+                    table.Evict(OnRemoved);
+                    break;
+                case < 26:
+                    table.Sweep(10_000);
+                    Assert.That(table.HasStaleItems, Is.False);
+                    Assert.That(table.KeyCount, Is.EqualTo(model.DistinctBy(read => read.Key).Count()));
+                    break;
+                default:
+                    table.Add([key], session);
+                    model.Add((session, key));
+                    break;
+            }
+
+            Assert.That(table.ItemCount, Is.EqualTo(model.Count));
+        }
+
+        Array.ForEach(sessions, table.Remove);
+        table.Sweep(10_000);
+        Assert.That((table.KeyCount, table.Bytes), Is.EqualTo((0, 0)));
+
+        void OnRemoved(TrackingSession reader, byte[] name) => Assert.That(model.Remove((reader, name[0])));
+    }
+}
