@@ -11,6 +11,7 @@ internal static class Program
         ["soak", string minutes] => Soak.Run(Minutes(minutes) * 0.75, Environment.TickCount) is > 0 and int failed
             ? failed : NodeSoak.Run(Minutes(minutes) * 0.25, Environment.TickCount),
         ["seeds", string first, string count] => Soak.RunSeeds(Number(first), Number(count)),
+        ["find-seed", string first, string count] => Soak.FindSeed(Number(first), Number(count)),
         ["nodes", string first, string count] => NodeSoak.RunSeeds(Number(first), Number(count)),
         ["node", string seed] => Show(NodeWorld.Play(NodeWorldSettings.Draw(Number(seed)), Console.Out)),
         ["show", string seed] => Replay(ScheduleGenerator.Generate(Number(seed))),
@@ -49,8 +50,9 @@ internal static class Program
     private static int Usage()
     {
         Console.Error.WriteLine(
-            "usage: soak MINUTES | seeds FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED"
-            + " | replay[-nodes] FILE | explore gate|night [NAME…] | planted [searches] [NUMBER…] | planted-list");
+            "usage: soak MINUTES | seeds|find-seed FIRST COUNT | nodes FIRST COUNT | node SEED | show SEED"
+            + " | replay[-nodes] FILE | explore gate|night [NAME…]"
+            + " | planted [searches] [libraries|server|NUMBER…] | planted-list");
         return 2;
     }
 }

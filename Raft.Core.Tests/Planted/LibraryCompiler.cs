@@ -3,10 +3,10 @@ using System.Text.Json;
 namespace Raft.Core.Tests.Planted;
 
 /// <summary>
-/// Compiles a library of the copied source repeatedly. The first build is a normal one. Later ones call the compiler
-/// directly with the same arguments, which takes a third of the time.
+/// Compiles one project of the <see cref="SourceCopy"/> with a bug. It gives the compiler's server the arguments of a
+/// normal build, with the changed files in place of their originals. So several bugs can be compiled at once.
 /// </summary>
-internal sealed class LibraryCompiler(string source, string project, string destination)
+internal sealed class LibraryCompiler(string project, string compiler, IReadOnlyList<string> arguments)
 {
     private const string BuildOptions =
         "-p:TreatWarningsAsErrors=false -p:RunAnalyzers=false -p:GenerateDocumentationFile=false";
@@ -16,52 +16,53 @@ internal sealed class LibraryCompiler(string source, string project, string dest
     private const string QueryOptions =
         "-t:PrepareResources,Compile -p:NonExistentFile=none -p:SkipCompilerExecution=true -p:ProvideCommandLineArgs=true -getItem:CscCommandLineArgs -getProperty:RoslynTargetsPath";
 
-    private IReadOnlyList<string>? _compilation;
+    private static readonly string[] OutputOptions = ["/out:", "/refout:", "/doc:", "/debug", "/embed", "/sourcelink:"];
 
-    private string Folder => Path.Combine(source, project);
-
-    // Redis.Server/Engine builds Redis.Server.Engine.dll.
-    private string FileName => $"{project.Replace('/', '.')}.dll";
-
-    /// <summary>Compiles the library. Returns the output on failure, otherwise null.</summary>
-    public string? Compile()
+    /// <summary>Builds a project without a bug, and asks for the arguments of its compiler.</summary>
+    public static LibraryCompiler Create(string project)
     {
-        string? failure = _compilation is null
-            ? BuildFirst() : Failure(ChildProcess.Run("dotnet", _compilation, Folder));
-        if (failure is null)
-        {
-            File.Copy(Path.Combine(Folder, "obj", "Release", "net10.0", FileName), Path.Combine(destination, FileName),
-                overwrite: true);
-        }
+        if (Check(project) is { } failure)
+            throw new InvalidOperationException(failure);
 
-        return failure;
+        (int code, string answer) = Build(project, QueryOptions);
+        if (code != 0)
+            throw new InvalidOperationException(answer);
+
+        using JsonDocument document = JsonDocument.Parse(answer);
+        string roslyn = document.RootElement.GetProperty("Properties").GetProperty("RoslynTargetsPath").GetString()!;
+        JsonElement items = document.RootElement.GetProperty("Items").GetProperty("CscCommandLineArgs");
+        return new LibraryCompiler(project, Path.Combine(roslyn, "bincore", "csc.dll"),
+            [.. items.EnumerateArray().Select(item => item.GetProperty("Identity").GetString()!)]);
     }
 
     /// <summary>Builds a project with its references. Returns the output on failure, otherwise null.</summary>
-    public static string? Check(string source, string project) => Failure(Build(source, project, "-m:1"));
+    public static string? Check(string project) => Failure(Build(project, "-m:1"));
+
+    /// <summary>Compiles the library into a folder. Returns the output on failure, otherwise null.</summary>
+    public string? Compile(PlantedBug bug, string destination)
+    {
+        List<string> line = [.. arguments.Where(argument => !IsOutputOption(argument))];
+        foreach (SourceChange change in bug.Changes.Where(change => change.Project == project).DistinctBy(c => c.File))
+        {
+            if (!line.Remove(Path.GetRelativePath(project, change.File)))
+                return $"{change.File} is not compiled into {project}";
+
+            string changed = Path.Combine(destination, change.File.Replace('/', '.'));
+            File.WriteAllText(changed, bug.ReadChanged(change.File));
+            line.Add(changed);
+        }
+
+        // Redis.Server/Engine builds Redis.Server.Engine.dll.
+        string library = Path.Combine(destination, $"{project.Replace('/', '.')}.dll");
+        return Failure(ChildProcess.Run("dotnet", ["exec", compiler, "/shared", $"/out:{library}", .. line],
+            Path.Combine(SourceCopy.Folder, project)));
+    }
+
+    private static bool IsOutputOption(string argument) =>
+        OutputOptions.Any(option => argument.StartsWith(option, StringComparison.Ordinal));
 
     private static string? Failure((int Code, string Output) ended) => ended.Code == 0 ? null : ended.Output;
 
-    private string? BuildFirst()
-    {
-        Directory.CreateDirectory(destination);
-        if (Check(source, project) is { } failure)
-            return failure;
-        (int code, string answer) = Build(source, project, QueryOptions);
-        if (code != 0)
-            return answer;
-        using JsonDocument document = JsonDocument.Parse(answer);
-        string compiler = Path.Combine(
-            document.RootElement.GetProperty("Properties").GetProperty("RoslynTargetsPath").GetString()!, "bincore",
-            "csc.dll");
-        JsonElement arguments = document.RootElement.GetProperty("Items").GetProperty("CscCommandLineArgs");
-        _compilation = ["exec", compiler,
-            .. arguments.EnumerateArray().Select(a => a.GetProperty("Identity").GetString()!)];
-        return null;
-    }
-
-    private static (int Code, string Output) Build(string source, string project, string options) =>
-        ChildProcess.Run(
-            "dotnet", $"build {project} -c Release --nologo -v q {BuildOptions} {options}".Split(' ',
-                StringSplitOptions.RemoveEmptyEntries), source);
+    private static (int Code, string Output) Build(string project, string options) => ChildProcess.Run(
+        "dotnet", $"build {project} -c Release --nologo -v q {BuildOptions} {options}".Split(' '), SourceCopy.Folder);
 }

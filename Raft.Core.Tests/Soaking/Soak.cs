@@ -11,6 +11,18 @@ internal static class Soak
 
     public static int RunSeeds(int first, int count) => Run(first, count, TimeSpan.MaxValue);
 
+    /// <summary>Like <see cref="RunSeeds"/>, but a failure is not shrunk.</summary>
+    public static int FindSeed(int first, int count)
+    {
+        if (SeedRuns.Run(first, count, TimeSpan.MaxValue, seed => FailureOf(seed) is null).Failing is not { } failing)
+            return 0;
+
+        Console.WriteLine($"seed {failing} fails: {FailureOf(failing)?.Message}");
+        return 1;
+
+        static Exception? FailureOf(int seed) => ScheduleGenerator.Generate(seed).Run().Failure;
+    }
+
     private static int Run(int firstSeed, long count, TimeSpan duration)
     {
         long steps = 0;
