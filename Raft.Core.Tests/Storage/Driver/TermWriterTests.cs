@@ -60,7 +60,7 @@ internal sealed class TermWriterTests
     });
 
     [Test]
-    public void OfManyHeldMessages_OnlyTheNewestLeave() => Run(writer =>
+    public void OfManyDelayedMessages_OnlyTheNewestLeave() => Run(writer =>
     {
         writer.BeginSave(10, 0);
         for (int number = 1; number <= 1000; number++)
@@ -95,7 +95,7 @@ internal sealed class TermWriterTests
     });
 
     private static void Send(TermWriter writer, int number = 0) =>
-        PeerCodec.Write(writer.HoldFor(2), new TimeoutNow(number, 1));
+        PeerCodec.Write(writer.DelayFor(2), new TimeoutNow(number, 1));
 
     /// <summary>The member is a follower that knows no leader.</summary>
     private void Run(Action<TermWriter> test)
