@@ -12,6 +12,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
     private SimulatedWatches? _watches;
     private SnapshotId _checkedSnapshot;
     private int _memberId;
+    private bool _isUpgraded;
 
     public CheckedNode(NodeWorld world, int id)
         : base(world, id)
@@ -96,6 +97,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
         SyncDelay = !_world.IsHealed && _world.Chance(50) ? _world.RandomTime(Settings.SlowSync) : TimeSpan.Zero;
         base.AfterEvent();
         Clients.CollectResults();
+        UpgradeIfRefused();
         if (HasEnded || !Replica.IsStarted)
             return;
 
@@ -149,7 +151,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
         Timeout = Settings.Timeout,
         SnapshotInterval = Settings.SnapshotInterval,
         ScrubInterval = TimeSpan.FromSeconds(1),
-        Version = Id == Settings.Nodes ? Settings.Protocol : options.Version,
+        Version = Id == Settings.Nodes && !_isUpgraded ? Settings.Protocol : options.Version,
         TimeProvider = new LateTimers(options.TimeProvider, Settings.TimerDelay),
         Raft = options.Raft with
         {
@@ -162,6 +164,20 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
             KeptBytes = 2000,
         },
     };
+
+    /// <summary>
+    /// A leader that replaces the founder does not wait for the other initial members, and so may require its protocol
+    /// before a node of an earlier release has joined. The operator then starts the new release there.
+    /// </summary>
+    private void UpgradeIfRefused()
+    {
+        if (_isUpgraded || !Settings.FormsUnderFaults || Replica.IsStarted || Messages is not [.., string message])
+            return;
+
+        _isUpgraded = message.Contains("the joining node is refused: it speaks protocol", StringComparison.Ordinal);
+        if (_isUpgraded)
+            ExitSoon(Process!);
+    }
 
     private async Task StopAsync(SimulatedProcess process)
     {
