@@ -95,7 +95,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
     }
 
     [Test]
-    public void ASecondDebt_HoldsWritesAsLongAsTheFirst([Values("paid", "forgiven", "ended")] string first) =>
+    public void ASecondDebt_DefersWritesAsLongAsTheFirst([Values("paid", "forgiven", "ended")] string first) =>
         SimulatedProgram.Run(() =>
         {
             int releases = 0;
@@ -103,11 +103,11 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
             for (int round = 1; round <= 2; round++)
             {
                 backpressure.OnApplied(allocated: Window, pace: 1);
-                Assert.That(backpressure.MustHold(), Is.False, "no earlier debt is left");
+                Assert.That(backpressure.MustDefer(), Is.False, "no earlier debt is left");
                 backpressure.OnApplied(allocated: 1, pace: 1);
-                Assert.That(backpressure.MustHold(), "and no credit");
+                Assert.That(backpressure.MustDefer(), "and no credit");
                 Platform.Sleep(400);
-                Assert.That(backpressure.MustHold());
+                Assert.That(backpressure.MustDefer());
 
                 if (first == "paid")
                     backpressure.OnWritten(10 * Window);
@@ -115,7 +115,7 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
                     backpressure.End();
 
                 Platform.Sleep(3000);
-                Assert.That(backpressure.MustHold(), Is.False);
+                Assert.That(backpressure.MustDefer(), Is.False);
                 Assert.That(releases, Is.EqualTo(first == "forgiven" ? 0 : round));
             }
         });
@@ -128,15 +128,15 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
         {
             backpressure.OnApplied(allocated: 0, pace: 1);
             backpressure.OnAdmitted(Window / 2);
-            Assert.That(backpressure.MustHold(), Is.False);
+            Assert.That(backpressure.MustDefer(), Is.False);
             backpressure.OnAdmitted(Window / 2);
-            Assert.That(backpressure.MustHold());
+            Assert.That(backpressure.MustDefer());
             Platform.Sleep(3000);
         }
     });
 
     [Test]
-    public void ASnapshot_OwesNothingForEarlierWrites_AndHoldsNoneOnceItIsAbandoned()
+    public void ASnapshot_OwesNothingForEarlierWrites_AndDefersNoneOnceItIsAbandoned()
     {
         Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = 1, Memory = 1L << 30 });
         Assert.That(Cluster[1].Call("SETRANGE filler 9000000 x"), Is.EqualTo("9000001"));
