@@ -83,14 +83,18 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
         if (synced != progress.Synced || synced >= ExpectedOf(server, member))
         {
             progress.Synced = synced;
-            progress.WaitingSince = null;
+            progress.LaggedAt = null;
             progress.Waited = TimeSpan.Zero;
             return;
         }
 
+        // A long gap between two reports, as during a restart, says nothing about the disk.
         TimeSpan now = time.Elapsed();
-        progress.WaitingSince ??= now;
-        progress.Waited = now - progress.WaitingSince.Value;
+        TimeSpan gap = now - (progress.LaggedAt ?? now);
+        if (gap < MinStallTime)
+            progress.Waited += gap;
+
+        progress.LaggedAt = now;
     }
 
     /// <summary>On a follower: records the leader's result of <see cref="StateOf"/>.</summary>
@@ -127,8 +131,8 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
     {
         public long Term;
         public long Synced;
-        public TimeSpan? WaitingSince;
-        public TimeSpan Waited; // as of the last report, because silence says nothing about a disk
+        public TimeSpan? LaggedAt; // the time of the last report, if it showed no progress although some was due
+        public TimeSpan Waited;
         public TimeSpan? HeldReportedAt;
         public DiskState LeadersVerdict;
     }

@@ -523,6 +523,24 @@ internal sealed class HeldNodeTests
     /// <param name="nodes">The size of the cluster.</param>
     /// <param name="survivor">The node that can apply every entry, if there is one.</param>
     /// <param name="setsUp">Whether to write the key that must survive.</param>
+    [Test]
+    public void AHeldFollower_NeitherStandsInForAVoterNorSucceedsTheLeader()
+    {
+        _cluster = new SimulatedCluster(new ClusterSettings { Options = FatalEntries.Options });
+        _cluster[1].Options = "--raft.fail-keys other:";
+        _cluster[3].Options = "--raft.fail-keys other:";
+        _cluster.Form();
+        _cluster[1].HeldThreads.Add("snapshot"); // which would end the hold
+        Send("SET fatal:throw x");
+        RestartUntilHeld(_cluster[2]);
+        _cluster.RunFor(500);
+        long term = _cluster[1].Term;
+
+        Assert.That(_cluster[3].Call("RAFT.NODE CANSTOP"), Does.StartWith("must not"));
+        Assert.That(_cluster[1].Call("RAFT.TRANSFER_LEADER"), Is.EqualTo("OK"));
+        Assert.That((_cluster.Leader.Id, _cluster.Leader.Term), Is.EqualTo((3, term + 1)));
+    }
+
     private void Start(string options = "", int nodes = 3, int survivor = 0, bool setsUp = true)
     {
         _cluster = new SimulatedCluster(

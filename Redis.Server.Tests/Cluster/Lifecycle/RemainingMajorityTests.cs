@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Tests.Frontend.Health;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Cluster.Lifecycle;
@@ -147,6 +148,30 @@ internal sealed class RemainingMajorityTests : FreshSimulation
 
         Hang(2, 0);
         Assert.That(Cluster[asked].Call("SENTINEL CKQUORUM mymaster"), Does.StartWith("-NOQUORUM 1 usable"));
+    }
+
+    [Test]
+    public void SentinelsQuorum_IsAnsweredInPipelinesAndTransactions()
+    {
+        SimulatedClient client = Cluster[2].Connect();
+        client.Send("SENTINEL CKQUORUM mymaster", "MULTI", "SENTINEL CKQUORUM mymaster", "EXEC");
+
+        Assert.That(client.Read(), Does.StartWith("OK 3 usable"));
+        Assert.That((client.Read(), client.Read()), Is.EqualTo(("OK", "QUEUED")));
+        Assert.That(client.Read(), Does.Contain("OK 3 usable"));
+    }
+
+    [TestCase(0, "+raft.node")]
+    [TestCase(5000, "-raft.node")]
+    public void TheStatusTool_FindsAHungDisk_AlsoWithoutTheNodesVerdict(int milliseconds, string permission)
+    {
+        using HealthViews views = new(Cluster);
+        Assert.That(Cluster[1].Call($"ACL SETUSER tool on >secret +@all {permission}"), Is.EqualTo("OK"));
+        string[] options = ["--can-stop", "--user", "tool", "--password", "secret"];
+        Hang(3, milliseconds);
+
+        Assert.That(views.Status(Cluster[2], options).Text, Does.Contain(Refused));
+        Assert.That(views.Status(Cluster[3], options).Text, Does.Contain(Allowed));
     }
 
     private string CanStop(int node) => Cluster[node].Call("RAFT.NODE CANSTOP");
