@@ -130,7 +130,7 @@ internal sealed class ServiceTests
     public void TransientFailures_AreRetriedIndefinitely()
     {
         string unit = File.ReadAllText(SourceTree.PathOf("docs", "deploy", "redis-raft.service"));
-        string final = $"{ExitCode.BadOptions} {ExitCode.DirectoryLocked} {ExitCode.DataDamaged}";
+        string final = $"{ExitCode.BadOptions} {ExitCode.DataDamaged}";
         Assert.That(unit, Does.Match($"(?m)^RestartPreventExitStatus={final}$"));
         Assert.That(unit, Does.Match("(?m)^Restart=on-failure$").And.Match("(?m)^StartLimitIntervalSec=0$"));
     }

@@ -47,7 +47,8 @@ supervise() {
         echo $! >"$state.pid"
         wait $! && status=0 || status=$?
         echo "$unit exited with $status"
-        if [ -e "$state.stop" ] || [ "$status" -le 3 ] || [ "$status" = 127 ]; then break; fi
+        if [ -e "$state.stop" ]; then break; fi
+        case " 0 127 $(setting RestartPreventExitStatus) " in *" $status "*) break ;; esac
         sleep 1
     done
     rm "$state.pid"
