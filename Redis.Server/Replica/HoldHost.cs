@@ -29,7 +29,7 @@ internal sealed class HoldHost(
             logger.LogError(
                 "This node is held at {Entry}, and serves no data. RAFT.HELD RETRY applies the entry once more, "
                 + "RAFT.HELD RELOAD loads the snapshot of a leader that has applied it, and RAFT.HELD SKIP {Index} "
-                + "skips it on all nodes", held, held.Index);
+                + "discards its write on all nodes", held, held.Index);
         }
         else if (held is null && nodeStatus.Held is { } before)
         {

@@ -21,7 +21,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} leaders: its nodes belong to several clusters"
-          action: "Compare raft_dbid in INFO raft of the nodes. JOIN the wrong ones again with an empty directory."
+          action: "Compare raft_dbid in INFO raft of the nodes. Back up the wrong cluster, then JOIN its nodes anew."
           runbook: "docs/troubleshooting.md#there-are-two-clusters"
 
       - alert: RedisRaftMemberSilent

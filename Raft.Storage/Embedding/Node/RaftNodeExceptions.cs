@@ -35,8 +35,9 @@ public sealed class RaftUnavailableException : Exception
 /// state machine, or skip the entry on all nodes (<see cref="RaftNodeOptions.SkippedEntries"/>).
 /// </summary>
 public sealed class RaftEntryFailedException(long index, Exception cause) : Exception(
-    $"The state machine failed at entry {index}: {cause.Message} Fix it, or skip the entry on all nodes"
-    + $" ({nameof(RaftNodeOptions)}.{nameof(RaftNodeOptions.SkippedEntries)}).", cause)
+    $"The state machine failed at entry {index}: {cause.Message} Fix it, or start the build that wrote the entry. "
+    + "Only if no node has ever applied it, skip the entry on all nodes"
+    + $" ({nameof(RaftNodeOptions)}.{nameof(RaftNodeOptions.SkippedEntries)}), which discards its write.", cause)
 {
     /// <summary>The entry's index in the log.</summary>
     public long Index { get; } = index;

@@ -166,7 +166,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
             throw new IOException($"{node} has memory for {InfoText.HumanBytes(capacity)} of data, and would need "
                 + $"{InfoText.HumanBytes(incoming)} for the backup beside the {InfoText.HumanBytes(used)} that it holds. "
                 + "Give the nodes more memory" + (incoming <= capacity
-                    ? ", or remove their keys first (FLUSHALL)" : ""));
+                    ? ", or back up their keys and remove them first (FLUSHALL)" : ""));
         }
 
         // The backup goes into the log, and then into a snapshot before the log can shrink.

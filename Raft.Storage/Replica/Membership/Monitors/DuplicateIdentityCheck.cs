@@ -23,8 +23,8 @@ internal static class DuplicateIdentityCheck
 
         throw new StorageException(
             $"Node {context.NodeId} of this cluster runs at {old} already: '{context.Replica.Files!.Path}' is a copy "
-            + "of its data directory. Start this node with an empty directory and let it join, or stop the other one "
-            + "for good.");
+            + "of its data directory. Start this node with an empty directory and let it join. To move the other "
+            + "node instead, stop it for good and then copy its directory again: this copy lacks its latest writes.");
     }
 
     /// <summary>

@@ -98,7 +98,7 @@ internal sealed class HeldCommand(IGroupView group, NodeStatus nodeStatus, Entry
             SkipOutcome.AppliedBeforeRestart => "ERR node {1} may have applied entry {0} before it restarted, and "
                 + "replied. Give that node more memory, or add FORCE to lose the write",
             SkipOutcome.MemberUnreachable => "ERR node {1} does not answer, and may have applied entry {0}. Start it, "
-                + "or add FORCE if it cannot be started",
+                + "or add FORCE if it cannot be started, which may lose an acknowledged write",
             SkipOutcome.MemberTooOld => "ERR node {1} runs a release that cannot skip entries. Upgrade it first",
             SkipOutcome.NotStuck => "ERR no node is held at entry {0} or is applying it",
             _ => "TIMEOUT no leader has decided whether entry {0} is skipped. Repeat the command",

@@ -37,7 +37,7 @@ internal static class Conditions
         Meaning = "There are several leaders, so the nodes belong to different clusters",
         Summary = terms => $"{terms.ClusterCapitalized} has {terms.Value} leaders: "
             + "its nodes belong to several clusters",
-        Action = "Compare raft_dbid in INFO raft of the nodes. JOIN the wrong ones again with an empty directory.",
+        Action = "Compare raft_dbid in INFO raft of the nodes. Back up the wrong cluster, then JOIN its nodes anew.",
         Runbook = "troubleshooting.md#there-are-two-clusters",
         Threshold = Threshold.Above(1),
         Query = "count by (job) (raft_role == 3)",

@@ -73,7 +73,7 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
 
             throw new StorageException($"cannot tell whether '{files.Name}' or '{rdb}' is newer, "
                 + "because copying lost their timestamps. If CONFIG GET appendonly is 'no' on the old server, "
-                + "remove the first, otherwise the second; or copy both again with 'cp -a'");
+                + "move the first away, otherwise the second; or copy both again with 'cp -a'");
         }
 
         bool isNewer = files.WrittenAt >= SavedAt(rdb);

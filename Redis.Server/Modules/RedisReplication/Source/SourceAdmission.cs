@@ -69,7 +69,10 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     public string? CheckCopy(IncomingCopy? copy, int length)
     {
         if (copy is not null && !node.Capacity.HasMemoryFor(0, copy, capacity))
-            return $"{CopyTooLarge} beside the cluster's: {Shortage}, or first run REPLICAOF NO ONE and FLUSHALL";
+        {
+            return $"{CopyTooLarge} beside the cluster's: {Shortage}, or first back the cluster up and run "
+                + "REPLICAOF NO ONE and FLUSHALL";
+        }
 
         // Waiting would not help: the log cannot be compacted during a full sync.
         return node.Capacity.HasDiskSpaceFor(length) ? null
