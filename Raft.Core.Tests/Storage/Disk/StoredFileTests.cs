@@ -162,6 +162,8 @@ internal sealed class StoredFileTests
         "raft.applying" => new([1], files => index => Apply(files, index), files => ApplyMark.Read(files).Passed),
         "raft.durable" => new([1], files => _ => WriteNote(files),
             files => DurableNote.Read(files.Directory.Disk, files.Directory.PathOf(name), 0)?.Segment ?? 0),
+        "raft.owner" => new([1], files => port => OwnerNote.Write(files, port),
+            files => OwnerNote.Read(files.Path)?.Port ?? 0),
         "raft.stamp" => new([1], files => _ => SnapshotStamp.Maintain(files),
             files => SnapshotStamp.SnapshotNameIn(files.Path) is null ? 0 : 1),
         _ => throw new ArgumentException($"Say here how '{name}' is written and read.", nameof(name)),

@@ -47,7 +47,7 @@ internal sealed class MemberFilesTests
 
             disk.Crash(crash, new Random(step));
             if (disk.List("/data").Count is > 1 and var left && left < whole.Length)
-                Assert.That(() => Open(disk), Throws.TypeOf<StorageException>().With.Message.Contains("raft.meta"));
+                Assert.That(() => Open(disk), Throws.TypeOf<FilesRefusedException>().With.Message.Contains("raft.meta"));
         }
     }
 

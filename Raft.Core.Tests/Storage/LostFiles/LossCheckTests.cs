@@ -180,8 +180,8 @@ internal sealed class LossCheckTests
         StartWithEntries(disk, 1).Dispose();
         using ReplicaFiles files = new("/data", "typo", "snapshot", disk);
         Assert.That(() => files.OpenLog(static options => options, NullLogger.Instance),
-            Throws.TypeOf<StorageException>().With.Message.Contains("named 'log'"));
-        Assert.That(files.AcceptLoss, Throws.TypeOf<StorageException>());
+            Throws.TypeOf<FilesRefusedException>().With.Message.Contains("named 'log'"));
+        Assert.That(files.AcceptLoss, Throws.TypeOf<FilesRefusedException>());
     }
 
     private static ReplicaFiles Open(FaultyDisk disk) => new("/data", "log", "snapshot", disk);

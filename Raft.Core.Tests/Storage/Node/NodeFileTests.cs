@@ -51,6 +51,17 @@ internal sealed class NodeFileTests
             Throws.TypeOf<SnapshotDamagedException>().With.Message.Contains("newer version"));
     }
 
+    /// <summary>A node with a damaged snapshot would archive its files.</summary>
+    [Test]
+    public void WholeSnapshotOfANewerFormat_IsRefusedAsUndamaged()
+    {
+        using MemoryStream file = new();
+        StateCopy newer = new(new(1, 1), 0, ClusterConfiguration.Empty, (NodeSnapshotContent)8, static _ => { });
+        NodeSnapshot.Write(file, "cluster", newer);
+        Assert.That(() => NodeSnapshot.Read(file, "snapshot", "cluster", out _, out _),
+            Throws.TypeOf<FilesRefusedException>().With.Message.Contains("newer version"));
+    }
+
     [Test]
     public void ARestoreForTheEarliestProtocols_GetsATermThatYieldsNoVersions()
     {

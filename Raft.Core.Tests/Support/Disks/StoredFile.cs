@@ -47,6 +47,7 @@ internal sealed record StoredFile(string Name, Durability Durability, string? Pa
         new("raft.applying", Durability.Advisory),
         new("raft.durable", Durability.Advisory),
         new("raft.stamp", Durability.Advisory),
+        new("raft.owner", Durability.Advisory),
         new("raft.lock", Durability.Scratch),
         new("raft.staging", Durability.Scratch),
         new("next small file", Durability.Scratch, @"raft\.(meta|held|lease|version|results)\.tmp"),

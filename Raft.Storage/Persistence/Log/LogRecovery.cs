@@ -57,6 +57,9 @@ internal sealed class LogRecovery
 
     public IReadOnlyList<string> Warnings => _warnings;
 
+    /// <inheritdoc cref="RaftLog.NotedIndexes"/>
+    public List<long> NotedIndexes { get; } = [];
+
     public LogTail Tail { get; private set; }
 
     /// <summary>The position after the last valid record.</summary>
@@ -246,6 +249,13 @@ internal sealed class LogRecovery
             throw new LogDamagedException(
                 segment.File.Path,
                 record.Position.Offset, $"{record.Kind} {record.Id} does not follow entry {_entries.Last}.");
+        }
+
+        if (_options?.NotedKind is { } kind
+            && record is { Kind: RecordKind.Application, Size: <= RecordReader.WindowSize }
+            && reader.Payload(record).StartsWith(kind))
+        {
+            NotedIndexes.Add(record.Id.Index);
         }
     }
 

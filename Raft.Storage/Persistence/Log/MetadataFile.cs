@@ -322,7 +322,7 @@ public sealed class MetadataFile : IDisposable
         ushort version = BinaryPrimitives.ReadUInt16LittleEndian(copy[8..]);
         if (version is not (Version or VersionWithProtocol))
         {
-            throw new StorageException(
+            throw new FilesRefusedException(
                 $"'{file.Path}' has format {version}; this program reads formats up to {VersionWithProtocol}. "
                 + "Start the newer version that wrote it.");
         }

@@ -44,11 +44,18 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _maxCacheBytes = options.MaxCacheBytes;
         _durableIndex = _entries.Last.Index;
         Warnings = recovery.Warnings;
+        NotedIndexes = recovery.NotedIndexes;
         Load = directory.Load;
     }
 
     /// <summary>Warnings from recovery, for logging. Empty after a clean shutdown.</summary>
     public IReadOnlyList<string> Warnings { get; }
+
+    /// <summary>
+    /// Where recovery has met small entries of <see cref="RaftLogOptions.NotedKind"/>, which saves the program a second
+    /// pass over the log. They may have been overwritten or compacted.
+    /// </summary>
+    internal IReadOnlyList<long> NotedIndexes { get; }
 
     /// <inheritdoc/>
     public EntryId Base => _entries.Base;

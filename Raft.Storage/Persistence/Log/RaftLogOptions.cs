@@ -60,6 +60,9 @@ public sealed record RaftLogOptions
     /// <summary>The size from which an entry is read from disk in the background.</summary>
     internal int LargeEntryBytes { get; init; } = 256 * 1024;
 
+    /// <summary>The first byte of the few entries that <see cref="RaftLog.NotedIndexes"/> lists, if any.</summary>
+    internal byte? NotedKind { get; init; }
+
     /// <summary>Whether the log borrows its thread from <see cref="SharedThreads"/>.</summary>
     internal bool SharesThreads { get; init; }
 

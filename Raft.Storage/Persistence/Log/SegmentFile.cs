@@ -167,7 +167,7 @@ internal sealed class SegmentFile : IDisposable
         uint version = BinaryPrimitives.ReadUInt32LittleEndian(header[8..]);
         if (version is not (UnsaltedVersion or SaltedVersion))
         {
-            throw new StorageException(
+            throw new FilesRefusedException(
                 $"'{file.Path}' has format {version}; this program reads formats 1 and 2. "
                 + "Start the newer version that wrote it.");
         }

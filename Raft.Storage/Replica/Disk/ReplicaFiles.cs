@@ -32,7 +32,7 @@ public sealed class ReplicaFiles : IDisposable
     [
         .. ReplacedNames, .. ReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
-        ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName,
+        ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName,
     ];
 
     private readonly DataDirectory _directory;
@@ -40,7 +40,6 @@ public sealed class ReplicaFiles : IDisposable
 
     // Set only if the metadata file is damaged: the identity as read from the log, and the error to throw later.
     private readonly (Metadata Owner, LogDamagedException Cause) _lostMetadata;
-    private readonly string _logName;
     private DurableNoteWriter? _note;
     private bool _isClosed;
 
@@ -57,7 +56,7 @@ public sealed class ReplicaFiles : IDisposable
     /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
     public ReplicaFiles(string path, string logName, string snapshotName, IDisk? disk = null)
     {
-        _logName = logName;
+        LogName = logName;
         _directory = DataDirectory.Open(path, disk ?? Platform.Simulation?.Disk ?? new PosixDisk());
         try
         {
@@ -95,6 +94,9 @@ public sealed class ReplicaFiles : IDisposable
     /// The metadata file was found damaged when the directory was opened.
     /// </exception>
     internal MetadataFile MetadataFile => _metadata ?? throw _lostMetadata.Cause;
+
+    /// <summary>The name of the log. It may change until the files get an identity.</summary>
+    internal string LogName { get; set; }
 
     /// <summary>The locked directory.</summary>
     internal DataDirectory Directory => _directory;
@@ -164,7 +166,7 @@ public sealed class ReplicaFiles : IDisposable
     public void SaveTermAndVote(long term, int votedFor)
     {
         // Otherwise a term without a log would mean that the log is lost.
-        if (Log is null && Identity.Term == 0 && !RaftLog.Exists(_directory, _logName))
+        if (Log is null && Identity.Term == 0 && !RaftLog.Exists(_directory, LogName))
             DurableNoteWriter.Reset(_directory, MetadataFile);
 
         MetadataFile.Update(saved => saved with { Term = term, VotedFor = votedFor });
@@ -301,13 +303,13 @@ public sealed class ReplicaFiles : IDisposable
     }
 
     private RaftLogOptions LogOptions() =>
-        new() { ClusterId = MetadataFile.Current.ClusterId, NodeId = MetadataFile.Current.NodeId, FileName = _logName };
+        new() { ClusterId = MetadataFile.Current.ClusterId, NodeId = MetadataFile.Current.NodeId, FileName = LogName };
 
     private void EnsureNoLog()
     {
-        if (RaftLog.Exists(_directory, _logName))
+        if (RaftLog.Exists(_directory, LogName))
         {
-            throw new StorageException(
+            throw new FilesRefusedException(
                 $"There is a log in '{Path}' but no '{MetadataFile.FileName}' that says whose it is and how this node "
                 + $"voted. Put the file back, if you have it. {StorageException.Remedy}");
         }
@@ -330,11 +332,11 @@ public sealed class ReplicaFiles : IDisposable
     /// </exception>
     private Loss? FindLoss(LogRecovery? log)
     {
-        LossCheck check = new(_directory.Disk, Path, _logName);
+        LossCheck check = new(_directory.Disk, Path, LogName);
         Loss? loss = check.Find(Identity, log, Snapshots.Exists);
         if (loss is not null && check.FindOtherLogName(Identity) is { } other)
         {
-            throw new StorageException(
+            throw new FilesRefusedException(
                 $"{loss.Text} The directory has a log of this node named '{other}'. If the name is mistyped, start "
                 + "the node with that one. Nothing was changed.");
         }
@@ -342,7 +344,7 @@ public sealed class ReplicaFiles : IDisposable
         return loss;
     }
 
-    private bool IsLog(string name) => SegmentFile.TryParseName(_logName,
+    private bool IsLog(string name) => SegmentFile.TryParseName(LogName,
         System.IO.Path.GetExtension(name) is SegmentFile.SpareSuffix or SegmentFile.UnfinishedSuffix
             ? System.IO.Path.GetFileNameWithoutExtension(name) : name, out _);
 
@@ -354,7 +356,7 @@ public sealed class ReplicaFiles : IDisposable
     {
         foreach (string name in _directory.Disk.List(Path))
         {
-            if (SegmentFile.TryParseName(_logName, name, out _)
+            if (SegmentFile.TryParseName(LogName, name, out _)
                 && SegmentFile.TryReadHeader(_directory.Disk, _directory.PathOf(name), out SegmentHeader header))
             {
                 return new Metadata(0, 0, header.NodeId, header.ClusterId, 0);

@@ -36,16 +36,8 @@ internal sealed class HoldFile
     public HoldFile(ReplicaFiles files)
     {
         _files = files;
-        if (!Disk.Exists(Path))
+        if (ReadVerified(Disk, Path) is not { } bytes)
             return;
-
-        using IDiskFile file = Disk.Open(Path, DiskOpen.Read);
-        byte[] bytes = new byte[file.Length];
-        if (file.Read(bytes, 0) < FixedSize || bytes[0] != Format
-            || BinaryPrimitives.ReadUInt32LittleEndian(bytes.AsSpan(^4)) != Crc32C.Of(bytes.AsSpan(..^4)))
-        {
-            throw new LogDamagedException(Path, 0, "the record of skipped entries cannot be read");
-        }
 
         ByteReader reader = new(bytes.AsSpan(), 1);
         if (reader.Long() != files.Identity.StoreId)
@@ -69,6 +61,27 @@ internal sealed class HoldFile
     private IDisk Disk => _files.Directory.Disk;
 
     private string Path => _files.Directory.PathOf(FileName);
+
+    /// <summary>The file's content; null if it does not exist.</summary>
+    /// <exception cref="StorageException">The file is damaged, or of a newer format.</exception>
+    public static byte[]? ReadVerified(IDisk disk, string path)
+    {
+        if (!disk.Exists(path))
+            return null;
+
+        using IDiskFile file = disk.Open(path, DiskOpen.Read);
+        byte[] bytes = new byte[file.Length];
+        if (file.Read(bytes, 0) < FixedSize || bytes[0] < Format
+            || BinaryPrimitives.ReadUInt32LittleEndian(bytes.AsSpan(^4)) != Crc32C.Of(bytes.AsSpan(..^4)))
+        {
+            throw new LogDamagedException(path, 0, "the record of skipped entries cannot be read.");
+        }
+
+        if (bytes[0] > Format)
+            throw new FilesRefusedException($"'{path}' has format {bytes[0]}. Start the newer version that wrote it.");
+
+        return bytes;
+    }
 
     /// <summary>Makes the present values durable.</summary>
     public void Save()

@@ -70,14 +70,15 @@ internal static class NodeSnapshot
         // A valid magic number differs from BaseMagic only in the digit that encodes the content.
         ulong magicDifference = BinaryPrimitives.ReadUInt64LittleEndian(head) - BaseMagic;
         content = (NodeSnapshotContent)(magicDifference >> DigitShift);
-        if (magicDifference != (ulong)content << DigitShift || !Enum.IsDefined(content))
+        bool isKnown = magicDifference == (ulong)content << DigitShift && Enum.IsDefined(content);
+        bool isWhole = MatchesChecksum(file, out byte[] stored);
+        if (!isKnown && isWhole)
+            throw new FilesRefusedException($"'{path}' has an unknown format. Start the newer version that wrote it.");
+
+        if (!isKnown)
             throw new SnapshotDamagedException(path, "is not a snapshot of a RaftNode, or comes from a newer version");
 
-        byte[] stored = new byte[ChecksumSize];
-        file.Position = file.Length - ChecksumSize;
-        file.ReadExactly(stored);
-        byte[] computed = SHA256.HashData(ReadFrom(file, 0));
-        if (!computed.AsSpan(0, ChecksumSize).SequenceEqual(stored))
+        if (!isWhole)
             throw new SnapshotDamagedException(path, "does not have the content that was written");
 
         string found = Encoding.ASCII.GetString(head, 8, Metadata.MaxClusterIdLength).TrimEnd();
@@ -113,6 +114,14 @@ internal static class NodeSnapshot
         Span<byte> bytes = stackalloc byte[sizeof(int)];
         BinaryPrimitives.WriteInt32LittleEndian(bytes, number);
         to.Write(bytes);
+    }
+
+    private static bool MatchesChecksum(Stream file, out byte[] stored)
+    {
+        stored = new byte[ChecksumSize];
+        file.Position = file.Length - ChecksumSize;
+        file.ReadExactly(stored);
+        return SHA256.HashData(ReadFrom(file, 0)).AsSpan(0, ChecksumSize).SequenceEqual(stored);
     }
 
     /// <summary>The bytes up to the checksum. They are buffered, because state machines read field by field.</summary>

@@ -1,0 +1,64 @@
+using Raft.Core;
+
+namespace Raft.Storage.Log;
+
+/// <summary>
+/// Copies the readable entries of a damaged log into a new one, for a recovery from the loss of the majority.
+/// </summary>
+/// <remarks>
+/// An entry is copied only if it is known to follow the new log's last one. By the Log Matching property (Raft paper,
+/// section 5.3), the result is then a log that the member once had. A gap before the snapshot costs nothing.
+/// </remarks>
+/// <param name="target">An empty log that begins after the snapshot.</param>
+internal sealed class LogSalvage(RaftLog target)
+{
+    // The damaged log's last entry as of the current record; null after a gap.
+    private EntryId? _last;
+
+    /// <summary>The highest index that any readable record names.</summary>
+    public long HighestIndex { get; private set; }
+
+    /// <summary>Copies from one segment. Call it for all segments, in their order.</summary>
+    public void Add(IDiskFile file, SegmentHeader header)
+    {
+        RecordReader reader = new(file, header.Sequence, header.Salt);
+        long offset = SegmentFile.HeaderSize;
+        while (reader.TryFind(offset, static _ => true, out LogRecord record) && record != default)
+        {
+            if (record.Position.Offset != offset)
+                _last = null;
+
+            if (record.IsEntry)
+                AddEntry(file, record);
+            else if (record.Kind is RecordKind.Start or RecordKind.Truncate or RecordKind.Reset)
+                EndAt(record.Id);
+
+            offset = record.End.Offset;
+        }
+
+        target.StartSync();
+        target.ReleaseApplied(target.Last.Index);
+    }
+
+    private void AddEntry(IDiskFile file, in LogRecord record)
+    {
+        TruncateFrom(record.Id.Index); // the record of this truncation may have been in a gap
+        if (_last == target.Last && record.Id.Index == target.Last.Index + 1)
+        {
+            byte[] payload = new byte[record.PayloadLength];
+            file.Read(payload, record.Position.Offset + LogRecord.HeadSize);
+            target.Append(new LogEntry(record.Id, (EntryType)record.Kind, record.Time, payload));
+        }
+
+        EndAt(record.Id);
+    }
+
+    private void EndAt(EntryId last)
+    {
+        TruncateFrom(last.Index + 1);
+        _last = last;
+        HighestIndex = Math.Max(HighestIndex, last.Index);
+    }
+
+    private void TruncateFrom(long index) => target.TruncateFrom(Math.Max(index, target.Base.Index + 1));
+}

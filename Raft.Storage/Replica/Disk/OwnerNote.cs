@@ -1,0 +1,50 @@
+using System.Globalization;
+
+namespace Raft.Storage.Driver;
+
+/// <summary>
+/// The port and the file names with which a server last ran in a directory, one on each line. They tell servers apart
+/// that were given the same directory. The file is not synced, and may be missing or old.
+/// </summary>
+internal sealed record OwnerNote(int Port, string LogName, string SnapshotName)
+{
+    public const string FileName = "raft.owner";
+
+    /// <summary>Returns null if the file is missing or incomplete.</summary>
+    public static OwnerNote? Read(string directory)
+    {
+        try
+        {
+            // A reader must not lock out the owner, which may be writing the file just now.
+            using StreamReader reader = new(Open(directory, FileMode.Open, FileAccess.Read));
+            return reader.ReadToEnd().Split('\n') is [var number, var log, var snapshot, ""]
+                && int.TryParse(number, CultureInfo.InvariantCulture, out int port)
+                ? new OwnerNote(port, log, snapshot) : null;
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Notes the owner of open files, if they are on the real file system.</summary>
+    public static void Write(ReplicaFiles files, int port)
+    {
+        OwnerNote note = new(port, files.LogName, Path.GetFileName(files.Snapshots.Path));
+        if (files.Directory.Disk is not PosixDisk || note == Read(files.Path))
+            return;
+
+        try
+        {
+            using StreamWriter writer = new(Open(files.Path, FileMode.Create, FileAccess.Write));
+            writer.Write(string.Create(CultureInfo.InvariantCulture, $"{port}\n{note.LogName}\n{note.SnapshotName}\n"));
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            // A node starts on a full disk too.
+        }
+    }
+
+    private static FileStream Open(string directory, FileMode mode, FileAccess access) =>
+        new(Path.Combine(directory, FileName), mode, access, FileShare.ReadWrite | FileShare.Delete);
+}
