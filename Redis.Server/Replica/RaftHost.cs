@@ -75,6 +75,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             {
                 MaxCacheBytes = options.Raft.LogMaxCacheSize,
                 Fsync = options.Raft.LogFsync,
+                NotedKind = EntryPayload.Version,
                 SegmentBytes = MemoryDirectory.SegmentBytes(options.Raft, log.SegmentBytes),
             },
             WallClock = () => Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset,
@@ -256,7 +257,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         // The node may have been in the middle of receiving a dataset that replaces all keys. That transfer can never
         // finish now, so discard the partial copy.
         ApplyLoop.Invoke(DataReplacement.Of(_context).DropCopy);
-        return Ended.IsCompleted ? "the state could not be restored"
+        return Ended.IsCompleted ? $"The state could not be restored: {Ended.Exception?.InnerException?.Message}"
             : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
 

@@ -115,6 +115,12 @@ internal sealed class NodeProcess(
         catch (Exception e) when (ExitCodeOf(e) is { } code)
         {
             logger.LogError("{Reason}", e.Message);
+            if (e is LogDamagedException or SnapshotDamagedException)
+            {
+                logger.LogError("If this was the only node, the subcommand recover keeps what its files still hold. "
+                    + "See docs/troubleshooting.md#a-file-is-damaged");
+            }
+
             return code;
         }
         catch (Exception e)
@@ -128,12 +134,13 @@ internal sealed class NodeProcess(
         }
     }
 
-    private static int? ExitCodeOf(Exception e) => e switch
+    /// <summary>The exit code for a failure; null if the failure is a bug.</summary>
+    internal static int? ExitCodeOf(Exception e) => e switch
     {
         SnapshotRefusedException { InnerException: OutOfMemoryException } => ExitCode.OutOfMemory,
         DataDirectoryLockedException => ExitCode.DirectoryLocked,
-        LogDamagedException or SnapshotDamagedException or SnapshotRefusedException or ForeignFileException =>
-            ExitCode.DataDamaged,
+        LogDamagedException or SnapshotDamagedException or SnapshotRefusedException or ForeignFileException
+            or FilesRefusedException => ExitCode.DataDamaged,
         StorageException or IOException or UnauthorizedAccessException => ExitCode.DirectoryUnusable,
         SocketException => ExitCode.CannotListen,
         ConfigurationException => ExitCode.BadOptions,

@@ -424,7 +424,7 @@ internal sealed class MigrationGuardTests
         using SimulatedGroup alone = new(_source.Id, new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0));
         Assert.That(new[] { ShardAction.Table, ShardAction.AssignSuccessorId, ShardAction.Sync, ShardAction.Published }
             .Select(action => alone.Apply(new ShardWriter(action))), Is.All.EqualTo(ShardState.AloneError));
-        Assert.Throws<InvalidDataException>(() => alone.State.Apply([EntryPayload.Shards, byte.MaxValue]));
+        Assert.Throws<UnknownEntryException>(() => alone.State.Apply([EntryPayload.Shards, byte.MaxValue]));
         RdbExtras snapshot = new();
         alone.State.Save(snapshot);
         _source.State.Restore(snapshot);

@@ -405,7 +405,7 @@ internal sealed class CommandRunner
                     added.Apply(payload);
                     break;
                 default:
-                    throw new InvalidDataException($"An entry of unknown kind {payload[0]}: a newer version wrote it.");
+                    throw new UnknownEntryException($"the kind {payload[0]}");
             }
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))

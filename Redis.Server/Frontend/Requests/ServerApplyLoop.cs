@@ -328,13 +328,28 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _context.State.Waiting.SessionId = work.Proposal.Session;
         AppliedProposalsPart.Of(_context).Add(work.Proposal.Session, work.Proposal.Sequence);
         if (work.Entry.Type == EntryType.Application)
-            return TryApplyRequests(work, isInline);
+            return TryApplyIfKnown(work, isInline);
 
         Responder.BeginReply(null);
         ApplyRaftEntry(work.Entry);
         SetApplied(work.Entry.Id, work.Entry.Time);
         PayloadBlock.Release(work.Entry.Payload);
         return true;
+    }
+
+    /// <summary>An entry of a newer release stops the node, but is no death that would lead to a hold.</summary>
+    private bool TryApplyIfKnown(in Work work, bool isInline)
+    {
+        NewerEntries.Check(work.Entry.Index, work.Entry.Payload.Span); // even if it is skipped
+        try
+        {
+            return TryApplyRequests(work, isInline);
+        }
+        catch (UnknownEntryException unknown)
+        {
+            CancelCommand();
+            throw NewerEntries.Refusal(work.Entry.Index, unknown.Message);
+        }
     }
 
     /// <summary>Applies and answers each request of an entry as if it had an entry of its own.</summary>

@@ -94,7 +94,7 @@ internal sealed class StartUpTests() : FreshCluster(0, TestCluster.ProductTiming
     {
         TestNode node = StoppedWithSnapshot();
         File.Delete(Path.Combine(node.Directory, "raft.meta"));
-        await AssertRefusedAsync(node, ExitCode.DirectoryUnusable, "no 'raft.meta'");
+        await AssertRefusedAsync(node, ExitCode.DataDamaged, "no 'raft.meta'");
     }
 
     [TestCase("raft.meta", 0, 80)]
@@ -111,7 +111,7 @@ internal sealed class StartUpTests() : FreshCluster(0, TestCluster.ProductTiming
         BinaryPrimitives.WriteUInt32LittleEndian(header[^4..], Crc32C.Of(header[..^4]));
         File.WriteAllBytes(path, bytes);
         await AssertRefusedAsync(node,
-            ExitCode.DirectoryUnusable, $"{Path.GetFileName(path)}' has format 42; this program reads format");
+            ExitCode.DataDamaged, $"{Path.GetFileName(path)}' has format 42; this program reads format");
     }
 
     [Test]

@@ -135,8 +135,7 @@ internal sealed class ShardState : ISnapshotPart
             ShardAction.Release => Release(reader.Entry(), isInDoubt: reader.Flag()),
             ShardAction.Import => _imports.Apply(ref reader),
             _ when !Enum.IsDefined(action) =>
-                throw new InvalidDataException(
-                    $"A sharding entry of unknown kind {(byte)action}: a newer version wrote it."),
+                throw new UnknownEntryException($"the sharding action {(byte)action}"),
             not ShardAction.Supersede when !HasOthers => AloneError,
             ShardAction.Published => Messages.Apply(ref reader),
             _ => Coordination.Apply(action, ref reader),
