@@ -133,7 +133,7 @@ internal sealed class StoppedNodeTests : IDisposable
         using DataDirectory? running =
             code == ExitCode.DirectoryLocked ? DataDirectory.Open(_directory.Path, new PosixDisk()) : null;
         if (code == ExitCode.DataDamaged)
-            Write("raft.meta", new byte[_files["raft.meta"].Length]);
+            _files.Keys.ToList().ForEach(name => Write(name, new byte[_files[name].Length]));
         else if (code == ExitCode.DirectoryUnusable)
             Directory.CreateDirectory(_directory["raft.lock"]);
 

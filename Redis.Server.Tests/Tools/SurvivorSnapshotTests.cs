@@ -31,7 +31,7 @@ internal sealed class SurvivorSnapshotTests
         string[] arguments = ["--dir", Path.GetDirectoryName(directory[first])!];
         ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);
 
-        return SurvivorFiles.Find(options, arguments, Own, out _)?.Snapshot;
+        return SurvivorFiles.Find(options.Directory, options, arguments, Own, out _)?.Snapshot;
     }
 
     private static void Write(string path, string cluster, int index)

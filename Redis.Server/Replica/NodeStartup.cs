@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Driver;
 using Redis.Server.Snapshots;
 
 namespace Redis.Server.Replica;
@@ -35,16 +36,26 @@ internal sealed class NodeStartup(
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open(bool formsAlone)
     {
-        consensus.Replica.Open(new ReplicaFiles(options.Directory, options.Raft.LogFileName, options.DbFileName));
+        ReplicaFiles files = NodeFiles.Open(options);
+        consensus.Replica.Open(files);
+        FileNameCheck.CheckLog(files);
+        nodeStatus.SnapshotPath = files.Snapshots.Path;
+        if (files.Path != options.Directory)
+            logger.LogInformation("Several nodes share this directory. This one's files are in {Path}", files.Path);
+
+        // A member's names are noted only once they have proved right.
+        if (!files.IsMember)
+            NoteOwner();
+
         // A removed node stays out: its cluster lives on elsewhere.
-        if (formsAlone && !Files!.IsMember && Directory.GetDirectories(options.Directory, "removed-node-*").Length == 0)
+        if (formsAlone && !files.IsMember && Directory.GetDirectories(files.Path, "removed-node-*").Length == 0)
         {
             // The recovery below completes this like an interrupted INIT, so clients never see NOCLUSTER.
-            Files.SaveIdentity(ReplicaFiles.NewClusterId(), Math.Max(options.Raft.Id, 1), isFounding: true);
+            files.SaveIdentity(ReplicaFiles.NewClusterId(), Math.Max(options.Raft.Id, 1), isFounding: true);
             logger.LogInformation("raft.standalone is yes: forming a new cluster of this node alone");
         }
 
-        if (Files!.IsMember)
+        if (files.IsMember)
         {
             nodeStatus.State = NodeState.Loading;
             _restoring = BackgroundThread.Start("restore", () => _ = RestoreAsync());
@@ -122,6 +133,7 @@ internal sealed class NodeStartup(
         {
             ReplicaFiles files = Files!;
             RaftLog log = OpenLog();
+            NewerEntries.Check(log);
             // A crash may have interrupted INIT, the bootstrap of a cluster. INIT's import of existing Redis data may
             // be repeated as long as the log contains no writes and names no other member. An unfinished bootstrap has
             // served nobody, so its log holds only its own entries, such as the group version.
@@ -157,6 +169,10 @@ internal sealed class NodeStartup(
         {
             // The node stops.
         }
+        catch (SnapshotDamagedException) when (FileNameCheck.FindNewerSnapshot(Files!) is { } wrongName)
+        {
+            fail(wrongName);
+        }
         catch (Exception exception)
         {
             if (exception is ForeignFileException foreign && foreign.File == Files!.Snapshots.Path)
@@ -180,7 +196,8 @@ internal sealed class NodeStartup(
     {
         try
         {
-            Files!.SaveIdentity(clusterId, nodeId, isFounding);
+            Files!.LogName = options.Raft.LogFileName; // CONFIG SET may have changed it
+            Files.SaveIdentity(clusterId, nodeId, isFounding);
             OpenLog();
             StartServer(null);
         }
@@ -205,6 +222,14 @@ internal sealed class NodeStartup(
         options.Table.IsMember = true;
         if (!nodeStatus.IsOffline)
             SnapshotStamp.Maintain(Files!);
+
+        NoteOwner();
+    }
+
+    private void NoteOwner()
+    {
+        if (!nodeStatus.IsOffline)
+            OwnerNote.Write(Files!, options.AdvertisedPort);
     }
 
     private async Task LoadForImportAsync()

@@ -9,14 +9,17 @@ namespace Redis.Server.Tools;
 /// The subcommand <c>recover</c>: bootstraps a new single-node cluster from a survivor's data, after the majority is
 /// lost permanently. It works on a copy, and moves the original files unchanged to a subdirectory.
 /// </summary>
-internal sealed class Recovery(ServerOptions options, string[] arguments, ToolContext context)
+internal sealed class Recovery(string directory, ServerOptions options, string[] arguments, ToolContext context)
 {
     private const string ScratchName = "recovering";
 
-    private readonly string _scratch = Path.Combine(options.Directory, ScratchName);
+    private readonly string _scratch = Path.Combine(directory, ScratchName);
 
     // Set once the directory is locked.
     private SurvivorFiles _files = null!;
+
+    // Set if the survivor's files are missing or damaged.
+    private string? _lossWarning;
 
     public static Subcommand Subcommand =>
         new("recover", "Makes a stopped node the only member of a new cluster, after the majority was lost.", Define);
@@ -24,7 +27,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     private TextWriter Output => context.Output;
 
     /// <summary>The file that exists while this node's data is known to differ from the majority's.</summary>
-    private string DivergenceFlagFile => Path.Combine(options.Directory, StateDigests.MarkerFileName);
+    private string DivergenceFlagFile => Path.Combine(directory, StateDigests.MarkerFileName);
 
     private static void Define(SubcommandSyntax syntax)
     {
@@ -37,45 +40,49 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         {
             string[] arguments = directory.Value is { } path ? [.. rest.Value, "--dir", path] : [.. rest.Value];
             ServerOptions options = CommandLine.Parse(context.Modules, arguments, TextReader.Null);
-            return options.ConfigFile is null && !arguments.Any(argument => argument.Split(' ')[0] == "--dir")
-                ? throw syntax.Invalid("name the data directory with --dir")
-                : new Recovery(options, arguments, context).RunAsync(yes.Value).GetAwaiter().GetResult();
+            if (options.ConfigFile is null && !arguments.Any(argument => argument.Split(' ')[0] == "--dir"))
+                throw syntax.Invalid("name the data directory with --dir");
+
+            return RunAsync(options, arguments, context, yes.Value).GetAwaiter().GetResult();
         });
     }
 
-    private async Task<int> RunAsync(bool isConfirmed)
+    private static async Task<int> RunAsync(
+        ServerOptions options, string[] arguments, ToolContext context, bool isConfirmed)
     {
         try
         {
+            string path = SharedDirectory.Find(
+                options.Directory, options.Raft.LogFileName, options.DbFileName, options.AdvertisedPort)
+                ?? options.Directory;
+
             // Locks the directory, which fails if a node is running on it.
-            using DataDirectory directory = DataDirectory.Open(options.Directory, new PosixDisk());
-            return await RunAsync(directory, isConfirmed).ConfigureAwait(false);
+            using DataDirectory locked = DataDirectory.Open(path, new PosixDisk());
+            return await new Recovery(path, options, arguments, context).RunAsync(isConfirmed).ConfigureAwait(false);
         }
         catch (DataDirectoryLockedException exception)
         {
-            Output.WriteLine(exception.Message);
+            context.Output.WriteLine(exception.Message);
             return ExitCode.DirectoryLocked;
         }
-        catch (StorageException exception)
+        catch (Exception exception) when (exception is StorageException or IOException or UnauthorizedAccessException)
         {
-            Output.WriteLine(exception.Message);
-            bool isIoFailure = exception.InnerException is IOException or UnauthorizedAccessException;
+            context.Output.WriteLine(exception.Message);
+            bool isIoFailure = (exception.InnerException ?? exception) is IOException or UnauthorizedAccessException;
             return isIoFailure ? ExitCode.DirectoryUnusable : ExitCode.DataDamaged;
         }
     }
 
-    private async Task<int> RunAsync(DataDirectory directory, bool isConfirmed)
+    private async Task<int> RunAsync(bool isConfirmed)
     {
-        Metadata survivor;
-        using (MetadataFile file = MetadataFile.Open(directory))
-            survivor = file.Current;
-        if (survivor.ClusterId.Length == 0)
+        if (SurvivorSalvage.ReadIdentity(directory) is not { } survivor)
         {
-            Output.WriteLine($"There is no cluster data in {options.Directory}.");
+            Output.WriteLine($"There is no cluster data in {directory}.");
+            Output.WriteLine("If only a snapshot is left, start a node on it, and send RAFT.CLUSTER INIT.");
             return ExitCode.CommandFailed;
         }
 
-        if (SurvivorFiles.Find(options, arguments, survivor.ClusterId, out string doubt) is not { } files)
+        if (SurvivorFiles.Find(directory, options, arguments, survivor.ClusterId, out string doubt) is not { } files)
         {
             Output.WriteLine($"{doubt} Give recover the node's configuration file, or that option.");
             Output.WriteLine("Nothing was changed.");
@@ -116,7 +123,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     {
         string address;
         int databases;
-        using (IIsolatedNode node = await OpenAsync([]).ConfigureAwait(false))
+        using (IIsolatedNode node = await OpenSurvivorAsync(survivor).ConfigureAwait(false))
         {
             RaftStatus status = node.Status ?? throw new StorageException("The node's state could not be restored.");
             Describe(survivor, status);
@@ -147,7 +154,7 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         if (Directory.Exists(_scratch))
             Directory.Delete(_scratch, recursive: true); // left by an interrupted recovery
         Directory.CreateDirectory(_scratch);
-        foreach (string file in _files.In(options.Directory))
+        foreach (string file in _files.In(directory))
             File.Copy(file, Path.Combine(_scratch, Path.GetFileName(file)));
     }
 
@@ -166,6 +173,12 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
             whose last entry has the highest term, then the highest index. If the survivors are a majority, start them
             instead. The other nodes must join with empty directories.
             """);
+        if (_lossWarning is not null)
+        {
+            Output.WriteLine();
+            Output.WriteLine(_lossWarning);
+        }
+
         if (File.Exists(DivergenceFlagFile))
         {
             Output.WriteLine();
@@ -182,6 +195,37 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
         Output.Write("Type \"recover\" to go on: ");
         Output.Flush();
         return context.Input.ReadLine()?.Trim() == "recover";
+    }
+
+    /// <summary>Loads the copy as it is, or else as much of it as is intact.</summary>
+    private async Task<IIsolatedNode> OpenSurvivorAsync(Metadata survivor)
+    {
+        bool hasMetadata = survivor.StoreId != 0;
+        try
+        {
+            if (hasMetadata)
+                return await OpenAsync([]).ConfigureAwait(false);
+        }
+        catch (StorageException exception) when (exception is LogDamagedException or SnapshotDamagedException)
+        {
+            // The salvage warns of it.
+        }
+
+        try
+        {
+            return await SalvageAsync(survivor).ConfigureAwait(false);
+        }
+        catch (SnapshotDamagedException)
+        {
+            File.Delete(Path.Combine(_scratch, _files.Snapshot));
+            return await SalvageAsync(survivor).ConfigureAwait(false);
+        }
+    }
+
+    private Task<IIsolatedNode> SalvageAsync(Metadata survivor)
+    {
+        _lossWarning = new SurvivorSalvage(directory, _files, survivor).Repair(_scratch);
+        return OpenAsync([]);
     }
 
     /// <summary>Loads the copy into an isolated node.</summary>
@@ -227,23 +271,23 @@ internal sealed class Recovery(ServerOptions options, string[] arguments, ToolCo
     /// </summary>
     private string Replace(string oldClusterId)
     {
-        string aside = Path.Combine(options.Directory, $"before-recovery-{oldClusterId[..8]}");
+        string aside = Path.Combine(directory, $"before-recovery-{oldClusterId[..8]}");
         for (int i = 2; Directory.Exists(aside); i++)
         {
-            aside = Path.Combine(options.Directory,
+            aside = Path.Combine(directory,
                 string.Create(CultureInfo.InvariantCulture, $"before-recovery-{oldClusterId[..8]}-{i}"));
         }
 
         PosixDisk disk = new();
         disk.CreateDirectory(aside);
-        foreach (string file in _files.In(options.Directory))
+        foreach (string file in _files.In(directory))
             File.Move(file, Path.Combine(aside, Path.GetFileName(file)));
         if (File.Exists(DivergenceFlagFile)) // otherwise the new cluster's only node would wait for a leader's snapshot
             File.Move(DivergenceFlagFile, Path.Combine(aside, StateDigests.MarkerFileName));
         disk.SyncDirectory(aside);
         foreach (string file in _files.In(_scratch))
-            File.Move(file, Path.Combine(options.Directory, Path.GetFileName(file)));
-        disk.SyncDirectory(options.Directory);
+            File.Move(file, Path.Combine(directory, Path.GetFileName(file)));
+        disk.SyncDirectory(directory);
         Directory.Delete(_scratch, recursive: true);
         return aside;
     }

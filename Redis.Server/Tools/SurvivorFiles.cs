@@ -1,4 +1,5 @@
 using Raft.Storage;
+using Raft.Storage.Driver;
 
 namespace Redis.Server.Tools;
 
@@ -14,11 +15,12 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
     private const string LogOption = "raft.log-filename";
 
     /// <summary>Returns null, with the reason in <paramref name="doubt"/>, if the files cannot be identified.</summary>
-    public static SurvivorFiles? Find(ServerOptions options, string[] arguments, string clusterId, out string doubt)
+    public static SurvivorFiles? Find(
+        string directory, ServerOptions options, string[] arguments, string clusterId, out string doubt)
     {
-        string directory = options.Directory;
         string[] logs = LogTool.LogsIn(directory);
-        string? log = Choose(LogOption, options.Raft.LogFileName, logs, usual: null);
+        string? lostLog = logs.Length == 0 ? OwnerNote.Read(directory)?.LogName : null;
+        string? log = Choose(LogOption, options.Raft.LogFileName, logs, usual: lostLog);
         Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);
         string? stamped = SnapshotStamp.SnapshotNameIn(directory) is { } name
             && (snapshots.Count == 0 || snapshots.ContainsKey(name) || File.Exists(Path.Combine(directory, name)))
@@ -50,6 +52,21 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         string Doubt(string what, string option, IEnumerable<string> found) =>
             $"It is not clear which {what} in {directory} is the node's ({option}): "
             + $"{string.Join(", ", found.Order(StringComparer.Ordinal))}.";
+    }
+
+    /// <summary>Raft's metadata in a snapshot; null for any other file.</summary>
+    public static SnapshotFields? ReadFields(Stream file)
+    {
+        try
+        {
+            RdbReader reader = new(file, new DataOptions());
+            reader.ReadFields();
+            return SnapshotFields.Read(reader.Extras);
+        }
+        catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
+        {
+            return null;
+        }
     }
 
     /// <summary>The node's snapshot, metadata, skips and log files in a directory.</summary>
@@ -89,12 +106,9 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         try
         {
             using FileStream stream = file.OpenRead();
-            RdbReader reader = new(stream, new DataOptions());
-            reader.ReadFields();
-            return SnapshotFields.Read(reader.Extras);
+            return ReadFields(stream);
         }
-        catch (Exception exception) when (exception is RdbFormatException or FormatException or IOException
-            or UnauthorizedAccessException)
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
             return null; // any other file
         }

@@ -28,6 +28,9 @@ internal sealed class NodeStatus
     private volatile bool _hasClosedPorts;
     private volatile StuckEntry? _held;
 
+    /// <summary>Where the node keeps its snapshot; null until its files are open.</summary>
+    public string? SnapshotPath { get; set; }
+
     /// <summary>Whether a tool has opened the node's files. It then has no address, peers or clients.</summary>
     public bool IsOffline { get; init; }
 

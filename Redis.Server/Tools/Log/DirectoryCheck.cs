@@ -1,5 +1,8 @@
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Driver;
+using Raft.Storage.Holds;
+using Raft.Storage.Log;
 
 namespace Redis.Server.Tools.Log;
 
@@ -85,8 +88,9 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
 
         Check(CheckMetadata);
         foreach (string log in logs)
-            Check(() => CheckLog(log));
+            Check(() => CheckLog(log, isOnly: logs.Length == 1));
 
+        Check(() => HoldFile.ReadVerified(Disk, Path.Combine(directory, HoldFile.FileName)));
         Check(() => CheckSnapshot(Path.Combine(directory, snapshotName ?? FindSnapshot(directory))));
         output.WriteLine(_isIntact ? "The directory is sound." : "A node cannot start from this directory.");
         return _isIntact;
@@ -117,7 +121,24 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
             output.WriteLine("warning: one of its two copies is damaged or older. The node repairs that when it starts.");
     }
 
-    private void CheckLog(string log) => _logBase = LogTool.Verify(directory, log, output, _identity);
+    private void CheckLog(string log, bool isOnly)
+    {
+        // Of several logs, the node uses one, and the others may be older copies.
+        if (_identity is not null && isOnly)
+            CheckNothingIsLost(log);
+
+        _logBase = LogTool.Verify(directory, log, output, _identity);
+    }
+
+    /// <summary>The node may be running. Read in this order, its files can only be ahead of the evidence.</summary>
+    private void CheckNothingIsLost(string log)
+    {
+        LossCheck check = new(Disk, directory, log);
+        LogRecovery records = LogRecovery.Inspect(Disk, directory, log);
+        Metadata metadata = LogTool.ReadMetadata(Path.Combine(directory, MetadataFile.FileName)).Current;
+        if (check.Find(metadata, records, hasSnapshot: false) is { } loss)
+            throw new LogDamagedException(loss);
+    }
 
     private void CheckSnapshot(string path)
     {

@@ -35,9 +35,31 @@ internal static class LogCommand
         Lazy<IReadOnlyList<string>> path = syntax.Positional("directory", "A data directory.", text => text, max: 1);
         Lazy<string?> snapshot = syntax.Text("--dbfilename", "name", "The snapshot's name, if it is ambiguous.");
         syntax.Handle(context =>
-            DirectoryCheck.Run(path.Value[0], snapshot.Value, context.Output)
-                ? ExitCode.Success : ExitCode.DataDamaged);
+            Verify(path.Value[0], snapshot.Value, context.Output) ? ExitCode.Success : ExitCode.DataDamaged);
     }
+
+    /// <summary>Of several nodes in one directory, checks the one with the named snapshot, or else all.</summary>
+    private static bool Verify(string directory, string? snapshot, TextWriter output)
+    {
+        if (snapshot is not null)
+        {
+            string? named = SharedDirectory.Find(directory, logName: null, snapshot, port: null);
+            return DirectoryCheck.Run(named ?? directory, snapshot, output);
+        }
+
+        bool areSound = DirectoryCheck.Run(directory, snapshotName: null, output);
+        foreach (string further in SharedDirectory.NodesIn(directory).Skip(1))
+        {
+            output.WriteLine();
+            output.WriteLine($"{further}:");
+            areSound &= DirectoryCheck.Run(further, snapshotName: null, output);
+        }
+
+        return areSound;
+    }
+
+    private static IEnumerable<string> SegmentsIn(string directory) =>
+        LogTool.SegmentsIn(directory).Select(name => Path.Combine(directory, name));
 
     private static void DefineShow(SubcommandSyntax syntax)
     {
@@ -66,7 +88,7 @@ internal static class LogCommand
         try
         {
             string[] files = Directory.Exists(path)
-                ? [.. LogTool.SegmentsIn(path).Select(name => Path.Combine(path, name))] : [path];
+                ? [.. SharedDirectory.NodesIn(path).SelectMany(SegmentsIn)] : [path];
             if (files.Length == 0)
                 output.WriteLine($"There is no log in '{path}'.");
 

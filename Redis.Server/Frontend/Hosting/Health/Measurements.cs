@@ -74,9 +74,9 @@ internal static class Measurements
     /// <summary>Seconds since the latest snapshot was written, or since startup if there is none.</summary>
     public static double SnapshotAge(ModuleContext node)
     {
-        FileInfo file = new(node.Options.ResolvePath(node.Options.DbFileName));
-        if (file.Exists && node.Control.Snapshots.Latest.Size > 0)
-            return (Platform.UtcNow.UtcDateTime - file.LastWriteTimeUtc).TotalSeconds;
+        string? path = node.Status.SnapshotPath;
+        if (File.Exists(path) && node.Control.Snapshots.Latest.Size > 0)
+            return (Platform.UtcNow.UtcDateTime - File.GetLastWriteTimeUtc(path)).TotalSeconds;
 
         return (Platform.UnixMilliseconds - node.Status.StartedAt) / 1000.0;
     }

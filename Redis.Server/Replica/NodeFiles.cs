@@ -1,0 +1,60 @@
+using Raft.Storage;
+using Raft.Storage.Driver;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Replica;
+
+/// <summary>Opens the files that a node's options name, also in a <see cref="SharedDirectory"/>.</summary>
+internal static class NodeFiles
+{
+    private static readonly TimeSpan OwnerTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
+
+    /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
+    public static ReplicaFiles Open(ServerOptions options)
+    {
+        if (Platform.IsSimulated)
+            return OpenAt(options.Directory, options);
+
+        long began = Platform.Timestamp;
+        while (true)
+        {
+            bool mayWait = SharedDirectory.SetsBothNames(options) && OwnerNote.Read(options.Directory) is null;
+            try
+            {
+                return OpenAt(SharedDirectory.Choose(options), options);
+            }
+            catch (DataDirectoryLockedException) when (mayWait && Platform.ElapsedSince(began) < OwnerTimeout)
+            {
+                // A node that has started at the same moment holds the lock, and is about to write its note.
+                Platform.Sleep(PollInterval);
+            }
+            catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+            {
+                throw new StorageException(
+                    $"The data directory '{options.Directory}' cannot be used: {exception.Message}", exception);
+            }
+        }
+    }
+
+    private static ReplicaFiles OpenAt(string path, ServerOptions options)
+    {
+        if (path != options.Directory)
+            MoveImport(path, options);
+
+        return new ReplicaFiles(path, options.Raft.LogFileName, options.DbFileName);
+    }
+
+    /// <summary>An operator puts the file to import into <c>dir</c>, whichever node happens to start first.</summary>
+    private static void MoveImport(string subdirectory, ServerOptions options)
+    {
+        string name = options.DbFileName;
+        string source = Path.Combine(options.Directory, name);
+        if (!File.Exists(source) || OwnerNote.Read(options.Directory) is not { } first || first.SnapshotName == name)
+            return;
+
+        using DataDirectory target = DataDirectory.Open(subdirectory, new PosixDisk());
+        if (LogTool.LogsIn(subdirectory).Length == 0 && !File.Exists(target.PathOf(name)))
+            File.Move(source, target.PathOf(name));
+    }
+}

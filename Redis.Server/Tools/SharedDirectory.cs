@@ -1,0 +1,70 @@
+using Raft.Storage;
+using Raft.Storage.Driver;
+
+namespace Redis.Server.Tools;
+
+/// <summary>
+/// Finds a node's files if several nodes have the same <c>dir</c>, as in RedisRaft's first steps. The first node has
+/// its files in that directory, and each further one in a subdirectory.
+/// </summary>
+/// <remarks>
+/// A node is a further one only if it sets both file names, and these and its port all differ from those of every node
+/// there. So a mistyped or forgotten option leads to existing files, and never to an empty node. The host is not
+/// compared, because it has several spellings, and a container's changes by itself.
+/// </remarks>
+internal static class SharedDirectory
+{
+    private const string Prefix = "raft.node.";
+
+    private static readonly EnumerationOptions Readable = new() { IgnoreInaccessible = true };
+
+    /// <summary>The directory itself, followed by the subdirectories of its further nodes.</summary>
+    public static string[] NodesIn(string directory) => Directory.Exists(directory)
+        ? [directory, .. Directory.GetDirectories(directory, $"{Prefix}*", Readable).Order(StringComparer.Ordinal)]
+        : [directory];
+
+    /// <summary>The directory of the node that has most in common with these values; null if none has any.</summary>
+    public static string? Find(string directory, string? logName, string? snapshotName, int? port)
+    {
+        return NodesIn(directory).Where(path => CountMatches(path) > 0).MaxBy(CountMatches);
+
+        int CountMatches(string path)
+        {
+            OwnerNote? owner = OwnerNote.Read(path);
+            bool[] matches =
+            [
+                logName is not null && (logName == owner?.LogName || HasLog(path, logName)),
+                snapshotName is not null && snapshotName == (owner?.SnapshotName ?? SnapshotStamp.SnapshotNameIn(path)),
+                port is not null && port == owner?.Port,
+            ];
+            return matches.Count(static isMatch => isMatch);
+        }
+    }
+
+    /// <summary>The directory in which a node starts. It may not exist yet.</summary>
+    public static string Choose(ServerOptions options)
+    {
+        string directory = options.Directory;
+
+        // Read first: an owner that appears during the search would not have been compared.
+        bool isOwnerKnown = OwnerNote.Read(directory) is not null;
+        if (Find(directory, options.Raft.LogFileName, options.DbFileName, options.AdvertisedPort) is { } found)
+            return found;
+
+        // Files whose owner is unknown may be this node's.
+        if (Array.Find(NodesIn(directory), HasLogWithoutOwner) is { } unknown)
+            return unknown;
+
+        return isOwnerKnown && SetsBothNames(options)
+            ? Path.Combine(directory, Prefix + options.Raft.LogFileName) : directory;
+    }
+
+    public static bool SetsBothNames(ServerOptions options) =>
+        !options.Table.Find("dbfilename")!.IsDefault && !options.Table.Find("raft.log-filename")!.IsDefault;
+
+    private static bool HasLog(string path, string name) =>
+        Path.GetFileName(path) == Prefix + name || LogTool.LogsIn(path).Contains(name);
+
+    private static bool HasLogWithoutOwner(string path) =>
+        LogTool.LogsIn(path).Length > 0 && OwnerNote.Read(path) is null;
+}
