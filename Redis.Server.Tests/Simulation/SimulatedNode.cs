@@ -48,6 +48,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     /// <summary>A start that is refused because of this damage is no failure. The damage is then undone.</summary>
     public DiskDamage Damage => field ??= new DiskDamage(this);
 
+    /// <summary>Likewise for a file that is missing, shortened or exchanged.</summary>
+    public FileLoss FileLoss => field ??= new FileLoss(this);
+
     /// <summary>Added to the command line at the next start.</summary>
     public string Options { get; set; } = "";
 
@@ -71,6 +74,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
 
     /// <summary>Whether the node may stop because of its disk. Any other stop fails the simulation.</summary>
     public bool MayFailOnDisk { get; set; }
+
+    /// <summary>The fault of its files or disk that has ended the last process, if any.</summary>
+    public StorageException? StorageFailure { get; private set; }
 
     /// <summary>The warnings and errors in its log.</summary>
     public List<string> Warnings { get; } = [];
@@ -130,6 +136,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     protected override void Launch(SimulatedProcess process)
     {
         _isApplyStalled = HasDiedInEntry = HasNoMemory = false;
+        StorageFailure = null;
         process.Run(() =>
         {
             _stopRequested = new Completion();
@@ -156,12 +163,22 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     {
         Node server = Server;
         process.CleanUp(() => server.DisposeAsync().AsTask().Wait());
+        FileLoss.OnProcessEnded();
         // Once its threads have unwound.
         Cluster.Scheduler.After(TimeSpan.Zero, null, Scripts.Of(server.Context).Dispose);
     }
 
     /// <summary>Asks the process to stop, as SIGTERM does. It ends as time passes.</summary>
     public void Stop() => Post(() => _stopRequested.TrySetResult());
+
+    /// <summary>Restarts a node that must refuse its files. Time passes until it has ended.</summary>
+    public StorageException RestartRefused()
+    {
+        MayFailOnDisk = true;
+        Restart();
+        Cluster.RunUntil(() => Process is null);
+        return StorageFailure!;
+    }
 
     public void Dispose() => Crash();
 
@@ -241,6 +258,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     public override void AfterEvent()
     {
         base.AfterEvent();
+        FileLoss.AfterEvent();
         if (Scripts.Of(Server.Context).Monitor.BusyError is not null)
             NoteBusy();
 
@@ -290,7 +308,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     /// <summary>What the process around a node does: it exits when the node ends.</summary>
     private async Task RunAsync(Node server, SimulatedProcess process)
     {
-        bool startsDamaged = Damage.IsPresent;
+        bool startsDamaged = Damage.IsPresent || FileLoss.IsPending;
         try
         {
             await server.StartAsync().ConfigureAwait(false);
@@ -304,6 +322,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
         }
         catch (StorageException exception) when (startsDamaged && !server.Host.Replica.IsStarted)
         {
+            StorageFailure = exception;
             Cluster.Trace($"n{Id} does not start: {exception.Message}");
             if (process.IsAlive)
                 Damage.Undo();
@@ -323,6 +342,9 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
         }
         catch (Exception exception)
         {
+            if (process.IsAlive)
+                StorageFailure = exception as StorageException;
+
             if (process.IsAlive && !(MayFailOnDisk && exception is (StorageException or IOException)))
                 Cluster.Scheduler.Fail(new SimulationException("node stops", $"n{Id}: {exception.Message}", exception));
         }

@@ -100,6 +100,9 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             case "inspect":
                 operators.Send(node, CommandOf(step.Words));
                 break;
+            case "copy-files":
+                node.FileLoss.CopyFiles();
+                break;
             case "skew":
                 node.ClockSkew = Milliseconds(step.Words[1]);
                 break;
@@ -188,6 +191,7 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
             "fail-disk" => () => node.Disk.FailAt = node.Disk.Steps + Number(words[1]),
             "fill-disk" => () => node.FillDisk(Number(words[1])),
             "flip-bit" => () => FlipBit(node, Enum.Parse<DamagedFile>(words[1]), Number(words[2])),
+            "lose-file" => () => LoseFile(node, Enum.Parse<FileFault>(words[1]), Number(words[2])),
             "slow-disk" => () => node.SyncDelay = Milliseconds(words[1]),
             "throttle-disk" => () => node.DiskRate = Number(words[1]),
             "slow-syncs" => () => node.SyncTime = Milliseconds(words[1]), // -1 hangs
@@ -232,6 +236,16 @@ internal sealed class Faults(SimulatedCluster cluster, RunHistory history, Opera
     {
         if (node.Id <= cluster.Settings.Nodes && node is { IsLoaded: true, IsInstallingSnapshot: false })
             node.Damage.Flip(file, place);
+    }
+
+    /// <inheritdoc cref="FlipBit"/>
+    private void LoseFile(SimulatedNode node, FileFault fault, int place)
+    {
+        if (node.Id > cluster.Settings.Nodes || node is not { IsLoaded: true, IsInstallingSnapshot: false })
+            return;
+
+        if (node.FileLoss.TryInject(fault, place, other: cluster[(node.Id % cluster.Settings.Nodes) + 1]))
+            history.Crashes.Add((node, cluster.Now));
     }
 
     /// <summary>An operator keeps three voters.</summary>

@@ -46,7 +46,7 @@ internal enum Episode
 /// <param name="Clients">How many send the general workload.</param>
 /// <param name="Pipeline">The most requests that a client sends at a time.</param>
 /// <param name="TrafficPercent">How often clients act, relative to the usual.</param>
-/// <param name="DamagesDisks">Whether bits flip during a last episode.</param>
+/// <param name="DamagesDisks">Whether bits flip during a last episode, and a file is lost after it.</param>
 internal sealed record ScheduleShape(
     int Seed, Features Features, Episode[] Episodes, int Clients, int Pipeline, int TrafficPercent, bool DamagesDisks)
 {

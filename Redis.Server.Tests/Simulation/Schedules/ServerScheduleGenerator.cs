@@ -85,7 +85,10 @@ internal sealed class ServerScheduleGenerator
         }
 
         if (_shape.DamagesDisks)
+        {
             DamageDisks(ActionOf(Pick(_shape.Episodes)));
+            LoseFiles();
+        }
 
         for (int count = Has(Features.FatalEntries) ? _random.Next(1, 3) : 0; count > 0; count--)
             InsertFatalRequest(count);
@@ -412,6 +415,21 @@ internal sealed class ServerScheduleGenerator
         Traffic(_random.Next(6 * Election), 40);
         for (int node = Pick(0, _nodes); node > 0; node--)
             Add($"crash {node} {Pick(CrashKind.Lost, CrashKind.Torn)}");
+    }
+
+    /// <summary>A node loses a part of its files while only it and the absent leader have the last writes.</summary>
+    private void LoseFiles()
+    {
+        Add("heal");
+        Traffic(3 * Election, 10);
+        Add("copy-files f1");
+        Add("compact f1");
+        Add("isolate f2");
+        Traffic(Election / 2, 20);
+        Add($"lose-file f1 {Pick(Enum.GetValues<FileFault>())} {_random.Next()}");
+        Add($"crash leader {CrashKind.Killed}");
+        Add("reconnect 1");
+        Traffic(3 * Election, 10);
     }
 
     private void Restart()

@@ -1,0 +1,127 @@
+using System.Text;
+using NUnit.Framework;
+using Raft.Core.Tests.Harness;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Tests.Simulation;
+
+namespace Redis.Server.Tests.Tools;
+
+/// <summary>The subcommand recover keeps every write that a survivor's remaining files have without a gap.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+[Category("Threads")]
+internal sealed class DamagedSurvivorTests : IDisposable
+{
+    private const int Writes = 12;
+    private const int InSnapshot = 4;
+
+    private readonly TemporaryDirectory _directory = new();
+
+    public void Dispose() => _directory.Dispose();
+
+    [LongInGate(DefaultCases = 1)]
+    [TestCase("no metadata", Writes)]
+    [TestCase("empty metadata", Writes)]
+    [TestCase("empty record of skips", Writes)]
+    [TestCase("no log", InSnapshot)]
+    [TestCase("no last segment", Writes - 1)]
+    [TestCase("empty last segment", Writes - 1)]
+    [TestCase("cut last segment", Writes - 1)]
+    [TestCase("no middle segment", 7)]
+    [TestCase("no segment before the snapshot", Writes)]
+    [TestCase("empty snapshot", Writes)]
+    public void Recover_KeepsTheWritesBeforeTheFirstGap(string fault, int kept)
+    {
+        CopySurvivor();
+        Inflict(fault);
+        Run(ExitCode.DataDamaged, "log", "verify", _directory.Path);
+
+        string output = Run(ExitCode.Success, "recover", "--yes", "--dir", _directory.Path);
+
+        Assert.That(output, Does.Contain("WARNING").And.Not.Contain("recovering"));
+        string snapshot = File.ReadAllText(_directory["dump.rdb"], Encoding.Latin1);
+        Assert.That(Enumerable.Range(1, Writes).Where(i => snapshot.Contains(KeyOf(i), StringComparison.Ordinal)),
+            Is.EqualTo(Enumerable.Range(1, kept)));
+        Assert.That(snapshot, Does.Not.Contain("overwritten"));
+        Run(ExitCode.Success, "log", "verify", _directory.Path);
+    }
+
+    [Test]
+    public void Recover_WithoutSnapshotAndFirstEntry_ChangesNothing()
+    {
+        CopySurvivor();
+        File.Delete(_directory["dump.rdb"]);
+        File.Delete(_directory["redisraft.db.0000000001"]);
+        string[] before = Directory.GetFileSystemEntries(_directory.Path);
+
+        Assert.That(Run(ExitCode.DataDamaged, "recover", "--yes", "--dir", _directory.Path), Does.Contain("backup"));
+        Assert.That(Directory.GetFileSystemEntries(_directory.Path), Is.EquivalentTo(before));
+    }
+
+    private static string KeyOf(int write) => $"write-{write:D2}";
+
+    private static string Run(int code, string command, params string[] arguments)
+    {
+        using StringWriter output = new();
+        Assert.That(Tool.Run(command, arguments, output), Is.EqualTo(code), $"{output}");
+        return $"{output}";
+    }
+
+    /// <summary>Each write has a segment of its own. The log is whole, and has an entry that was truncated.</summary>
+    private void CopySurvivor()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedNode node = cluster[1];
+        for (int write = 1; write <= Writes; write++)
+        {
+            Assert.That(cluster.Leader.Call($"SET {KeyOf(write)} {new string('x', 10_000)}"), Is.EqualTo("OK"));
+            cluster.Converge();
+            if (write == InSnapshot)
+            {
+                cluster[2].Compact();
+                File.WriteAllBytes(_directory["dump.rdb"], cluster[2].ReadSnapshot());
+                OverwriteEntry(cluster);
+            }
+        }
+
+        cluster.RunFor(1000);
+        foreach (string path in node.Disk.Paths)
+            File.WriteAllBytes(_directory[Path.GetFileName(path)], node.Disk[path].Content());
+
+        File.WriteAllBytes(_directory["raft.applying"], node.MarkFile);
+    }
+
+    private static void OverwriteEntry(SimulatedCluster cluster)
+    {
+        cluster.Network.Partition([1]);
+        cluster[1].Connect().Send("SET overwritten 1");
+        cluster.RunUntil(() => cluster.CurrentLeader is { Id: > 1 });
+        cluster[1].Restart();
+        cluster.Network.Heal();
+        cluster.Converge();
+    }
+
+    private void Inflict(string fault)
+    {
+        string[] words = fault.Split(' ', 2);
+        string[] paths = words[1] switch
+        {
+            "metadata" => [_directory["raft.meta"]],
+            "record of skips" => [_directory["raft.held"]],
+            "snapshot" => [_directory["dump.rdb"]],
+            "log" => Directory.GetFiles(_directory.Path, "redisraft.db.*"),
+            "last segment" => [SegmentOf(Writes)],
+            "middle segment" => [SegmentOf(8)],
+            _ => [SegmentOf(2)],
+        };
+        foreach (string path in paths)
+        {
+            if (words[0] == "no")
+                File.Delete(path);
+            else
+                File.WriteAllBytes(path, words[0] == "cut" ? File.ReadAllBytes(path)[..8000] : []);
+        }
+    }
+
+    private string SegmentOf(int write) => Directory.GetFiles(_directory.Path, "redisraft.db.*")
+        .Single(path => File.ReadAllText(path, Encoding.Latin1).Contains(KeyOf(write), StringComparison.Ordinal));
+}

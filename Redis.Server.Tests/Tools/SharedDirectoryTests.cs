@@ -1,0 +1,72 @@
+using NUnit.Framework;
+using Raft.Core.Tests.Harness;
+using Raft.Storage.Driver;
+using Redis.Server.Frontend.Configuration;
+using Redis.Server.Replica;
+using Redis.Server.Tools;
+
+namespace Redis.Server.Tests.Tools;
+
+/// <summary>Which files a node gets in a directory that two others have used.</summary>
+[FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
+internal sealed class SharedDirectoryTests : IDisposable
+{
+    private const string First = ".";
+    private const string Second = "raft.node.2.db";
+
+    private readonly TemporaryDirectory _directory = new();
+
+    [SetUp]
+    public void PlaceNodes()
+    {
+        foreach (int node in (int[])[1, 2])
+        {
+            using ReplicaFiles files = NodeFiles.Open(OptionsOf(node, $"{node}.db", $"{node}.rdb"));
+            OwnerNote.Write(files, port: node);
+            File.WriteAllText(files.Directory.PathOf($"{node}.db.0000000001"), "");
+        }
+    }
+
+    public void Dispose() => _directory.Dispose();
+
+    [TestCase(1, "1.db", "1.rdb", ExpectedResult = First)]
+    [TestCase(2, "2.db", "2.rdb", ExpectedResult = Second)]
+    [TestCase(3, "3.db", "3.rdb", ExpectedResult = "raft.node.3.db")]
+    [TestCase(1, "typo.db", "typo.rdb", ExpectedResult = First)]
+    [TestCase(2, "typo.db", "typo.rdb", ExpectedResult = Second)]
+    [TestCase(9, "typo.db", "2.rdb", ExpectedResult = Second)]
+    [TestCase(9, "2.db", "typo.rdb", ExpectedResult = Second)]
+    [TestCase(2, "1.db", "2.rdb", ExpectedResult = Second)]
+    [TestCase(1, "2.db", "2.rdb", ExpectedResult = Second)]
+    [TestCase(9, "redisraft.db", "9.rdb", ExpectedResult = First)]
+    [TestCase(9, "9.db", "dump.rdb", ExpectedResult = First)]
+    public string Node_GetsANewSubdirectoryOnlyIfAllDiffers(int port, string log, string snapshot) =>
+        Choose(port, log, snapshot);
+
+    [Test]
+    public void LostNote_YieldsNoEmptyNode([Values(First, Second)] string node)
+    {
+        File.Delete(Path.Combine(_directory.Path, node, OwnerNote.FileName));
+
+        Assert.That(Choose(1, "1.db", "1.rdb"), Is.EqualTo(First));
+        Assert.That(Choose(2, "2.db", "2.rdb"), Is.EqualTo(Second));
+        Assert.That(Choose(9, "typo.db", "typo.rdb"), Is.EqualTo(node));
+    }
+
+    [Test]
+    public void FileToImport_FollowsItsNode()
+    {
+        File.WriteAllText(_directory["3.rdb"], "REDIS");
+
+        using ReplicaFiles files = NodeFiles.Open(OptionsOf(3, "3.db", "3.rdb"));
+
+        Assert.That(files.Snapshots.Exists, Is.True);
+    }
+
+    private string Choose(int port, string log, string snapshot) =>
+        Path.GetRelativePath(_directory.Path, SharedDirectory.Choose(OptionsOf(port, log, snapshot)));
+
+    private ServerOptions OptionsOf(int port, string log, string snapshot) => CommandLine.Parse(ModuleList.All,
+        ["--dir", _directory.Path, "--port", $"{port}", "--raft.log-filename", log, "--dbfilename", snapshot],
+        TextReader.Null);
+}
