@@ -16,8 +16,8 @@ internal sealed class InfoTextTests
 
     [TestCase("'CN=a' expires, in 3 days", "'CN=a' expires; in 3 days")]
     [TestCase("CN=a, O=b", "CN=a; O=b")]
-    [TestCase("renew 'CN=a' in /a,b/ca.crt", "renew 'CN:a' in /a,b/ca.crt")]
-    [TestCase("name=unix,bind=/a,b", "name:unix,bind:/a,b")]
+    [TestCase("renew 'CN=a' in /a,b/ca.crt", @"renew 'CN\x3da' in /a,b/ca.crt")]
+    [TestCase("name=unix,bind=/a,b", @"name\x3dunix,bind\x3d/a,b")]
     [TestCase("a\r\nloading:1", "a  loading:1")]
     [TestCase("a\vb\u001cc\u2028d", "a b c d", TestName = "{m}(rare line breaks)")]
     public void FreeText_LooksLikeNeitherPairsNorSeveralLines(string value, string expected) =>

@@ -50,7 +50,7 @@ internal static class InfoText
     /// </summary>
     private static string MakeParsable(string value)
     {
-        // This replaces bytes that are not UTF-8, as in a binary key, on which clients that decode replies fail.
+        // This replaces bytes that are not UTF-8, as in a binary name, on which clients that decode replies fail.
         string line = Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(value));
         foreach (char lineBreak in LineBreaks)
             line = line.Replace(lineBreak, ' ');
@@ -58,9 +58,12 @@ internal static class InfoText
         if (!line.Contains('=') || line.Split(',').All(IsPair))
             return line;
 
-        // A comma without a blank is probably part of a path, which the reader needs as it is.
         string withSemicolons = line.Replace(", ", "; ", StringComparison.Ordinal);
-        return withSemicolons.Contains(',') ? line.Replace('=', ':') : withSemicolons;
+        if (!withSemicolons.Contains(','))
+            return withSemicolons;
+
+        // The comma is part of a path or a key, which must not read like another one. This escape is redis-cli's.
+        return line.Replace("=", @"\x3d", StringComparison.Ordinal);
     }
 
     private static bool IsPair(string part) => part.Split('=', 2) is [string name, _] && !name.Contains(' ');
