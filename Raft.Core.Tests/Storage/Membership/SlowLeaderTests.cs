@@ -78,6 +78,21 @@ internal sealed class SlowLeaderTests : IDisposable
         _cluster.RunUntil(() => !_cluster[1].IsLeader, TimeSpan.FromSeconds(10));
     }
 
+    [Test]
+    public void ALeaderThatOnlyItsWorkHasStarved_StaysAfterThatWork()
+    {
+        Start();
+        _load.PerSecond = 1;
+        using CancellationTokenSource stop = new();
+        Task work = BeginWork(TimeSpan.FromSeconds(8), stop);
+        _cluster.Limp(_cluster[1], "pauses 75 25");
+        _cluster.RunUntil(() => work.IsCompleted);
+        _cluster.EndLimps();
+        _cluster.RunFor(8000);
+
+        Assert.That(Elections, Is.Zero, "the next leader would do the work again");
+    }
+
     [TestCase("delay 30")]
     [TestCase("loss 10")]
     [TestCase("pauses 75 25", "delay 300")]

@@ -88,7 +88,7 @@ internal sealed class LeaderReplacement(ILogger logger)
         if (_attempt is { } attempt)
             ContinueAttempt(attempt, mayForceElection: shouldReplace && verdict.MayForceElection, now);
         else if (!shouldReplace)
-            ForgetOldAttempts(now);
+            OnLeaderAccepted(now);
         else if (IsAttemptDue(now))
             BeginAttempt(verdict.LeadersWorkLimit, electionTimeout, now);
     }
@@ -135,7 +135,7 @@ internal sealed class LeaderReplacement(ILogger logger)
         _slowSince = null;
     }
 
-    private void ForgetOldAttempts(TimeSpan now)
+    private void OnLeaderAccepted(TimeSpan now)
     {
         _slowSince = null;
         if (now - _lastSlowAt >= ForcedElectionMemory)

@@ -256,14 +256,14 @@ internal sealed class LimpDetector
     /// <summary>Returns this member's report, with its latest measurements and decisions.</summary>
     private EchoReport UpdateOwnReport(RaftServer server, TimeSpan now)
     {
-        _self.UpdateReport(server, now);
+        TimeSpan workLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
+        _self.UpdateReport(server, workLimit, now);
         EchoReport report = _self.Report;
-        report.WorkLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
         report.Set(EchoFlags.IsUnready, _isTooSlow);
 
-        // Leader work may itself be what slows the process, and would begin again at the next leader.
-        bool protectsWork = report.WorkLimit > TimeSpan.Zero && !report.Has(EchoFlags.SeesNetworkDelay);
-        report.Set(EchoFlags.ReplacesLeader, _replacesLeader && !protectsWork && !_replacement.IsInCooldown);
+        // Leader work would begin again at the next leader, and slow that one too.
+        bool wouldNotHelp = _self.MayBeSlowedByWork(now) || _replacement.IsInCooldown;
+        report.Set(EchoFlags.ReplacesLeader, _replacesLeader && !wouldNotHelp);
         return report;
     }
 

@@ -8,6 +8,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
 {
     private QueuePositions _newestRequests;
     private bool _isAnyPeerCatchingUp;
+    private TimeSpan? _workSeenAt;
 
     public EchoReport Report { get; } = new();
 
@@ -44,8 +45,12 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
     }
 
     /// <summary>Brings the figures and flags of <see cref="Report"/> up to date.</summary>
-    public void UpdateReport(RaftServer server, TimeSpan now)
+    public void UpdateReport(RaftServer server, TimeSpan workLimit, TimeSpan now)
     {
+        if (workLimit > TimeSpan.Zero)
+            _workSeenAt = now;
+
+        Report.WorkLimit = workLimit;
         Report.Term = server.Term;
         Report.Committed = server.Cursors.Committed;
         Report.Wait = Waits.Current;
@@ -56,6 +61,10 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         Report.Set(EchoFlags.SeesNetworkDelay, SeesNetworkDelay(now));
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
     }
+
+    /// <summary>Whether leader work, rather than the network, may be what makes this member slow.</summary>
+    public bool MayBeSlowedByWork(TimeSpan now) =>
+        now - _workSeenAt < Thresholds.WorkMemory && !Report.Has(EchoFlags.SeesNetworkDelay);
 
     private void SampleWaits(RaftServer server, bool isUnready, TimeSpan now)
     {

@@ -95,4 +95,7 @@ internal static class Thresholds
 
     /// <summary>A pause is remembered for longer than any delay that it has caused.</summary>
     public static readonly TimeSpan PauseMemory = 2 * DelayMemory;
+
+    /// <summary>Leader work that has ended still counts until the findings that it has caused are gone.</summary>
+    public static readonly TimeSpan WorkMemory = MaxStreakGap + MaxReportAge;
 }
