@@ -36,6 +36,9 @@ BenchmarkTask("Limping", "limping", ["only", "etcd", "server"],
 BenchmarkTask("Workloads", "workloads", ["rounds", "only", "quick", "tls", "baseline", "server"],
     "Measures the leader's processor time for scripts and common commands against redis-server; --rounds=N, "
     + "--only=NAME, --quick, --tls, --baseline=SERVER, --server=SERVER.");
+BenchmarkTask("FirstSeconds", "first-seconds", ["quick", "rounds", "server", "baseline"],
+    "Measures the write rate of a new cluster and of a new leader, as a share of the warm rate; --quick, --rounds=N, "
+    + "--server=SERVER, --baseline=SERVER.");
 BenchmarkTask("Idle", "idle", ["quick", "server"],
     "Measures the processor time of idle nodes, and of nodes with waiting workers, against redis-server; --quick, "
     + "--server=SERVER.");
