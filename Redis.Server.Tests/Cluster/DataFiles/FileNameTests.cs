@@ -76,10 +76,7 @@ internal sealed class FileNameTests : FreshSimulation
     private static void Copy(SimulatedNode node, string from, string to)
     {
         foreach (string path in node.Disk.Paths.Where(path => path.Contains(from, StringComparison.Ordinal)).ToArray())
-        {
-            using IDiskFile copy = node.Disk.Open(path.Replace(from, to, StringComparison.Ordinal), DiskOpen.Create);
-            copy.Write(node.Disk[path].Content(), 0);
-        }
+            node.Disk.Put(path.Replace(from, to, StringComparison.Ordinal), node.Disk[path].Content());
     }
 
     private void AssertServes(SimulatedNode node, string options, string value)
