@@ -30,6 +30,9 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
 
     private readonly Dictionary<int, Progress> _members = [];
 
+    /// <summary>Whether this member finds its own disk stalled. That needs no report of the leader.</summary>
+    public bool IsOwnDiskStalled => steps.DiskWait > StallTime;
+
     /// <summary>A disk about as slow as this member's own has not stalled.</summary>
     private TimeSpan StallTime => new(Math.Max(MinStallTime.Ticks, 2 * steps.Log!.Statistics.FsyncLast.Ticks));
 
@@ -47,8 +50,8 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
     {
         Progress progress = ProgressOf(server, member);
         bool isSelf = member == server.NodeId;
-        TimeSpan waited = isSelf ? steps.DiskWait : progress.Waited;
-        if (waited > StallTime || progress.LeadersVerdict == DiskState.Stalled)
+        bool isStalled = isSelf ? IsOwnDiskStalled : progress.Waited > StallTime;
+        if (isStalled || progress.LeadersVerdict == DiskState.Stalled)
             return DiskState.Stalled;
 
         bool isFull = isSelf ? space.IsFull : space.IsFullAt(member);

@@ -31,7 +31,7 @@ internal enum EchoFlags : byte
     /// <summary>It agrees to replacing the present leader if that is slow. The leader itself must agree too.</summary>
     ReplacesLeader = 4,
 
-    /// <summary>It has a vote, sound data and disk space.</summary>
+    /// <summary>It has a vote, sound data, and a disk that is neither full nor stalled.</summary>
     CanLead = 8,
 
     /// <summary>Its own timers fire late, so its process does not run when it should.</summary>

@@ -82,7 +82,8 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
     {
         bool isEligible = server.Configuration.Find(server.NodeId)?.CanLead() == true;
         bool hasSoundData = !server.NeedsSnapshot && server.HeldAt == 0;
-        return isEligible && hasSoundData && !replica.Disk.IsFull;
+        bool hasUsableDisk = !replica.Disk.IsFull && !replica.Acknowledgers.IsOwnDiskStalled;
+        return isEligible && hasSoundData && hasUsableDisk;
     }
 
     /// <summary>A starved process delays its timers as well as its echoes, and a bad network only the echoes.</summary>

@@ -369,6 +369,25 @@ internal sealed class LimpingNodeTests : IDisposable
     }
 
     [Test]
+    [Category(Long)]
+    public void ASlowLeader_DoesNotPauseWrites_ForASuccessorWhoseDiskHangs()
+    {
+        _write = new Request("SET", "k", "v");
+        Start();
+        _load.PerSecond = 2;
+        _cluster[2].FillDisk(freeBytes: 800_000);
+        _cluster[3].SyncTime = Timeout.InfiniteTimeSpan;
+        _cluster.RunFor(5000);
+        _cluster.Limp(_cluster[1], "delay 100");
+
+        Assert.That(_load.LongestWaits(TimeSpan.FromSeconds(15))[1].TotalSeconds, Is.LessThan(1));
+        Assert.That((HandOvers, Elections), Is.EqualTo((0, 0)));
+
+        _cluster[3].SyncTime = TimeSpan.Zero;
+        Assert.That(SecondsUntilReplaced(_cluster[1]), Is.LessThan(12));
+    }
+
+    [Test]
     public void LightUse_IsEnoughToReplaceASlowLeader()
     {
         Start();
