@@ -318,6 +318,30 @@ internal sealed class LimpingNodeTests : IDisposable
 
     [Test]
     [Category(Long)]
+    public void APreferredLeaderThatLimpsOnlyWhileItLeads_ReturnsOnce_AndThenAfterAnHour()
+    {
+        _write = new Request("SET", "k", "v");
+        Start(PrefersFirst);
+        _load.PerSecond = 2;
+        for (int second = 0; second < 150; second++)
+        {
+            _cluster.EndLimps();
+            if (_cluster[1].IsLeader)
+                _cluster.Limp(_cluster[1], "pauses 75 25");
+
+            _cluster.RunFor(1000);
+        }
+
+        Assert.That(Elections, Is.EqualTo(3));
+
+        _load.Stop();
+        _cluster.RunFor(55 * 60_000);
+        Assert.That(Elections, Is.EqualTo(3));
+        _cluster.RunUntil(() => _cluster[1].IsLeader, TimeSpan.FromMinutes(5));
+    }
+
+    [Test]
+    [Category(Long)]
     public void AfterAChangeThatHasHelped_TheNextIsAsQuick()
     {
         Start();

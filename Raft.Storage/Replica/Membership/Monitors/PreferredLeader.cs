@@ -11,13 +11,15 @@ namespace Raft.Storage.Membership;
 /// Every transfer pauses writes, so a preferred node that keeps crashing or resigning must not get leadership back at
 /// once. The probation period doubles whenever that node loses its leadership or a transfer to it fails. The period is
 /// reset once the node has led for ten minutes. Every node counts the doublings, because any of them may be the next
-/// leader.
+/// leader. A node that is too weak for a leader's load looks healthy as a follower. So if it limps again after its
+/// return, it stays a follower for an hour.
 /// </remarks>
 internal sealed class PreferredLeader(MembershipContext context, LeadershipTransfer transfer)
 {
     private const int ProbationInElectionTimeouts = 3;
     private const int MaxDoublings = 7;
     private const long ResetMilliseconds = 10 * 60 * 1000;
+    private const long CooldownMilliseconds = 60 * 60 * 1000;
 
     private Task _transferring = Task.CompletedTask;
     private int _preferredId;
@@ -25,6 +27,9 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
     private long? _healthySince;
     private long? _leadingSince;
     private long _committedAtLastCheck;
+
+    // Set if the preferred node limped when it last lost its leadership.
+    private (int Node, long MayReturnAt)? _lastLimp;
 
     public void Check(RaftStatus status, long now)
     {
@@ -48,7 +53,8 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         _healthySince = IsHealthy(status, preferred) ? _healthySince ?? now : null;
         _committedAtLastCheck = status.Cursors.Committed;
         long probation = ((long)timeout.TotalMilliseconds * ProbationInElectionTimeouts) << _doublings;
-        if (now - _healthySince >= probation)
+        bool isInCooldown = _lastLimp is { } limp && limp.Node == preferred.Id && now < limp.MayReturnAt;
+        if (now - _healthySince >= probation && !isInCooldown)
             Transfer(preferred, now);
     }
 
@@ -58,12 +64,37 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         {
             _leadingSince ??= now;
             if (now - _leadingSince >= ResetMilliseconds)
+            {
                 _doublings = 0;
+                _lastLimp = null;
+            }
         }
         else if (_leadingSince is not null)
         {
             _leadingSince = null;
             _doublings = Math.Min(_doublings + 1, MaxDoublings);
+            TrackLimping(now);
+        }
+    }
+
+    /// <summary>Called when the preferred node has lost its leadership.</summary>
+    private void TrackLimping(long now)
+    {
+        bool limps = context.Read(_ => context.Replica.Limping.IsRecovering(_preferredId), false);
+        if (!limps || !context.Options.ReplacesSlowLeader)
+        {
+            _lastLimp = null;
+        }
+        else if (_lastLimp?.Node != _preferredId)
+        {
+            _lastLimp = (_preferredId, MayReturnAt: now);
+        }
+        else
+        {
+            _lastLimp = (_preferredId, MayReturnAt: now + CooldownMilliseconds);
+            context.Logger.LogWarning(
+                "The preferred leader, node {NodeId}, was slow again after its return, so it stays a follower for an "
+                + "hour", _preferredId);
         }
     }
 
