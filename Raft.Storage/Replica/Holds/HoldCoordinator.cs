@@ -79,7 +79,9 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     public void OnLeaderChanged()
     {
         // The round keeps growing, so that it does not repeat within a term.
-        (_attempt, _decidedThrough, _isPollWanted) = (null, 0, false);
+        _attempt = null;
+        _decidedThrough = 0;
+        _isPollWanted = false;
         _round++;
         _answers.Clear();
     }
@@ -115,7 +117,8 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
 
     private void EndAttempt()
     {
-        (_attempt, _isPollWanted) = (null, true);
+        _attempt = null;
+        _isPollWanted = true;
         _round++;
     }
 

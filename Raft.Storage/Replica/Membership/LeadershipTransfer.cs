@@ -97,7 +97,9 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         context.Replica.StateChanged += OnStateChanged;
         try
         {
-            (bool leads, bool hasStarted, TimeSpan timeout) = (false, false, TimeSpan.Zero);
+            bool leads = false;
+            bool hasStarted = false;
+            TimeSpan timeout = TimeSpan.Zero;
             context.Step(server =>
             {
                 leads = server.Role == RaftRole.Leader;

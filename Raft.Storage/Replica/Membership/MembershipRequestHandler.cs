@@ -143,7 +143,8 @@ internal sealed class MembershipRequestHandler(
         if (request.EvictsFormerMember && TryTakeOverAddress(request, reply))
             return;
 
-        (int requestedId, string address) = (request.NodeId, request.Address);
+        int requestedId = request.NodeId;
+        string address = request.Address;
         ClusterConfiguration members = context.Configuration;
         Member[] registered = [];
         int id = 0;

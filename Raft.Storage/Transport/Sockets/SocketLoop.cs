@@ -239,7 +239,8 @@ public sealed class SocketLoop
         {
             Volatile.Write(ref _iterations, _iterations + 1);
             Volatile.Write(ref _busyTicks, _busyTicks + Stopwatch.GetTimestamp() - startedAt);
-            (_eventCount, _nextEvent) = (UsesEpoll ? Epoll.Wait() : Completions.Wait(), 0);
+            _eventCount = UsesEpoll ? Epoll.Wait() : Completions.Wait();
+            _nextEvent = 0;
             startedAt = _batchStartedAt = Stopwatch.GetTimestamp();
         }
     }

@@ -41,7 +41,8 @@ public sealed class RenewableCertificate
     public RenewableCertificate(
         string certificateFile, string keyFile, string passphrase, X509Certificate2Collection authorities)
     {
-        (_certificateFile, _keyFile) = (Path.GetFullPath(certificateFile), Path.GetFullPath(keyFile));
+        _certificateFile = Path.GetFullPath(certificateFile);
+        _keyFile = Path.GetFullPath(keyFile);
         _passphrase = passphrase;
         Content content = Read();
         _current = Parse(content, authorities);
@@ -51,8 +52,12 @@ public sealed class RenewableCertificate
     /// <summary>A copy that is renewed independently, and begins with another context for the same files.</summary>
     internal RenewableCertificate(RenewableCertificate origin, SslStreamCertificateContext current)
     {
-        (_certificateFile, _keyFile, _passphrase) = (origin._certificateFile, origin._keyFile, origin._passphrase);
-        (_current, _loaded, _seen) = (current, origin._loaded, origin._loaded);
+        _certificateFile = origin._certificateFile;
+        _keyFile = origin._keyFile;
+        _passphrase = origin._passphrase;
+        _current = current;
+        _loaded = origin._loaded;
+        _seen = origin._loaded;
     }
 
     /// <summary>How often to call <see cref="Poll"/>. A renewal takes two polls.</summary>
@@ -159,7 +164,8 @@ public sealed class RenewableCertificate
         }
 
         // Handshakes may still use the previous pair, so it is left to the garbage collector.
-        (_current, _loaded) = (candidate, content.Digest);
+        _current = candidate;
+        _loaded = content.Digest;
         return null;
     }
 
@@ -170,8 +176,8 @@ public sealed class RenewableCertificate
         X509Certificate2[] issuers = TlsHandshake.IntermediatesOf(pair);
         foreach (X509Certificate2 certificate in issuers.Take(1).Prepend(pair.TargetCertificate))
         {
-            (DateTime from, DateTime to) =
-                (certificate.NotBefore.ToUniversalTime(), certificate.NotAfter.ToUniversalTime());
+            DateTime from = certificate.NotBefore.ToUniversalTime();
+            DateTime to = certificate.NotAfter.ToUniversalTime();
             if (now < from || now > to)
             {
                 return now < from ? $"'{certificate.Subject}' is not valid before {from:u}"

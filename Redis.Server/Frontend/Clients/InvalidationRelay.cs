@@ -222,8 +222,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
         byte[] isFirst = GroupClients.Digits(feed.Connection is null ? 1 : 0);
         List<byte[]> words = [[.. "INVALIDATE"u8], GroupClients.Digits(feed.Id), isFirst, .. feed.Queued];
-        (feed.Queued, feed.QueuedBytes) = ([], 0);
-        (feed.AwaitingSent, feed.AwaitingNext) = (feed.AwaitingNext, []);
+        feed.Queued = [];
+        feed.QueuedBytes = 0;
+        feed.AwaitingSent = feed.AwaitingNext;
+        feed.AwaitingNext = [];
         _ = CallAsync(feed, group.BuildRequest(feed.Member, words));
     }
 

@@ -24,8 +24,12 @@ internal sealed class Listener : IDisposable
     public Listener(ServerOptions options, INodeControl control, NodeStatus status, ModuleHooks hooks, ILogger logger,
         ClientAcceptor acceptor)
     {
-        (_options, _control, _hooks, _logger) = (options, control, hooks, logger);
-        (_status, _acceptor) = (status, acceptor);
+        _options = options;
+        _control = control;
+        _hooks = hooks;
+        _logger = logger;
+        _status = status;
+        _acceptor = acceptor;
         options.Table.OnApply(option => option.Name is "port" or "tls-port" or "bind", Rebind);
     }
 

@@ -37,9 +37,16 @@ internal sealed class ServerInfo
         ClientRegistry clients, CommandMeter meter, ModuleHooks hooks, ReportedRole role, MemoryInfo memory,
         StatisticsInfo stats, ReplicationInfo replication, RaftInfoSection raft)
     {
-        (_options, _databases, _invalidations, _group) = (options, databases, invalidations, group);
-        (_applyLoop, _snapshots, _nodeStatus, _control) = (applyLoop, snapshots, nodeStatus, control);
-        (_clients, _meter) = (clients, meter);
+        _options = options;
+        _databases = databases;
+        _invalidations = invalidations;
+        _group = group;
+        _applyLoop = applyLoop;
+        _snapshots = snapshots;
+        _nodeStatus = nodeStatus;
+        _control = control;
+        _clients = clients;
+        _meter = meter;
         CommandStatistics statistics = meter.Statistics;
         _sections =
         [

@@ -164,7 +164,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         int offset = 0;
         ReadOnlySpan<byte> first = payload[PipelinePayload.Next(payload, ref offset)];
         ReadOnlySpan<byte> queued = isQueued ? payload : [];
-        (evicts, isPaced) = (evicts && MayAddData(first), isPaced && MayChangeData(first));
+        evicts = evicts && MayAddData(first);
+        isPaced = isPaced && MayChangeData(first);
         if (!evicts && !isPaced)
         {
             Deferred.Forget(queued);

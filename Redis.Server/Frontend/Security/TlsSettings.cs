@@ -35,7 +35,8 @@ internal sealed class TlsSettings
     private TlsSettings(ServerOptions options, TlsSettings? previous)
     {
         TlsSection tls = options.Tls;
-        (_authClients, _peersUseTls) = (tls.AuthClients, options.PeersUseTls);
+        _authClients = tls.AuthClients;
+        _peersUseTls = options.PeersUseTls;
         _isUsedByModule = tls.IsUsedByModule;
         _pairOptions =
             [tls.CertFile, tls.KeyFile, tls.KeyFilePass, tls.ClientCertFile, tls.ClientKeyFile, tls.ClientKeyFilePass];

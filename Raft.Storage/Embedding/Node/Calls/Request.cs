@@ -257,7 +257,11 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
         return new ValueTask<T>(this, _completion.Version);
     }
 
-    protected void SetFunction(Func<TArgument, T> read, TArgument argument) => (_read, _argument) = (read, argument);
+    protected void SetFunction(Func<TArgument, T> read, TArgument argument)
+    {
+        _read = read;
+        _argument = argument;
+    }
 
     /// <summary>
     /// Fails the read only if its function has not started. Once it has, the caller gets the function's result, because
@@ -288,7 +292,8 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
         if (Interlocked.Exchange(ref _isReusable, false))
         {
             _completion.Reset();
-            (_read, _argument) = (null, default);
+            _read = null;
+            _argument = default;
             Queue!.Recycle(this);
         }
 

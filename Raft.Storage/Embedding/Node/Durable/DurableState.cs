@@ -162,7 +162,8 @@ internal sealed class DurableState<TResult>(
 
     private bool TryParse(string checkpoint, out EntryId last, out int active)
     {
-        (last, active) = (default, 0);
+        last = default;
+        active = 0;
         if (checkpoint.Split(':') is not [string store, string termText, string indexText, .. string[] rest]
             || rest.Length > 1
             || (rest is [var text] && !int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out active))

@@ -29,7 +29,10 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         RaftNodeOptions options, NodeMember member, NodeNetwork network, Action startRaft, Func<Task> readBarrier,
         ILogger logger)
     {
-        (_options, _member, _startRaft, _readBarrier) = (options, member, startRaft, readBarrier);
+        _options = options;
+        _member = member;
+        _startRaft = startRaft;
+        _readBarrier = readBarrier;
         NodeMembershipProtocol protocol = new(network.Dialer, member, () => Cluster!);
         Cluster = new ClusterMembership(member.Replica, network.Mesh, this, protocol, Translate(options), logger);
         Cluster.PauseBeforeSteppingDown(member.Leadership.Work);

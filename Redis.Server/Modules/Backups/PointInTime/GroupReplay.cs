@@ -69,7 +69,8 @@ internal sealed class GroupReplay(
             last = LogPoint.Of(entries.Current);
             if (Platform.ElapsedSince(reportedAt) > ReportInterval)
             {
-                (int begun, int count) = (files.TakeWhile(file => file.First <= last.Index).Count(), files.Count());
+                int begun = files.TakeWhile(file => file.First <= last.Index).Count();
+                int count = files.Count();
                 context.Report($"  {group}: at {last}{(count > 0 ? $", file {begun} of {count}" : "")}");
                 reportedAt = Platform.Timestamp;
             }

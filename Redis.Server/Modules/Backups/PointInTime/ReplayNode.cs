@@ -53,7 +53,10 @@ internal sealed class ReplayNode : IDisposable
             files.SaveTermAndVote(start.Term, votedFor: 0);
         }
 
-        (_modules, _sent, _skips, _stop) = (context.Modules, start, skips, stop);
+        _modules = context.Modules;
+        _sent = start;
+        _skips = skips;
+        _stop = stop;
         _node = context.CreateIsolatedNode(CommandLine.Parse(_modules,
             ["--dir", directory, "--dbfilename", SnapshotName, "--raft.addr", "127.0.0.1:1", "--raft.log-fsync", "no",
                 "--raft.log-max-file-size", "1gb"], TextReader.Null));
@@ -111,7 +114,8 @@ internal sealed class ReplayNode : IDisposable
                 $"the replay has failed before entry {last.Index}: {_node.Failure?.Message}", _node.Failure);
         }
 
-        (_sent, _batchBytes) = (last.Id, 0);
+        _sent = last.Id;
+        _batchBytes = 0;
         _batch.Clear();
         _unapplied.Enqueue(last.Index);
         if (_unapplied.Count > MaxUnappliedBatches)
@@ -124,12 +128,16 @@ internal sealed class ReplayNode : IDisposable
     /// </summary>
     private void WaitForApply(long index)
     {
-        (long applied, long progressAt) = (_node.AppliedIndex, Platform.Timestamp);
+        long applied = _node.AppliedIndex;
+        long progressAt = Platform.Timestamp;
         while (applied < index && Platform.ElapsedSince(progressAt) < MaxStall)
         {
             Platform.Sleep(1);
             if (_node.AppliedIndex > applied)
-                (applied, progressAt) = (_node.AppliedIndex, Platform.Timestamp);
+            {
+                applied = _node.AppliedIndex;
+                progressAt = Platform.Timestamp;
+            }
         }
     }
 }

@@ -64,7 +64,8 @@ internal sealed class RestoreState(CommandContext context)
             return 0;
 
         context.State.Waiting.UnblockAll();
-        (_id, _progress) = (context.Step.Entry.Index, new RestoreProgress(0, context.Now));
+        _id = context.Step.Entry.Index;
+        _progress = new RestoreProgress(0, context.Now);
         Volatile.Write(ref _copy, DataReplacement.Of(context).BeginCopy());
         Begun?.Invoke();
         return _id;
