@@ -135,7 +135,8 @@ public sealed class ClusterConfiguration
         int length = 1 + 4 + 4 + (4 * _usedIds.Length) +
             _members.Sum(m => MinimumMemberSize + Encoding.UTF8.GetByteCount(m.Address));
         Member[] withRoles = [.. _members.Where(m => m.Role != MemberRole.Voter || m.Vote != MemberVote.Always)];
-        length += withRoles.Length == 0 ? 0 : 4 + (withRoles.Length * RoleSize);
+        if (withRoles.Length > 0)
+            length += 4 + (withRoles.Length * RoleSize);
         byte[] bytes = new byte[length];
         bytes[0] = IsJoint ? JointFormatVersion : FormatVersion;
         Span<byte> rest = bytes.AsSpan(1);

@@ -157,9 +157,17 @@ public sealed class RaftServer
     /// <see cref="Periodic"/> at that moment, and not only at a fixed interval, preserves the randomization that
     /// prevents split votes.
     /// </summary>
-    public TimeSpan UntilCampaign => _state.Role == RaftRole.Leader ? TimeSpan.MaxValue
-        : _state.ElectionDeadline > _state.Now ? _state.ElectionDeadline - _state.Now
-        : TimeSpan.Zero;
+    public TimeSpan UntilCampaign
+    {
+        get
+        {
+            if (_state.Role == RaftRole.Leader)
+                return TimeSpan.MaxValue;
+            if (_state.ElectionDeadline > _state.Now)
+                return _state.ElectionDeadline - _state.Now;
+            return TimeSpan.Zero;
+        }
+    }
 
     /// <summary>
     /// Time until <see cref="Periodic"/> has work to do, unless another input arrives first. A host with many idle
@@ -174,10 +182,13 @@ public sealed class RaftServer
             // leader since the last tick, so the next tick must restart the election timer; or the leader has not
             // announced that it is idle (QuietFor is zero). Otherwise only the election timeout matters.
             TimeSpan usual = Options.HeartbeatInterval / 4;
-            TimeSpan due = _state.Role == RaftRole.Leader
-                ? (_transfer.IsInProgress ? usual : _replication.UntilDue(usual))
-                : _followerReads.IsRequestPending || _state.HeardLeader || _state.QuietFor == TimeSpan.Zero ? usual
-                : TimeSpan.MaxValue;
+            TimeSpan due;
+            if (_state.Role == RaftRole.Leader)
+                due = _transfer.IsInProgress ? usual : _replication.UntilDue(usual);
+            else if (_followerReads.IsRequestPending || _state.HeardLeader || _state.QuietFor == TimeSpan.Zero)
+                due = usual;
+            else
+                due = TimeSpan.MaxValue;
             return due < UntilCampaign ? due : UntilCampaign;
         }
     }

@@ -348,8 +348,10 @@ internal sealed class Election
             voters++;
             if (votes.TryGetValue(member.Id, out bool isGranted))
             {
-                granted += isGranted ? 1 : 0;
-                refused += isGranted ? 0 : 1;
+                if (isGranted)
+                    granted++;
+                else
+                    refused++;
             }
         }
 

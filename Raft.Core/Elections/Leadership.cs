@@ -146,7 +146,8 @@ internal sealed class Leadership
         {
             HasPendingVoters |= member is { IsVoter: false, Role: not MemberRole.Learner };
             HasWitnesses |= member.Role == MemberRole.Witness;
-            voters += member.IsVoter ? 1 : 0;
+            if (member.IsVoter)
+                voters++;
             if (member.Id == state.NodeId)
                 continue;
 

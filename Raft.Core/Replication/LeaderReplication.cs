@@ -363,11 +363,15 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         }
 
         long end = peer.IsWitness ? witnesses.Limit() : log.Last.Index;
-        ReadOnlyMemory<LogEntry> entries = withEntries && peer.Next <= end
-            ? log.SliceIfIntact(
-                peer.Next, (int)Math.Min(state.Options.MaxAppendEntries, end - previous), FullAppendBytes(peer))
-            : default;
-        if (entries.IsEmpty && withEntries && peer.Next <= end)
+        bool sendsEntries = withEntries && peer.Next <= end;
+        ReadOnlyMemory<LogEntry> entries = default;
+        if (sendsEntries)
+        {
+            int count = (int)Math.Min(state.Options.MaxAppendEntries, end - previous);
+            entries = log.SliceIfIntact(peer.Next, count, FullAppendBytes(peer));
+        }
+
+        if (sendsEntries && entries.IsEmpty)
         {
             // The entry is damaged on this leader's disk. The peer's reply to the next heartbeat triggers another
             // attempt.
@@ -437,8 +441,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     private void OnAcknowledged(Peer peer, long match, long round)
     {
         Check.That(match <= state.Log.Last.Index, "the match index is within the leader's log");
-        peer.Acknowledge(match, match >= state.Log.Base.Index
-            ? new EntryId(state.Log.TermAt(match), match) : EntryId.None, round);
+        EntryId last = match >= state.Log.Base.Index ? new EntryId(state.Log.TermAt(match), match) : EntryId.None;
+        peer.Acknowledge(match, last, round);
         if (peer.State == PeerState.Probe
             || (peer.Snapshot is { IsForced: false } && peer.Match >= state.Log.Base.Index))
         {
