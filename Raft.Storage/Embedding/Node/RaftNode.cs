@@ -705,12 +705,17 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         if (token is not { } given)
         {
-            return !TokenEntry.NeedsEscape(payload) ? null : _member.Upgrades.ForbidsEscapes
-                ? throw new ArgumentException(
+            if (!TokenEntry.NeedsEscape(payload))
+                return null;
+            if (_member.Upgrades.ForbidsEscapes)
+            {
+                throw new ArgumentException(
                     "The payload begins with the marker of a token header, which release 0.2.0 would remove. It is "
                     + $"accepted once all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.",
-                    nameof(payload))
-                : TokenEntry.NoToken;
+                    nameof(payload));
+            }
+
+            return TokenEntry.NoToken;
         }
 
         if (_stateMachine is not IResultFormat<TResult>)

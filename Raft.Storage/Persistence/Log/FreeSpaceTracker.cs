@@ -30,8 +30,14 @@ internal sealed class FreeSpaceTracker
     }
 
     /// <summary>Estimated free bytes, or <see cref="long.MaxValue"/> if unknown. Readable from any thread.</summary>
-    public long Free => Volatile.Read(ref _fullAt) is var fullAt && fullAt == long.MaxValue
-        ? fullAt : Math.Max(0, fullAt - Volatile.Read(ref _grown));
+    public long Free
+    {
+        get
+        {
+            long fullAt = Volatile.Read(ref _fullAt);
+            return fullAt == long.MaxValue ? fullAt : Math.Max(0, fullAt - Volatile.Read(ref _grown));
+        }
+    }
 
     /// <summary>Whether free space is too low for preallocated and spare files. Readable from any thread.</summary>
     public bool IsLow => Free < _lowThreshold;

@@ -174,7 +174,8 @@ internal sealed class LogRecovery
                 if (record.Kind != RecordKind.Mark)
                     EndOfChanges = record.End;
 
-                _provenDurable = record.Durable > _provenDurable ? record.Durable : _provenDurable;
+                if (record.Durable > _provenDurable)
+                    _provenDurable = record.Durable;
             }
 
             LogPosition stop = new(segment.Sequence, (uint)offset);

@@ -117,8 +117,14 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// The estimated free disk space once all appended entries are written, or <see cref="long.MaxValue"/> if unknown.
     /// It makes no system call; writes and <see cref="LookForRoom"/> refresh the estimate. Readable from any thread.
     /// </summary>
-    public long FreeBytes => _freeSpace.Free is var free && free == long.MaxValue
-        ? free : Math.Max(0, free - UnwrittenBytes);
+    public long FreeBytes
+    {
+        get
+        {
+            long free = _freeSpace.Free;
+            return free == long.MaxValue ? free : Math.Max(0, free - UnwrittenBytes);
+        }
+    }
 
     /// <summary>Bytes of the records that wait in memory for the disk. Readable from any thread.</summary>
     internal long UnwrittenBytes => _writer.Appended - _syncer.Written;
@@ -228,9 +234,13 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <inheritdoc/>
-    public bool TryPrefetch(long index) => !IsUncached(index) || _reader.IsInWindow(index)
-        || (SizeOf(index) is var size && size < _largeEntryBytes)
-        || _reader.TryLoadInBackground(index, size, _syncer.Schedule, Prefetched);
+    public bool TryPrefetch(long index)
+    {
+        if (!IsUncached(index) || _reader.IsInWindow(index))
+            return true;
+        long size = SizeOf(index);
+        return size < _largeEntryBytes || _reader.TryLoadInBackground(index, size, _syncer.Schedule, Prefetched);
+    }
 
     /// <inheritdoc/>
     public long SizeOf(long index)
@@ -357,8 +367,11 @@ public sealed class RaftLog : IRaftLog, IDisposable
     internal long DurableBytesOf(uint segment)
     {
         LogPosition durable = _syncer.Durable;
-        return segment == durable.Segment ? durable.Offset
-            : segment < durable.Segment ? _writer.BytesOfFullSegment(segment) : SegmentFile.HeaderSize;
+        if (segment == durable.Segment)
+            return durable.Offset;
+        if (segment < durable.Segment)
+            return _writer.BytesOfFullSegment(segment);
+        return SegmentFile.HeaderSize;
     }
 
     /// <summary>How many consecutive entries, ending at an index, fit in the given bytes on disk.</summary>
@@ -368,7 +381,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
             return 0;
 
         LogPosition? end = last < Last.Index ? _entries.PositionAt(last + 1) : null;
-        (long fitting, long most) = (0, last - Base.Index);
+        long fitting = 0;
+        long most = last - Base.Index;
         while (fitting < most)
         {
             long count = (fitting + most + 1) / 2;
@@ -385,7 +399,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     {
         _writer.EndSegment(segment);
         _syncer.Signal();
-        (long low, long high) = (Base.Index, Last.Index);
+        long low = Base.Index;
+        long high = Last.Index;
         while (low < high)
         {
             long middle = low + ((high - low + 1) / 2);

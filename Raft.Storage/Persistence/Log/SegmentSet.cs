@@ -100,7 +100,8 @@ internal sealed class SegmentSet : IDisposable
     {
         lock (_creation)
         {
-            if (_isDisposed || sequence != Newest + 1 || _freeSpace.IsLow || (_next is null && _spares.Count > 0))
+            bool usesSpare = _next is null && _spares.Count > 0;
+            if (_isDisposed || sequence != Newest + 1 || _freeSpace.IsLow || usesSpare)
                 return;
 
             try

@@ -64,8 +64,16 @@ public sealed class SyncStatistics
     /// <summary>
     /// The average of the latest 5 to 10 seconds with syncs, or the duration of a running sync that has stalled.
     /// </summary>
-    internal TimeSpan Recent => new(Math.Max(
-        Volatile.Read(ref _recentTicks), Running is var running && running >= SlowTotal ? running.Ticks : 0));
+    internal TimeSpan Recent
+    {
+        get
+        {
+            long averageTicks = Volatile.Read(ref _recentTicks);
+            TimeSpan running = Running;
+            long stalledTicks = running >= SlowTotal ? running.Ticks : 0;
+            return new TimeSpan(Math.Max(averageTicks, stalledTicks));
+        }
+    }
 
     /// <summary>Resets the statistics (CONFIG RESETSTAT).</summary>
     public void Reset()
@@ -102,7 +110,8 @@ public sealed class SyncStatistics
 
     private void CountRecent(TimeSpan elapsed)
     {
-        if (Platform.ElapsedSince(_windowBegan) is var age && age >= Window)
+        TimeSpan age = Platform.ElapsedSince(_windowBegan);
+        if (age >= Window)
         {
             _previous = age < 2 * Window ? _current : default;
             _current = default;

@@ -281,7 +281,12 @@ public sealed class ReplicaFiles : IDisposable
         IEnumerable<IGrouping<int, string>> stages = disk.List(Path)
             .Where(name => IsLog(name) || FixedNames.Contains(name) || name == snapshotName
                 || name == snapshotName + SnapshotStore.DisplacedSuffix)
-            .GroupBy(name => name == MetadataFile.FileName ? 0 : name != snapshotName && IsLog(name) ? 2 : 1)
+            .GroupBy(name =>
+            {
+                if (name == MetadataFile.FileName)
+                    return 0;
+                return name != snapshotName && IsLog(name) ? 2 : 1;
+            })
             .OrderBy(stage => stage.Key);
         foreach (IGrouping<int, string> stage in stages)
         {

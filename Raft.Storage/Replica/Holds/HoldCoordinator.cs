@@ -187,13 +187,20 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
             return (SkipOutcome.Skipped, 0);
 
         long start = part?.Start ?? EntryPart.PositionOf(attempt.Request.Index, 0);
-        return FirstWith(report => report.Reached >= start) is > 0 and int applied ? (SkipOutcome.Applied, applied)
-            : part is null ? (SkipOutcome.NotStuck, 0)
-            : isForced ? (SkipOutcome.Skipped, 0)
-            : FirstWith(report => report.Passed >= start) is > 0 and int passed
-                ? (SkipOutcome.AppliedBeforeRestart, passed)
-            : unreachable != 0 ? (SkipOutcome.MemberUnreachable, unreachable)
-            : (SkipOutcome.Skipped, 0);
+        int applied = FirstWith(report => report.Reached >= start);
+        if (applied > 0)
+            return (SkipOutcome.Applied, applied);
+        if (part is null)
+            return (SkipOutcome.NotStuck, 0);
+        if (isForced)
+            return (SkipOutcome.Skipped, 0);
+
+        int passed = FirstWith(report => report.Passed >= start);
+        if (passed > 0)
+            return (SkipOutcome.AppliedBeforeRestart, passed);
+        if (unreachable != 0)
+            return (SkipOutcome.MemberUnreachable, unreachable);
+        return (SkipOutcome.Skipped, 0);
 
         int FirstWith(Func<HoldReport, bool> condition) =>
             attempt.Reports.FirstOrDefault(report => condition(report.Value)).Key;

@@ -44,7 +44,8 @@ internal sealed class HoldFile
             return; // left by an earlier member
 
         Promise = new Promise(reader.Long(), reader.Long(), reader.Long());
-        (Requested, IsForced) = (EntryPart.At(reader.Long()), reader.Byte() != 0);
+        Requested = EntryPart.At(reader.Long());
+        IsForced = reader.Byte() != 0;
         for (int count = reader.Count(SkipSize); count > 0; count--)
             Skips.Add(new LoggedSkip(EntryPart.At(reader.Long())!, reader.Long()));
     }

@@ -184,8 +184,9 @@ internal sealed class MembershipRequestHandler(
             // Search the members again: during the check, an earlier join request of this same node may have made it a
             // member.
             Member? existing = server.Configuration.Members
-                .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId)
-                    && (HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id)))
+                .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId))
+                .Where(member => HostPort.AreSame(member.Address, address)
+                    || registered.Any(one => one.Id == member.Id))
                 .MinBy(member => member.Role != MemberRole.Learner); // prefer a learner
             if (existing is null && request.Instance is not null && server.Configuration.Members.Any(IsSender))
             {

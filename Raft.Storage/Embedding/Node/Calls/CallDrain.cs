@@ -28,8 +28,9 @@ internal sealed class CallDrain(NodeMember member, RequestQueue requests, TimeSp
 
         // Calls that still wait to be batched are treated like those that have reached Raft.
         requests.Submit();
-        while ((requests.HasPending || Volatile.Read(ref _calls) > 0) && member.CanFinishCalls
-            && Platform.ElapsedSince(began) < limit && !cancellation.IsCancellationRequested)
+        bool HasCalls() => requests.HasPending || Volatile.Read(ref _calls) > 0;
+        bool HasTime() => Platform.ElapsedSince(began) < limit && !cancellation.IsCancellationRequested;
+        while (HasCalls() && member.CanFinishCalls && HasTime())
         {
             await Platform.Delay(PollInterval, CancellationToken.None).ConfigureAwait(false);
         }

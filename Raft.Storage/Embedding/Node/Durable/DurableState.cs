@@ -164,11 +164,15 @@ internal sealed class DurableState<TResult>(
     {
         last = default;
         active = 0;
-        if (checkpoint.Split(':') is not [string store, string termText, string indexText, .. string[] rest]
-            || rest.Length > 1
-            || (rest is [var text] && !int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out active))
-            || store != _files!.Identity.StoreId.ToString("x", CultureInfo.InvariantCulture)
-            || !long.TryParse(termText, CultureInfo.InvariantCulture, out long term)
+        if (checkpoint.Split(':') is not [string store, string termText, string indexText, .. string[] rest])
+            return false;
+        if (rest.Length > 1)
+            return false;
+        if (rest is [var text] && !int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out active))
+            return false;
+        if (store != _files!.Identity.StoreId.ToString("x", CultureInfo.InvariantCulture))
+            return false;
+        if (!long.TryParse(termText, CultureInfo.InvariantCulture, out long term)
             || !long.TryParse(indexText, CultureInfo.InvariantCulture, out long index))
         {
             return false;

@@ -229,9 +229,15 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
         // Returns null while the outcome is still open. As long as the term is the entry's term, no other leader can
         // have overwritten the entry, so the commit index tells whether it is committed.
-        ProposalFate? FateOf(RaftServer server) => server.Term != entry.Term ? ProposalFate.Unknown
-            : server.Cursors.Committed >= entry.Index ? ProposalFate.Committed
-            : server.Role != RaftRole.Leader ? ProposalFate.Unknown
-            : null;
+        ProposalFate? FateOf(RaftServer server)
+        {
+            if (server.Term != entry.Term)
+                return ProposalFate.Unknown;
+            if (server.Cursors.Committed >= entry.Index)
+                return ProposalFate.Committed;
+            if (server.Role != RaftRole.Leader)
+                return ProposalFate.Unknown;
+            return null;
+        }
     }
 }

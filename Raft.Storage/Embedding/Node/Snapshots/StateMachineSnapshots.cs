@@ -46,7 +46,8 @@ internal sealed class StateMachineSnapshots<TResult>(
 
         NodeSnapshotContent content = active > 0 ? NodeSnapshotContent.VersionProposalsResultsAndState
             : proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
-            : results.HasResults ? NodeSnapshotContent.ResultsAndState : NodeSnapshotContent.State;
+            : results.HasResults ? NodeSnapshotContent.ResultsAndState
+            : NodeSnapshotContent.State;
 
         // A Save that was left empty would lose the state, although the log could have kept it.
         bool needsBytes = !isBackup && replica().Snapshots.IsOnlyForReplay
