@@ -222,7 +222,10 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     public void Restore(RdbExtras extras)
     {
         Adopt(context.Options.ChangeStream);
-        (_last, IsStalled, _hasExpiry, _isTouched) = (StreamId.Min, false, false, false);
+        _last = StreamId.Min;
+        IsStalled = false;
+        _hasExpiry = false;
+        _isTouched = false;
         if (extras.Find(Field) is not { } bytes)
             return;
 
@@ -231,7 +234,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             throw new FormatException($"{Field} has an unknown format");
 
         _last = unchecked(new StreamId((ulong)reader.Long(), (ulong)reader.Long()));
-        (IsStalled, _hasExpiry) = (reader.Byte() != 0, reader.Byte() != 0);
+        IsStalled = reader.Byte() != 0;
+        _hasExpiry = reader.Byte() != 0;
     }
 
     /// <summary>Observes the keys only while the stream is on, so that it costs nothing otherwise.</summary>
@@ -245,7 +249,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         // As in KEYS, a single star matches the empty name too.
         string[] patterns = (options?.Patterns ?? "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
         _patterns = patterns.Contains("*") ? [] : Array.ConvertAll(patterns, ByteText.Encode);
-        (_options, _key) = (options, ByteText.Encode(options?.Key ?? ""));
+        _options = options;
+        _key = ByteText.Encode(options?.Key ?? "");
     }
 
     private bool IsStream(int database, ReadOnlySpan<byte> key) => database == 0 && key.SequenceEqual(_key);

@@ -178,7 +178,8 @@ internal sealed class EngineStep(CommandContext context)
     private long NextForRead()
     {
         long now = LeaderClockNow;
-        if (_state.ScriptClock.LatestAt(now) is var latest && latest >= now * 1000)
+        long latest = _state.ScriptClock.LatestAt(now);
+        if (latest >= now * 1000)
             return latest;
 
         return MicrosecondsOfLastRead = MicrosecondsOfLastRead / 1000 == now

@@ -39,7 +39,11 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private int _database;
     private bool _isCommandRunning;
 
-    public EffectRecorder(CommandContext context, EffectStream stream) => (_context, _stream) = (context, stream);
+    public EffectRecorder(CommandContext context, EffectStream stream)
+    {
+        _context = context;
+        _stream = stream;
+    }
 
     /// <summary>The commands of the current entry that have not been sent yet.</summary>
     public RespWriter Commands { get; } = new();

@@ -43,7 +43,9 @@ internal sealed class CommandRunner
     /// </param>
     public CommandRunner(CommandContext context, ICommandMeter? meter = null, Action<Exception>? onDefect = null)
     {
-        (_context, _meter, _onDefect) = (context, meter, onDefect);
+        _context = context;
+        _meter = meter;
+        _onDefect = onDefect;
         _once = context.State.Once;
         _once.ReplyInternalError = ReplyInternalError;
         _scripts = Scripts.Of(context);
@@ -122,7 +124,8 @@ internal sealed class CommandRunner
             // error instead, and replace the payload with a tick, an entry that only advances time.
             ReplyInternalError(exception, replyAt);
             request = default;
-            (request.Payload, request.IsQuick) = (EntryPayload.TickBytes, true);
+            request.Payload = EntryPayload.TickBytes;
+            request.IsQuick = true;
         }
     }
 
@@ -149,7 +152,8 @@ internal sealed class CommandRunner
 
         _context.Reply.Error(Errors.Skipped);
         request = default;
-        (request.Payload, request.IsQuick) = (EntryPayload.TickBytes, true);
+        request.Payload = EntryPayload.TickBytes;
+        request.IsQuick = true;
     }
 
     /// <summary>
@@ -311,7 +315,8 @@ internal sealed class CommandRunner
 
     private void Run(in PreparedRequest request, EngineClient? client)
     {
-        (_running, _runningHasToken) = (request.Payload, request.HasToken);
+        _running = request.Payload;
+        _runningHasToken = request.HasToken;
         IsUndecided = false;
         Observers.Client = client;
         _context.Databases.IsNoTouch = client is { IsNoTouch: true };
@@ -522,8 +527,8 @@ internal sealed class CommandRunner
             int slot = single.SingleKeyPosition > 0 ? KeySlot.Of(innerArgs[single.SingleKeyPosition])
                 : _commands.FirstSlot(single, innerArgs) ?? -1;
             RequestFingerprint fingerprint = OnceCommand.FingerprintOf(_context, single, innerArgs);
-            fingerprint =
-                request.ResumedFingerprint is { } original ? new RequestFingerprint(original, original) : fingerprint;
+            if (request.ResumedFingerprint is { } original)
+                fingerprint = new RequestFingerprint(original, original);
             ReadOnlySpan<byte> token = request.Token.Span;
             return new OnceRequest(token, Prefetcher.HashOf(token, _context.Step.Entry), fingerprint, slot, version);
         }

@@ -34,9 +34,11 @@ internal sealed class KeyPrefetcher(CommandContext context)
     /// <summary>
     /// Returns the hash of an entry's idempotency token, reusing the one from <see cref="Note"/> if possible.
     /// </summary>
-    public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry) =>
-        _tokensOfEntries[entry.Index % Capacity] is var known && known.Entry == entry
-            ? known.Hash : SipHash.Hash(token);
+    public ulong HashOf(ReadOnlySpan<byte> token, EntryPosition entry)
+    {
+        (EntryPosition Entry, ulong Hash) known = _tokensOfEntries[entry.Index % Capacity];
+        return known.Entry == entry ? known.Hash : SipHash.Hash(token);
+    }
 
     /// <summary>
     /// Queues a payload's key and token for prefetching. Call it at most <see cref="Prefetch.MaxKeys"/> times before

@@ -123,8 +123,11 @@ internal struct ListPack
     public readonly PackedElement this[int position] => ListPackCodec.Read(Storage[position..]);
 
     /// <summary>Reads an element that is known to be an integer. A first byte below 0x80 is itself the value.</summary>
-    public readonly long IntegerAt(int position) =>
-        Storage[position] is var first && first < ListPackCodec.Text6 ? first : this[position].Integer;
+    public readonly long IntegerAt(int position)
+    {
+        byte first = Storage[position];
+        return first < ListPackCodec.Text6 ? first : this[position].Integer;
+    }
 
     public readonly int Next(int position)
     {

@@ -18,8 +18,9 @@ internal sealed class NewTables(CommandContext context)
     /// <summary>Call it for each command, in their order.</summary>
     public void Add(Command command, in CommandArgs args)
     {
-        if (command.Has(CommandTraits.SelectsDatabase) && args.Count > 1
-            && Numbers.TryParseInteger(args[1], out long number) && number >= 0 && number < context.Options.Databases)
+        bool selects = command.Has(CommandTraits.SelectsDatabase) && args.Count > 1;
+        if (selects && Numbers.TryParseInteger(args[1], out long number)
+            && number >= 0 && number < context.Options.Databases)
         {
             _database = (int)number;
         }

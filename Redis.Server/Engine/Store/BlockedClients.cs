@@ -270,13 +270,14 @@ internal sealed class BlockedClients
     /// </summary>
     public void OnKeyDeleting(int database, ReadOnlySpan<byte> key, in RedisValue value)
     {
-        if (_byId.Count > 0 && value.Object is StreamValue
-            && _byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
-            && byKey.IndexOf(key) is >= 0 and int index
-            && byKey.ValueAt(index).Exists(static client => client.IsGroupRead))
-        {
+        if (_byId.Count == 0 || value.Object is not StreamValue)
+            return;
+        if (!_byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey))
+            return;
+
+        int index = byKey.IndexOf(key);
+        if (index >= 0 && byKey.ValueAt(index).Exists(static client => client.IsGroupRead))
             MakeReady(database, byKey.KeyArrayAt(index));
-        }
     }
 
     /// <summary>
@@ -312,9 +313,11 @@ internal sealed class BlockedClients
     public bool TryTakeReady(out byte[] key, out BlockedClient[] waiting)
     {
         waiting = [];
-        (int database, key) = _ready.TryDequeue(out (int, byte[]) ready) ? ready : (0, null!);
-        if (key is null)
+        key = null!;
+        if (!_ready.TryDequeue(out (int, byte[]) ready))
             return false;
+
+        (int database, key) = ready;
         if (_byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
             && byKey.IndexOf(key) is >= 0 and int index)
         {

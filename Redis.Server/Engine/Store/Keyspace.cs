@@ -528,8 +528,12 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     /// <summary>The number of keys that a policy may evict. May be read from any thread.</summary>
-    public int CountEvictable(EvictionScope scope) =>
-        scope == EvictionScope.AllKeys ? Count : scope == EvictionScope.Volatile ? ExpiringCount : 0;
+    public int CountEvictable(EvictionScope scope) => scope switch
+    {
+        EvictionScope.AllKeys => Count,
+        EvictionScope.Volatile => ExpiringCount,
+        _ => 0,
+    };
 
     /// <summary>Returns the index of one of the <see cref="ExpiringCount"/> keys that have an expiry.</summary>
     public int ExpiringAt(int position) => _expiries.KeyIndexAt(position);
@@ -574,8 +578,14 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public long MemoryOf(ReadOnlySpan<byte> key) => _keys.IndexOf(key) is >= 0 and int index ? _keys.BytesOf(index) : 0;
 
     /// <summary>CONFIG RESETSTAT.</summary>
-    public void ResetStatistics() =>
-        (Hits, Misses, ExpiredKeys, ExpiredFields, ActivelyExpired) = (0, 0, 0, 0, default);
+    public void ResetStatistics()
+    {
+        Hits = 0;
+        Misses = 0;
+        ExpiredKeys = 0;
+        ExpiredFields = 0;
+        ActivelyExpired = default;
+    }
 
     /// <summary>One step of SCAN: see <see cref="HashTable{TItem}.Scan"/>.</summary>
     public ulong Scan(ulong cursor, List<int> found) => _keys.Scan(cursor, found);

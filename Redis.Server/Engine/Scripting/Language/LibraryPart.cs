@@ -154,11 +154,11 @@ internal sealed class LibraryPart
                 return null; // a computed key could be "function_name"
             if (_tokens[i] is { Kind: TokenKind.Name, Text: "function_name" } && Is(i + 1, "="))
             {
-                if (name is not null || _tokens[i + 2].Kind != TokenKind.String
-                    || !(Is(i + 3, ",") || Is(i + 3, ";") || Is(i + 3, "}")))
-                {
+                if (name is not null || _tokens[i + 2].Kind != TokenKind.String)
                     return null;
-                }
+                bool endsField = Is(i + 3, ",") || Is(i + 3, ";") || Is(i + 3, "}");
+                if (!endsField)
+                    return null;
 
                 name = _tokens[i + 2].Value;
             }

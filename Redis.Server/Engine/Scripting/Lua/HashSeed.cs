@@ -52,11 +52,11 @@ internal static unsafe class HashSeed
         GlobalState* global = *(GlobalState**)(state + GlobalStateOffset);
 
         // Sanity checks of the layout. A new state has interned only a few dozen strings, such as the reserved words.
-        if (sizeof(nint) != 8 || global == null || global->Allocate != allocate || global->AllocateData != allocateData
-            || !int.IsPow2(global->BucketCount) || global->StringCount is < 20 or > 1000)
-        {
+        if (sizeof(nint) != 8 || global == null)
             throw Unexpected();
-        }
+        bool hasAllocator = global->Allocate == allocate && global->AllocateData == allocateData;
+        if (!hasAllocator || !int.IsPow2(global->BucketCount) || global->StringCount is < 20 or > 1000)
+            throw Unexpected();
 
         List<nint> strings = Collect(global);
         if (strings.Count != global->StringCount)
