@@ -68,8 +68,8 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
 
         // Nodes that are being stopped at the same time need this one for their last entries.
         TimeSpan until = Elapsed() + MaxLinger;
-        while ((last != LastIndex || host.ApplyLoop.AppliedIndex < last) && CanCommit
-            && Elapsed() < until && Elapsed() < limit)
+        bool HasNewEntries() => last != LastIndex || host.ApplyLoop.AppliedIndex < last;
+        while (HasNewEntries() && CanCommit && Elapsed() < until && Elapsed() < limit)
         {
             last = LastIndex;
             await Platform.Delay(QuietTime).ConfigureAwait(false);

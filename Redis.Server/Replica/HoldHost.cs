@@ -23,7 +23,8 @@ internal sealed class HoldHost(
     public void OnChanged()
     {
         EntryHolds holds = consensus.Replica.Holds!;
-        (StuckEntry? held, StuckEntry? slow) = (Describe(holds.Held), Describe(holds.Slow));
+        StuckEntry? held = Describe(holds.Held);
+        StuckEntry? slow = Describe(holds.Slow);
         if (held is not null && held.ToString() != nodeStatus.Held?.ToString())
         {
             logger.LogError(
@@ -43,7 +44,8 @@ internal sealed class HoldHost(
                 + "that answers nothing starts held after two restarts", slow, slow.Index);
         }
 
-        (nodeStatus.Held, nodeStatus.Slow) = (held, slow);
+        nodeStatus.Held = held;
+        nodeStatus.Slow = slow;
     }
 
     /// <summary>After a power cut, the log may get the entry only from the leader.</summary>
@@ -60,9 +62,14 @@ internal sealed class HoldHost(
         restart();
     }
 
-    private StuckEntry? Describe(EntryPart? part) => part is null ? null
-        : consensus.Replica.Files!.Log!.SliceIfIntact(part.Index, 1, long.MaxValue).Span is [var entry]
-            ? StuckEntry.Of(entry, part, table) : new StuckEntry(part.Index, StuckEntry.Unknown, StuckEntry.Unknown);
+    private StuckEntry? Describe(EntryPart? part)
+    {
+        if (part is null)
+            return null;
+        if (consensus.Replica.Files!.Log!.SliceIfIntact(part.Index, 1, long.MaxValue).Span is [var entry])
+            return StuckEntry.Of(entry, part, table);
+        return new StuckEntry(part.Index, StuckEntry.Unknown, StuckEntry.Unknown);
+    }
 }
 
 /// <summary>

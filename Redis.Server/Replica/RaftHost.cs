@@ -202,8 +202,13 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         return PeerSession.RunAsync(transport, from, Consensus, logger);
     }
 
-    public long TermAt(long index) => Replica.Read((_, log) => index == log.Base.Index ? log.Base.Term
-        : index > log.Base.Index && index <= log.Last.Index ? log.TermAt(index) : 0, 0L);
+    public long TermAt(long index) => Replica.Read((_, log) =>
+    {
+        if (index == log.Base.Index)
+            return log.Base.Term;
+        bool isInLog = index > log.Base.Index && index <= log.Last.Index;
+        return isInLog ? log.TermAt(index) : 0;
+    }, 0L);
 
     public bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit)
     {

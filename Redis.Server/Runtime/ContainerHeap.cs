@@ -56,12 +56,14 @@ internal static class ContainerHeap
 
         // Only on Linux does a ResidentLimit watch over the smaller remainder.
         long wanted = HeapBudget.HeapFor(HeapBudget.ContainerOfDefault(heap.Bytes));
-        if (!heap.IsLimited || wanted <= heap.Bytes || !OperatingSystem.IsLinux() || IsSetByOperator || !mayEnlarge())
+        bool isTooSmall = heap.IsLimited && wanted > heap.Bytes;
+        if (!isTooSmall || !OperatingSystem.IsLinux() || IsSetByOperator || !mayEnlarge())
             return;
 
         AppContext.SetData("GCHeapHardLimit", (ulong)wanted);
         GC.RefreshMemoryLimit();
-        if (NodeHeap.Measure() is var enlarged && enlarged.Bytes != heap.Bytes)
+        NodeHeap enlarged = NodeHeap.Measure();
+        if (enlarged.Bytes != heap.Bytes)
         {
             NodeHeap.OfProcess = enlarged with { EarlierBytes = heap.Bytes };
         }

@@ -141,11 +141,15 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         RaftInfo? seed = RaftInfo.Query(host, port, ReplyTimeout, access, out string refusal);
         if (seed is null)
         {
-            output.WriteLine(json
-                ? new JsonObject { ["error"] = refusal.Length > 0 ? refusal : "no answer" }.ToJsonString(Indented)
-                : refusal.Length > 0
-                    ? $"{host}:{port} answers: {refusal}. For a password set REDISCLI_AUTH, or add --user and --password"
-                : $"{host}:{port} does not answer. {TlsAdvice}");
+            const string PasswordAdvice = "For a password set REDISCLI_AUTH, or add --user and --password";
+            string text;
+            if (json)
+                text = new JsonObject { ["error"] = refusal.Length > 0 ? refusal : "no answer" }.ToJsonString(Indented);
+            else if (refusal.Length > 0)
+                text = $"{host}:{port} answers: {refusal}. {PasswordAdvice}";
+            else
+                text = $"{host}:{port} does not answer. {TlsAdvice}";
+            output.WriteLine(text);
         }
         return seed;
     }
@@ -197,9 +201,11 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static long LeaderOf(RaftInfo seed, List<MemberStatus> members)
     {
         long term = members.Max(m => m.Info?.Term ?? 0);
-        return members.Find(m => m.Info is { IsLeader: true } info && info.Term == term)?.Id
-            ?? (seed.Term == term ? members.Find(m => m.Info is null && m.Id == seed.LeaderId)?.Id : null)
-            ?? 0;
+        if (members.Find(m => m.Info is { IsLeader: true } info && info.Term == term) is { } leader)
+            return leader.Id;
+        if (seed.Term != term)
+            return 0;
+        return members.Find(m => m.Info is null && m.Id == seed.LeaderId)?.Id ?? 0;
     }
 
     private static void ShowJson(TextWriter output, List<MemberStatus> members, long leader, long lastIndex)

@@ -144,7 +144,10 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
     {
         int count = state.Options.Databases;
         foreach (Keyspace keyspace in state.Databases.Used)
-            count = keyspace.Count > 0 ? Math.Max(count, keyspace.Number + 1) : count;
+        {
+            if (keyspace.Count > 0)
+                count = Math.Max(count, keyspace.Number + 1);
+        }
 
         return count;
     }

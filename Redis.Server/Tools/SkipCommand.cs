@@ -74,12 +74,15 @@ internal static class SkipCommand
     {
         using DataDirectory directory = DataDirectory.Open(path, new PosixDisk());
         using MetadataFile metadata = MetadataFile.Open(directory);
-        (string clusterId, int nodeId) = (metadata.Current.ClusterId, metadata.Current.NodeId);
+        string clusterId = metadata.Current.ClusterId;
+        int nodeId = metadata.Current.NodeId;
         RaftLogOptions options = new() { ClusterId = clusterId, NodeId = nodeId, FileName = logName };
         using RaftLog log = RaftLog.Open(directory, options with { NotedKind = EntryPayload.Version });
         NewerEntries.Check(log);
-        return log.Slice(index, 1, long.MaxValue).Span is not [var entry] ? null
-            : entry.Type == EntryType.Application ? new EntryText("", []).Describe(entry.Payload.Span)
-            : $"({entry.Type})";
+        if (log.Slice(index, 1, long.MaxValue).Span is not [var entry])
+            return null;
+        if (entry.Type == EntryType.Application)
+            return new EntryText("", []).Describe(entry.Payload.Span);
+        return $"({entry.Type})";
     }
 }

@@ -31,9 +31,12 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             && index == snapshots.Values.Max() ? options.DbFileName : null);
         string? snapshot = Choose(SnapshotOption, options.DbFileName, [.. snapshots.Keys], usual);
         doubt = log is null ? Doubt("log", LogOption, logs)
-            : snapshot is null ? Doubt("snapshot", SnapshotOption, snapshots.Keys) : "";
-        return log is null || snapshot is null ? null : new SurvivorFiles(snapshot, log,
-            snapshots.Count == 0 && stamped is null && options.ConfigFile is null && !IsGiven(SnapshotOption));
+            : snapshot is null ? Doubt("snapshot", SnapshotOption, snapshots.Keys)
+            : "";
+        if (log is null || snapshot is null)
+            return null;
+        bool isGuess = snapshots.Count == 0 && stamped is null && options.ConfigFile is null;
+        return new SurvivorFiles(snapshot, log, isGuess && !IsGiven(SnapshotOption));
 
         bool IsGiven(string option) => !options.Table.Find(option)!.IsDefault
             || arguments.Any(argument => argument.Split(' ')[0] == $"--{option}");

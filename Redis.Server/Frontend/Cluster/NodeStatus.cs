@@ -37,8 +37,10 @@ internal sealed class NodeStatus
     /// <summary>The current stage. Thread-safe.</summary>
     public NodeState State
     {
-        get => _isInstalling || _isDiverged ? NodeState.Loading
-            : _held is not null ? NodeState.Held : (NodeState)_state;
+        get =>
+            _isInstalling || _isDiverged ? NodeState.Loading
+            : _held is not null ? NodeState.Held
+            : (NodeState)_state;
         set => _state = (int)value;
     }
 

@@ -19,7 +19,8 @@ internal sealed class NodeClock(CommandContext context, IGroupView group)
         long milliseconds = Math.Max(group.Clock.Estimate, context.Now);
         long wall = (Platform.UtcNow - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
         long now = Math.Max(wall, Math.Max(milliseconds * 1000, context.State.ScriptClock.LatestAt(milliseconds) + 1));
-        if (context.Step.MicrosecondsOfLastRead is var read && read / 1000 <= milliseconds)
+        long read = context.Step.MicrosecondsOfLastRead;
+        if (read / 1000 <= milliseconds)
             now = Math.Max(now, read);
 
         return _latest = _latest - now is >= 0 and < MaxMicrosecondsAhead ? _latest + 1 : now;

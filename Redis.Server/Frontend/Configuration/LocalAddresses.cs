@@ -47,11 +47,14 @@ internal static class LocalAddresses
     {
         "*" => address.AddressFamily == AddressFamily.InterNetwork,
         "::*" => address.AddressFamily == AddressFamily.InterNetworkV6,
-        string host => IPAddress.TryParse(host, out IPAddress? bound)
-            && (bound.Equals(address)
-                || (bound.AddressFamily == address.AddressFamily
-                    && (bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any)))),
+        string host => IPAddress.TryParse(host, out IPAddress? bound) && Covers(bound, address),
     });
+
+    private static bool Covers(IPAddress bound, IPAddress address)
+    {
+        bool isWildcard = bound.Equals(IPAddress.Any) || bound.Equals(IPAddress.IPv6Any);
+        return bound.Equals(address) || (isWildcard && bound.AddressFamily == address.AddressFamily);
+    }
 
     private static NetworkInterface[] NetworkInterfaces()
     {

@@ -190,19 +190,33 @@ internal sealed class ServerOptions(OptionTable table)
     /// The credentials with which nodes authenticate to each other, or null if they do not authenticate. If neither a
     /// cluster user nor a cluster password is configured, the password is that of requirepass.
     /// </summary>
-    public (string User, string Password)? PeerCredentials =>
-        Raft.ClusterPassword.Length > 0 || Raft.ClusterUser != "default" ? (Raft.ClusterUser, Raft.ClusterPassword)
-        : Security.RequirePass.Length > 0 ? (Raft.ClusterUser, Security.RequirePass)
-        : null;
+    public (string User, string Password)? PeerCredentials
+    {
+        get
+        {
+            if (Raft.ClusterPassword.Length > 0 || Raft.ClusterUser != "default")
+                return (Raft.ClusterUser, Raft.ClusterPassword);
+            if (Security.RequirePass.Length > 0)
+                return (Raft.ClusterUser, Security.RequirePass);
+            return null;
+        }
+    }
 
     /// <summary>
     /// The credentials to try if a peer refuses <see cref="PeerCredentials"/>, or null. They let a rolling restart add
     /// or change raft.cluster-password. A node that has yet to join has none, so that its wrong password is noticed.
     /// </summary>
-    public (string User, string Password)? FallbackCredentials =>
-        Table.IsMember && Raft is { ClusterUser: "default", ClusterPassword.Length: > 0 }
-            && Security.RequirePass.Length > 0 && Security.RequirePass != Raft.ClusterPassword
-            ? (Raft.ClusterUser, Security.RequirePass) : null;
+    public (string User, string Password)? FallbackCredentials
+    {
+        get
+        {
+            if (!Table.IsMember || Raft is not { ClusterUser: "default", ClusterPassword.Length: > 0 })
+                return null;
+            if (Security.RequirePass.Length == 0 || Security.RequirePass == Raft.ClusterPassword)
+                return null;
+            return (Raft.ClusterUser, Security.RequirePass);
+        }
+    }
 
     /// <summary>
     /// The host:port at which other nodes reach this node. It is raft.addr if that is set. Otherwise it is the first
@@ -216,9 +230,17 @@ internal sealed class ServerOptions(OptionTable table)
     /// <summary>
     /// The port of <see cref="AdvertisedAddress"/>. Unlike the address, it is known without listing network interfaces.
     /// </summary>
-    public int AdvertisedPort => Raft.Address.Length > 0 ? HostPort.Parse(Raft.Address).Port
-        : Port == 0 || (PeersUseTls && Tls.Port > 0) ? Tls.Port
-        : Port;
+    public int AdvertisedPort
+    {
+        get
+        {
+            if (Raft.Address.Length > 0)
+                return HostPort.Parse(Raft.Address).Port;
+            if (Port == 0 || (PeersUseTls && Tls.Port > 0))
+                return Tls.Port;
+            return Port;
+        }
+    }
 
     /// <summary>The heap that this node announces to its group. A simulated node has its own.</summary>
     public NodeHeap Heap { get; set; } = NodeHeap.OfProcess;

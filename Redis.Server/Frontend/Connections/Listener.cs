@@ -148,9 +148,11 @@ internal sealed class Listener : IDisposable
 
         // If raft.addr is an IP address, the node must keep listening on it. If raft.addr is a host name or is not set,
         // a node that announces a non-loopback address must not switch to listening on loopback only.
-        bool isLost = fixedAddress.Length > 0 && IPAddress.TryParse(announced, out IPAddress? address)
-            ? LocalAddresses.IsListenedOn(address, before) && !LocalAddresses.IsListenedOn(address, after)
-            : !LocalAddresses.IsLoopback(announced) && !before.All(IsLocal) && after.All(IsLocal);
+        bool isLost;
+        if (fixedAddress.Length > 0 && IPAddress.TryParse(announced, out IPAddress? address))
+            isLost = LocalAddresses.IsListenedOn(address, before) && !LocalAddresses.IsListenedOn(address, after);
+        else
+            isLost = !LocalAddresses.IsLoopback(announced) && !before.All(IsLocal) && after.All(IsLocal);
         return isLost ? $"the other nodes reach this one at {announced}" : null;
     }
 

@@ -21,7 +21,9 @@ internal static partial class OpenFiles
             return SimulatedLimit;
 
         // RLIMIT_NOFILE of the kernel's headers. Windows has no such limit.
-        int resource = OperatingSystem.IsLinux() ? 7 : OperatingSystem.IsMacOS() ? 8 : -1;
+        int resource = OperatingSystem.IsLinux() ? 7
+            : OperatingSystem.IsMacOS() ? 8
+            : -1;
         if (resource < 0 || ReadLimit(resource, out ResourceLimit limit) != 0)
             return long.MaxValue;
 

@@ -56,9 +56,16 @@ internal sealed class Evictor
     private long LimitForConnections => _connections?.DataLimit ?? MemoryBudget.Unlimited;
 
     // The limit that a large write, or the leader's heap or connections, set below maxmemory, if any.
-    private long Target => _context.Budget.EvictsForWrites
-        && Math.Min(Math.Min(_capacity.Deferred.Target, _capacity.Heap.DataLimit), LimitForConnections) is var target
-        && target < _context.Budget.MaxMemory ? target : MemoryBudget.Unlimited;
+    private long Target
+    {
+        get
+        {
+            if (!_context.Budget.EvictsForWrites)
+                return MemoryBudget.Unlimited;
+            long target = Math.Min(Math.Min(_capacity.Deferred.Target, _capacity.Heap.DataLimit), LimitForConnections);
+            return target < _context.Budget.MaxMemory ? target : MemoryBudget.Unlimited;
+        }
+    }
 
     private bool IsDue => _context.Budget.IsEvictionDue || _context.Budget.UsedBytes > Target;
 

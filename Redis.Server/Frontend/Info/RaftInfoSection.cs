@@ -168,12 +168,15 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         (string address, int port) = HostPort.Parse(member.Address);
         PeerLink? link = group.LinkTo(member.Id);
         string state = link is { IsConnected: true } ? "connected" : "disconnected";
-        Field(text, $"node{number}", string.Create(CultureInfo.InvariantCulture,
-            $"id={member.Id},state={state},voting={(member.IsVoter ? "yes" : "no")},addr={address},port={port}," +
-            $"last_conn_secs={link?.SecondsInState ?? -1},conn_errors={link?.ConnectionsFailed ?? 0},conn_oks={link?.ConnectionsMade ?? 0},"
-            + $"version={link?.Version ?? 0}")
-            + (clocks.OffsetOf(member.Id) is not 0 and long clockOffset
-                ? string.Create(CultureInfo.InvariantCulture, $",clock_ahead_ms={clockOffset}") : ""));
+        string voting = member.IsVoter ? "yes" : "no";
+        string fields = string.Create(CultureInfo.InvariantCulture,
+            $"id={member.Id},state={state},voting={voting},addr={address},port={port},"
+            + $"last_conn_secs={link?.SecondsInState ?? -1},conn_errors={link?.ConnectionsFailed ?? 0},"
+            + $"conn_oks={link?.ConnectionsMade ?? 0},version={link?.Version ?? 0}");
+        long clockOffset = clocks.OffsetOf(member.Id);
+        if (clockOffset != 0)
+            fields += string.Create(CultureInfo.InvariantCulture, $",clock_ahead_ms={clockOffset}");
+        Field(text, $"node{number}", fields);
     }
 
     private void WriteSnapshot(StringBuilder text, DiskScrubber scrubber)

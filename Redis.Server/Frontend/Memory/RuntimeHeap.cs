@@ -13,8 +13,14 @@ internal sealed class RuntimeHeap : IManagedHeap
 
     public long UsedBytes => GC.GetTotalMemory(forceFullCollection: false);
 
-    public long ReclaimableBytes => GC.GetGCMemoryInfo(GCKind.Any) is var last
-        ? last.TotalCommittedBytes - last.HeapSizeBytes + last.FragmentedBytes : 0;
+    public long ReclaimableBytes
+    {
+        get
+        {
+            GCMemoryInfo last = GC.GetGCMemoryInfo(GCKind.Any);
+            return last.TotalCommittedBytes - last.HeapSizeBytes + last.FragmentedBytes;
+        }
+    }
 
     public void StartBackgroundCollection() => GC.Collect(GC.MaxGeneration, GCCollectionMode.Forced, blocking: false);
 

@@ -125,7 +125,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 node.Clients.Order.Leave(client.Place);
                 client.WaitsFor = WaitReason.Output;
                 await ReceiveUntilAsync(client.Output.WaitUntilEmptyAsync()).ConfigureAwait(false);
-                (client.WaitsFor, needsInput) = (WaitReason.None, false);
+                client.WaitsFor = WaitReason.None;
+                needsInput = false;
             }
 
             // All clients resume together, so each checks again: those before it may have used up the capacity.

@@ -154,11 +154,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         // Unknown, malformed and unauthenticated requests are refused at once. Commands that the network thread answers
         // itself (InlineReply) never wait. A peer's handshake never waits either, because electing a leader may need
         // that connection.
-        if (command is null || !command.Accepts(args.Count) || command == PeerHandshake.Row
-            || node.Handlers.Find(command)?.InlineReply is not null || NeedsAuth(command))
-        {
+        if (command is null || !command.Accepts(args.Count))
             return false;
-        }
+        if (command == PeerHandshake.Row || node.Handlers.Find(command)?.InlineReply is not null || NeedsAuth(command))
+            return false;
 
         if (command is LocalCommand { IgnoresPauseIf: { } ignoresPause } && ignoresPause(args))
             return false;

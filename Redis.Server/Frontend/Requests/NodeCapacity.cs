@@ -194,11 +194,14 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     private static bool MayAddData(Command command) => command.Has(CommandFlags.DenyOom) || command is ScriptCommand;
 
     /// <summary>Judges an entry by its length and its first request (see <see cref="JudgesAlike"/>).</summary>
-    private ProposalRefusal Check(ReadOnlySpan<byte> payload, int length) =>
-        !FitsOnDisk(payload, length) ? ProposalRefusal.DiskIsFull
-        : (RefusesBeforeLog && NeedsMemory(payload)) || !context.Budget.CanReplicate(length)
-            ? ProposalRefusal.OutOfMemory
-        : ProposalRefusal.None;
+    private ProposalRefusal Check(ReadOnlySpan<byte> payload, int length)
+    {
+        if (!FitsOnDisk(payload, length))
+            return ProposalRefusal.DiskIsFull;
+        if ((RefusesBeforeLog && NeedsMemory(payload)) || !context.Budget.CanReplicate(length))
+            return ProposalRefusal.OutOfMemory;
+        return ProposalRefusal.None;
+    }
 
     /// <summary>
     /// When the disk is nearly full, the remaining space is reserved for writes that add no data, such as DEL.

@@ -197,7 +197,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Ends a write whose entry is in the snapshot that has just been loaded. Apply thread only.</summary>
     public void EndMissedWrite(MissedWrite write)
     {
-        (RequestQueue queue, ClientRequest request) = (write.Queue, write.Queue[write.Number]);
+        RequestQueue queue = write.Queue;
+        ClientRequest request = write.Queue[write.Number];
         byte[] reply = request.ReplyHoldsRemovedData ? _pops.Find(write) : [];
         request.GiveUp(OutageEvent.Snapshot);
         Add(Work.FailWrite(queue, write.Number, reply));

@@ -20,13 +20,20 @@ internal sealed record CertificateExpiry(
 
     public TimeSpan Left => ExpiresAt - Platform.UtcNow.UtcDateTime;
 
-    public string Warning => $"{Option}: the certificate '{Subject}' " + (Left > TimeSpan.Zero
-        ? $"expires on {CertificateCheck.FormatTime(ExpiresAt)}, in {Left.Days} days. Then other"
-        : $"expired on {CertificateCheck.FormatTime(ExpiresAt)}. Other")
-        + $" nodes and clients refuse this node: renew it in {Path}, " + (Option != Chain
-            ? $"and load it with CONFIG SET {Option} {Quote(OptionValue!)}"
-            : Refusal is null ? "from where it loads by itself with its key"
-            : $"whose new content is not loaded: {Refusal}");
+    public string Warning
+    {
+        get
+        {
+            string expiry = Left > TimeSpan.Zero
+                ? $"expires on {CertificateCheck.FormatTime(ExpiresAt)}, in {Left.Days} days. Then other"
+                : $"expired on {CertificateCheck.FormatTime(ExpiresAt)}. Other";
+            string loading = Option != Chain ? $"and load it with CONFIG SET {Option} {Quote(OptionValue!)}"
+                : Refusal is null ? "from where it loads by itself with its key"
+                : $"whose new content is not loaded: {Refusal}";
+            return $"{Option}: the certificate '{Subject}' {expiry} nodes and clients refuse this node: "
+                + $"renew it in {Path}, {loading}";
+        }
+    }
 
     private string? OptionValue => Option == "tls-ca-cert-dir" ? System.IO.Path.GetDirectoryName(Path) : Path;
 

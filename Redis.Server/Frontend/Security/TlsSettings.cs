@@ -62,13 +62,25 @@ internal sealed class TlsSettings
     public IReadOnlyList<string> SkippedFiles => _authorities.SkippedFiles;
 
     /// <summary>Why nodes with the same options refuse the certificate with which this one connects; or null.</summary>
-    public string? PeerFault => _peersUseTls && _authClients != TlsClientAuthentication.No
-        && _clientIdentity.Current.TargetCertificate.Extensions.OfType<X509EnhancedKeyUsageExtension>()
-            .Any(usages => !usages.EnhancedKeyUsages.Cast<Oid>().Any(one => one.Value == ClientUsage.Value))
-        ? $"the certificate of {(_clientIdentity == _identity ? "tls-cert-file" : "tls-client-cert-file")} lacks the "
-            + "extended key usage clientAuth, so other nodes refuse its connections. Give tls-client-cert-file a "
-            + "certificate that has it, or set tls-auth-clients to no and let passwords protect the nodes"
-        : null;
+    public string? PeerFault
+    {
+        get
+        {
+            if (!_peersUseTls || _authClients == TlsClientAuthentication.No)
+                return null;
+
+            bool lacksUsage = _clientIdentity.Current.TargetCertificate.Extensions
+                .OfType<X509EnhancedKeyUsageExtension>()
+                .Any(usages => !usages.EnhancedKeyUsages.Cast<Oid>().Any(one => one.Value == ClientUsage.Value));
+            if (!lacksUsage)
+                return null;
+
+            string option = _clientIdentity == _identity ? "tls-cert-file" : "tls-client-cert-file";
+            return $"the certificate of {option} lacks the "
+                + "extended key usage clientAuth, so other nodes refuse its connections. Give tls-client-cert-file a "
+                + "certificate that has it, or set tls-auth-clients to no and let passwords protect the nodes";
+        }
+    }
 
     /// <param name="options">The options.</param>
     /// <param name="previous">Settings whose certificates stay in use if they come from the same files.</param>
@@ -153,11 +165,13 @@ internal sealed class TlsSettings
     }
 
     /// <summary>Why the servers that this node connects to would refuse a pair.</summary>
-    private string? FindClientFault(SslStreamCertificateContext pair) =>
-        (_peersUseTls && _authClients != TlsClientAuthentication.No)
-        || (_isUsedByModule && IsIssuedByAuthority(_clientIdentity.Current, ClientUsage))
-            ? Rehearse(Server(_identity.Current, TlsClientAuthentication.Yes), Client("", pair, verifies: false))
-            : null;
+    private string? FindClientFault(SslStreamCertificateContext pair)
+    {
+        bool peersNeedIt = _peersUseTls && _authClients != TlsClientAuthentication.No;
+        if (peersNeedIt || (_isUsedByModule && IsIssuedByAuthority(_clientIdentity.Current, ClientUsage)))
+            return Rehearse(Server(_identity.Current, TlsClientAuthentication.Yes), Client("", pair, verifies: false));
+        return null;
+    }
 
     private static string? Rehearse(SslServerAuthenticationOptions server, SslClientAuthenticationOptions client) =>
         TlsRehearsal.FindFault(server, client) is { } fault

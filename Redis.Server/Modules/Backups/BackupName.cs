@@ -34,9 +34,13 @@ internal static class BackupName
     public static bool IsBackup(string name) =>
         name.StartsWith(Prefix, StringComparison.Ordinal) && name.EndsWith(Extension, StringComparison.Ordinal);
 
-    public static bool IsUnfinished(string name) =>
-        name.EndsWith(Unfinished, StringComparison.Ordinal) && name[..^Unfinished.Length] is var target
-        && (IsBackup(target) || ArchiveName.Parse(target) is not null);
+    public static bool IsUnfinished(string name)
+    {
+        if (!name.EndsWith(Unfinished, StringComparison.Ordinal))
+            return false;
+        string target = name[..^Unfinished.Length];
+        return IsBackup(target) || ArchiveName.Parse(target) is not null;
+    }
 
     /// <summary>The time in a backup's name, in Unix milliseconds, or null if the name has none.</summary>
     public static long? TimeOf(string name) => IsBackup(name) && DateTimeOffset.TryParseExact(

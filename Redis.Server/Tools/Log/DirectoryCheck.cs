@@ -45,10 +45,15 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         if (names.FirstOrDefault(name => name is DefaultSnapshot or EmbeddedSnapshot) is { } usual)
             return usual;
 
-        string[] found = [.. names.Where(name => name.EndsWith(".rdb", StringComparison.Ordinal)
-            || (!name.Contains(".rdb", StringComparison.Ordinal) && !name.EndsWith(".tmp", StringComparison.Ordinal)
-                && new FileInfo(Path.Combine(directory, name)).Length > 0
-                    && IsRdbFile(Path.Combine(directory, name))))];
+        string[] found = [.. names.Where(name =>
+        {
+            if (name.EndsWith(".rdb", StringComparison.Ordinal))
+                return true;
+            if (name.Contains(".rdb", StringComparison.Ordinal) || name.EndsWith(".tmp", StringComparison.Ordinal))
+                return false;
+            string path = Path.Combine(directory, name);
+            return new FileInfo(path).Length > 0 && IsRdbFile(path);
+        })];
         return found.Length > 1
             ? throw new StorageException($"Several files could be the snapshot. Name one with --dbfilename: {string.Join(", ", found.Order(StringComparer.Ordinal))}.")
             : found.FirstOrDefault(DefaultSnapshot);
@@ -179,9 +184,10 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
             throw new SnapshotDamagedException(path, exception);
         }
 
-        return fields is not null && (_identity is null || fields.ClusterId == _identity.ClusterId) ? fields.Last
-            : throw new ForeignFileException(path, fields is null ? "a redis-server" : $"cluster '{fields.ClusterId}'",
-                $"a node of cluster '{_identity?.ClusterId}'");
+        if (fields is not null && (_identity is null || fields.ClusterId == _identity.ClusterId))
+            return fields.Last;
+        string owner = fields is null ? "a redis-server" : $"cluster '{fields.ClusterId}'";
+        throw new ForeignFileException(path, owner, $"a node of cluster '{_identity?.ClusterId}'");
     }
 
     private sealed class DiscardingKeyLoader : IKeyLoader

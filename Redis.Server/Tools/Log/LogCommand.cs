@@ -25,9 +25,12 @@ internal static class LogCommand
     {
         Lazy<string?> command = syntax.Text("--command", "name", "Only entries with this command.");
         Lazy<string?> text = syntax.Text("--grep", "text", "Only commands that contain this text, ignoring case.");
-        return new(() => command.Value is "" || text.Value is ""
-            ? throw syntax.Invalid("the text to search for is empty")
-            : new EntryText(command.Value ?? "", ByteText.Encode(text.Value ?? "")));
+        return new(() =>
+        {
+            if (command.Value is "" || text.Value is "")
+                throw syntax.Invalid("the text to search for is empty");
+            return new EntryText(command.Value ?? "", ByteText.Encode(text.Value ?? ""));
+        });
     }
 
     private static void DefineVerify(SubcommandSyntax syntax)

@@ -40,13 +40,25 @@ internal sealed class ChangeStreamSection(OptionTable table)
         if (table.Find(name) != _key || key.Length == 0 || key == _key.Value)
             return null;
 
-        string? reason = context.State.Slots is not null ? NeedsOneGroup
-            : table.IsMember && context.Version < GroupVersion.ChangeStream
-                ? "the group must first be upgraded to version 9, which needs release 0.8.0 or later on all nodes, "
-                    + "and no lower raft.max-group-version"
-            : context.Databases[0].Peek(ByteText.Encode(key)).Type is not (RedisType.None or RedisType.Stream)
-                ? "that key of database 0 holds a value that is not a stream"
-            : null;
+        string? reason;
+        if (context.State.Slots is not null)
+        {
+            reason = NeedsOneGroup;
+        }
+        else if (table.IsMember && context.Version < GroupVersion.ChangeStream)
+        {
+            reason = "the group must first be upgraded to version 9, which needs release 0.8.0 or later on all nodes, "
+                + "and no lower raft.max-group-version";
+        }
+        else if (context.Databases[0].Peek(ByteText.Encode(key)).Type is not (RedisType.None or RedisType.Stream))
+        {
+            reason = "that key of database 0 holds a value that is not a stream";
+        }
+        else
+        {
+            reason = null;
+        }
+
         return reason is null ? null : OptionTable.Failed(name, reason);
     }
 

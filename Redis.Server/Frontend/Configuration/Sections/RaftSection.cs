@@ -317,13 +317,16 @@ internal sealed class RaftSection(OptionTable table)
     private static IntegerOption Milliseconds(string name, long initial, string summary) =>
         new(name, initial, 1, int.MaxValue, "ms", OptionFlags.None, summary);
 
-    private static string? CheckBootstrap(IReadOnlyList<string> addresses) =>
-        addresses is [var only] && BootstrapDnsName.Parse(only) is not null ? null
-        : addresses.FirstOrDefault(address => HostPort.Validate(address) is not null) is { } wrong
-            ? $"'{wrong}' is not an address of the form host:port"
-        : addresses.Distinct(StringComparer.OrdinalIgnoreCase).Count() < addresses.Count
-            ? "an address stands there twice"
-        : null;
+    private static string? CheckBootstrap(IReadOnlyList<string> addresses)
+    {
+        if (addresses is [var only] && BootstrapDnsName.Parse(only) is not null)
+            return null;
+        if (addresses.FirstOrDefault(address => HostPort.Validate(address) is not null) is { } wrong)
+            return $"'{wrong}' is not an address of the form host:port";
+        if (addresses.Distinct(StringComparer.OrdinalIgnoreCase).Count() < addresses.Count)
+            return "an address stands there twice";
+        return null;
+    }
 
     private static string? CheckClusterName(string name) =>
         name.Length <= 64 && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')

@@ -77,8 +77,14 @@ internal sealed class GroupReplay(
         }
 
         // If the target is an index, the state lasted until just before the next entry, if there is one.
-        long time = !target.IsIndex && !target.IsLatest ? target.MaxTime
-            : hasMore ? entries.Current.Time - 1 : last.Time;
+        long time;
+        if (!target.IsIndex && !target.IsLatest)
+            time = target.MaxTime;
+        else if (hasMore)
+            time = entries.Current.Time - 1;
+        else
+            time = last.Time;
+
         if (hasMore)
             AppendScriptAnswers(node, entries, last);
         else if (!IsComplete(last.Index, last.Time, history.FindEnd(group, last.Index)))
@@ -169,10 +175,18 @@ internal sealed class GroupReplay(
     /// before a target time, because an idle group appends nothing. A log that ends early in this way counts as
     /// complete only if no other file has later entries. The same holds for any log if the target is the latest moment.
     /// </summary>
-    private bool IsComplete(long index, long time, LogRange? end) => target.IsLatest
-        ? !history.HasEntriesAfter(group, index, time)
-        : target.IsReachedBy(index, time) || (!target.IsIndex && end is { IsNodeLog: true } && end.Last == index
-            && !history.Ranges.Any(range => range.Group == group && range.Last > index));
+    private bool IsComplete(long index, long time, LogRange? end)
+    {
+        if (target.IsLatest)
+            return !history.HasEntriesAfter(group, index, time);
+        if (target.IsReachedBy(index, time))
+            return true;
+
+        bool endsNodeLog = end is { IsNodeLog: true } && end.Last == index;
+        if (target.IsIndex || !endsNodeLog)
+            return false;
+        return !history.Ranges.Any(range => range.Group == group && range.Last > index);
+    }
 
     private IOException Unreachable(long index, long time, List<string> problems)
     {

@@ -59,9 +59,10 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             // Check the manifest first, which is cheap to read. Its start time is compared with a minute's tolerance.
             // The exact log position comes last, because reading it may mean downloading the data of all groups that
             // precede this group in the backup.
-            if (backup.Summary?.Contents is { } contents && backup.Contains(group)
-                && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime
-                && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))
+            bool mayPrecedeTarget = backup.Summary?.Contents is { } contents
+                && backup.Contains(group)
+                && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime;
+            if (mayPrecedeTarget && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))
             {
                 yield return new ReplayBase(name, last.Index, last.Time, output => Extract(name, group, output));
             }

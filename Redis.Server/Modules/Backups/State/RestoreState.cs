@@ -98,9 +98,16 @@ internal sealed class RestoreState(CommandContext context)
     /// <summary>
     /// Waits until the file is loaded. Returns an error reply, or null if <see cref="End"/> can follow.
     /// </summary>
-    public string? Complete(long id) => Find(id) is not { } copy ? NotInProgress
-        : !copy.TryFinish() ? "OOM this node has no memory for the backup. Cancel the restore with RAFT.RESTORE ABORT"
-        : copy.Complete() is { } refusal ? $"ERR {refusal}" : null;
+    public string? Complete(long id)
+    {
+        if (Find(id) is not { } copy)
+            return NotInProgress;
+        if (!copy.TryFinish())
+            return "OOM this node has no memory for the backup. Cancel the restore with RAFT.RESTORE ABORT";
+        if (copy.Complete() is { } refusal)
+            return $"ERR {refusal}";
+        return null;
+    }
 
     /// <summary>Switches to the restored keys, users, functions and scripts. Returns an error reply, or null.</summary>
     public string? End(long id)

@@ -86,7 +86,9 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     public void Inspect(CommandArgs args, bool addsData)
     {
         _addsData |= addsData;
-        int unitsPerByte = args.Is(0, "setrange"u8) ? 1 : args.Is(0, "setbit"u8) ? 8 : 0;
+        int unitsPerByte = args.Is(0, "setrange"u8) ? 1
+            : args.Is(0, "setbit"u8) ? 8
+            : 0;
         if (unitsPerByte == 0 || !Numbers.TryParseInteger(args[2], out long offset))
             return;
 
@@ -109,9 +111,13 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     /// <param name="proposer">Has proposed the earlier commands.</param>
     public async ValueTask<string?> AdmitAsync(int length, bool isPartial, SourceProposer proposer)
     {
-        (long padding, bool addsData) = (_padding, _addsData);
+        long padding = _padding;
+        bool addsData = _addsData;
         if (!isPartial)
-            (_padding, _addsData) = (0, false);
+        {
+            _padding = 0;
+            _addsData = false;
+        }
 
         if (!addsData)
             return null;

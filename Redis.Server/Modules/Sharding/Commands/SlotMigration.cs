@@ -48,7 +48,9 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
             (List<KeyBatch> batches, string? failure) = await FindAsync(ranges).ConfigureAwait(false);
             int count = batches.Sum(batch => batch.Keys.Count);
             failure ??= await sharding.Migration.RunAsync(batches, login: null).ConfigureAwait(false);
-            if (failure is null && count == 0 && sharding.State.Table is { } table
+            bool hasMovedAllKeys = failure is null && count == 0;
+            if (hasMovedAllKeys
+                && sharding.State.Table is { } table
                 && NextMigratingSlots(table, ranges) is [var first, ..] slots
                 && table.Owner(first.First, SlotRole.Importing) is { } target)
             {

@@ -147,8 +147,10 @@ internal sealed class MetadataService : IDisposable
     {
         // Other groups redirect clients to the first node of this list.
         List<ShardNode> nodes = _node.Group.Members.Nodes;
-        if (_node.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0
-            && table.Find(table.Own.Id) is { } own && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
+        bool publishesNodes = _node.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0;
+        if (publishesNodes
+            && table.Find(table.Own.Id) is { } own
+            && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
         {
             return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
         }
@@ -365,8 +367,11 @@ internal sealed class MetadataService : IDisposable
     {
         public Completion<string?> Result { get; } = new();
 
-        public bool TryComplete() =>
-            DescribePending() is var pending && (pending is null || Platform.TickCount >= Deadline)
-                && Result.TrySetResult(pending);
+        public bool TryComplete()
+        {
+            string? pending = DescribePending();
+            bool isOver = pending is null || Platform.TickCount >= Deadline;
+            return isOver && Result.TrySetResult(pending);
+        }
     }
 }

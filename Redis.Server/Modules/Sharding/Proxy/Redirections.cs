@@ -20,12 +20,12 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     public bool TryFollow(RequestQueue queue, ReadOnlySpan<byte> reply, ReadOnlyMemory<byte> payload)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (queue.Client.IsProxied || queue.Lifecycle is not { SendsReplies: true, MayPropose: true }
-            || Refusal.Parse(reply) is not { } refusal || !refusal.Has(RefusalTraits.Retryable)
-            || queue.Head is not { } head)
-        {
+        if (queue.Client.IsProxied || queue.Lifecycle is not { SendsReplies: true, MayPropose: true })
             return false;
-        }
+        if (Refusal.Parse(reply) is not { } refusal || !refusal.Has(RefusalTraits.Retryable))
+            return false;
+        if (queue.Head is not { } head)
+            return false;
 
         RoutingState routing = queue.Routing;
         RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;

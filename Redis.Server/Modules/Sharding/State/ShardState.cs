@@ -78,7 +78,9 @@ internal sealed class ShardState : ISnapshotPart
 
     /// <summary>The error reply while this group must not migrate keys; otherwise null.</summary>
     public string? MigrationRefusal =>
-        IsRestored ? RestoredError : Fence == Fence.MigratingSlots ? UnfinishedMoveError : null;
+        IsRestored ? RestoredError
+        : Fence == Fence.MigratingSlots ? UnfinishedMoveError
+        : null;
 
     /// <summary>Counts the changes of the table and the metadata that originated in this group.</summary>
     public long Changes { get; private set; }
@@ -212,7 +214,9 @@ internal sealed class ShardState : ISnapshotPart
         _imports.Clear();
         ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
         {
-            (long revision, string ownId, List<ShardGroup> groups) = (reader.Number(), reader.Text(), reader.Groups());
+            long revision = reader.Number();
+            string ownId = reader.Text();
+            List<ShardGroup> groups = reader.Groups();
             Moving.Read(ref reader);
             _imports.Read(ref reader);
             // The older format ends here, without slot versions and fence.
@@ -263,11 +267,9 @@ internal sealed class ShardState : ISnapshotPart
             next = given;
 
         // REPLACEIF is refused in a restored group, and may not give a joining group stable slots.
-        if (SupportsFences && !isForced
-            && (IsRestored || (Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable))))
-        {
+        bool joinsWithSlots = Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable);
+        if (SupportsFences && !isForced && (IsRestored || joinsWithSlots))
             return IsRestored ? RestoredError : JoiningError;
-        }
 
         error = SetTable(next);
         // If an operator forces this group to serve slots before it has caught up, record that the group may lack
@@ -297,7 +299,8 @@ internal sealed class ShardState : ISnapshotPart
 
     private string MergeTable(ShardTable known, ShardTable received)
     {
-        Fence = SupportsFences ? Fence : Fence.None;
+        if (!SupportsFences)
+            Fence = Fence.None;
         ShardTable next = TableMerge.Merge(known, received, resetsNodes: SupportsFences);
         return next == known ? "" : SetTable(next, isRemote: true);
     }
@@ -373,11 +376,10 @@ internal sealed class ShardState : ISnapshotPart
             Messages.Clear();
 
         // Clear a fence once the migration that caused it is over.
-        if ((Fence == Fence.Joining && (!HasOthers || next.Own.Ranges.Count == 0))
-            || (Fence == Fence.MigratingSlots && !IsMigrating))
-        {
+        bool endsJoin = Fence == Fence.Joining && (!HasOthers || next.Own.Ranges.Count == 0);
+        bool endsMigration = Fence == Fence.MigratingSlots && !IsMigrating;
+        if (endsJoin || endsMigration)
             Fence = Fence.None;
-        }
 
         if (!isRemote)
             OnLocalChange();
