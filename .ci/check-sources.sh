@@ -17,6 +17,14 @@ forbid "Only the host may name Consensus or RaftServer" \
 forbid "Tests start programs through ExternalProcess" \
     "$(search -n '\bProcess\.Start\(' Raft.Core.Tests Redis.Server.Tests)"
 
+forbid "Tests are named Subject_ExpectedResult" \
+    "$(search -n '^ +public [^=(]* [A-Z]\w*_[a-z]\w*\(' Raft.Core.Tests Redis.Server.Tests)"
+
+# The code whose behaviour is a stored format is frozen, and so is the code that handles outages.
+frozen='/Typed/(Image|Json)/|/Legacy/|/(ScriptEngine|LuaMachine|OutageTimer|Requests/(ClientRequest|RequestQueue))\.cs:'
+forbid "Three or more assignments in one statement" \
+    "$(search -n '^ *\([^(),]+(,[^(),]+){2,}\) = \(' Raft.Core Raft.Storage Redis.Server | grep -Ev "$frozen")"
+
 for project in Raft.Core Raft.Storage Redis.Server; do
     forbid "Unfinished work" \
         "$(search -n '\b(TODO|FIXME|HACK|XXX)\b|NotImplementedException|#pragma warning disable' "$project")"
