@@ -399,7 +399,10 @@ internal abstract class HashTable<TItem>
                 ref Entry entry = ref At(link - 1);
                 ref int bucket = ref _newBuckets[entry.Hash & (uint)(_newBuckets.Length - 1)];
                 // Push the entry onto its new chain, and continue with the rest of the old chain.
-                (link, entry.Next, bucket) = (entry.Next, bucket, link);
+                int next = entry.Next;
+                entry.Next = bucket;
+                bucket = link;
+                link = next;
             }
 
             _buckets[_migratedBuckets++] = 0;

@@ -43,7 +43,12 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         Member? preferred = address.Length == 0 ? null
             : status.Configuration.Members.Where(member => HostPort.AreSame(member.Address, address)).MaxBy(m => m.Id);
         if (_preferredId != (preferred?.Id ?? 0))
-            (_preferredId, _doublings, _healthySince, _leadingSince) = (preferred?.Id ?? 0, 0, null, null);
+        {
+            _preferredId = preferred?.Id ?? 0;
+            _doublings = 0;
+            _healthySince = null;
+            _leadingSince = null;
+        }
 
         if (preferred is null)
             return;
@@ -133,6 +138,7 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
 
         // Assume that the transfer succeeds. If the next check finds another leader, the preferred node is treated as
         // having lost its leadership.
-        (_healthySince, _leadingSince) = (null, now);
+        _healthySince = null;
+        _leadingSince = now;
     }
 }
