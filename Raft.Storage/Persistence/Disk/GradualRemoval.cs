@@ -30,8 +30,11 @@ internal sealed class GradualRemoval
         try
         {
             // The target of a symbolic link is not ours to truncate.
-            return OperatingSystem.IsLinux() && new FileInfo(path) is { LinkTarget: null, Length: > Step }
-                && LibC.Link(path, linkPath) == 0 ? new GradualRemoval(linkPath) : null;
+            if (!OperatingSystem.IsLinux() || new FileInfo(path) is not { LinkTarget: null, Length: > Step })
+                return null;
+
+            bool isLinked = LibC.Link(path, linkPath) == 0;
+            return isLinked ? new GradualRemoval(linkPath) : null;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

@@ -58,10 +58,7 @@ internal sealed class LateEchoes
     /// <param name="roundTrip">How long the answer took, or has been awaited; null if the peer is down.</param>
     public void Add(bool isLate, TimeSpan sentAt, TimeSpan? roundTrip)
     {
-        bool isSpike = roundTrip - _lastRoundTrip > Thresholds.MinLatencySpike;
-        LatencySpikes += (isSpike ? 1 : 0) - (LatencySpikes / AverageLength);
-        _lastRoundTrip = roundTrip;
-
+        UpdateSpikes(roundTrip);
         UpdateStreak(isLate, sentAt);
 
         uint lateBit = isLate ? 1u : 0u;
@@ -74,10 +71,20 @@ internal sealed class LateEchoes
     /// <summary>Called when the echoes stop. The fault may be over by the time that they resume.</summary>
     public void OnIdle()
     {
+        // Old answers alone must not raise the warning again. Fewer are kept, so that they add up under light use.
         if (IsFrequent)
             _window = UInt128.Zero;
 
         EndStreak();
+    }
+
+    private void UpdateSpikes(TimeSpan? roundTrip)
+    {
+        TimeSpan? increase = roundTrip - _lastRoundTrip; // null, and so no spike, if either is unknown
+        int newSpikes = increase > Thresholds.MinLatencySpike ? 1 : 0;
+        double decay = LatencySpikes / AverageLength;
+        LatencySpikes += newSpikes - decay;
+        _lastRoundTrip = roundTrip;
     }
 
     private void UpdateStreak(bool isLate, TimeSpan sentAt)

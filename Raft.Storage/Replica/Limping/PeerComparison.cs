@@ -58,6 +58,7 @@ internal sealed class PeerComparison(EchoPeers peers)
     {
         while (HasEchoesInFlight)
         {
+            // In a full ring the oldest echo cannot wait for its replies, because the next one needs its slot.
             int oldest = SlotOf(_judgedCount);
             if (HasFreeSlot && AwaitsReplies(oldest, now))
                 break;
@@ -117,6 +118,8 @@ internal sealed class PeerComparison(EchoPeers peers)
                 continue;
             }
 
+            // An answer that seems late may only have queued behind the peer's other data. It is then judged again
+            // with an allowance for that backlog, which padded replies keep up to date.
             long backlogBytes = peer.BytesDuring(slot);
             bool seemsLate = IsLate(peer, slot, backlogBytes: 0, now);
             if (seemsLate && backlogBytes >= MinBacklogBytes)

@@ -32,11 +32,11 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
     private (int Leader, TimeSpan At)? _lastSuspicion;
     private Probation? _probation;
 
-    // During a cooldown, the latest period in which the leader was slow; otherwise null.
-    private (TimeSpan From, TimeSpan To)? _slowPeriod;
+    // Null while slow leaders are replaced.
+    private Cooldown? _cooldown;
 
     /// <summary>Whether a leader that is slow for this cause stays.</summary>
-    public bool IsActive => _slowPeriod is not null;
+    public bool IsActive => _cooldown is not null;
 
     /// <summary>Advances with the latest verdict, and the latest known leader.</summary>
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
@@ -48,19 +48,31 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
             _lastSuspicion = (leader, now);
 
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
-        if (_slowPeriod is { } period && isLeaderSlow)
-        {
-            bool wasInterrupted = now - period.To > MaxGap;
-            _slowPeriod = (From: wasInterrupted ? now : period.From, To: now);
-        }
-        else if (_probation is { } probation && leader != probation.FormerLeader)
-        {
-            // If the former leader stays slow, the fault is its own, unless its clients have yet to move.
-            if (now - probation.BeganAt >= DrainTime && verdict.Slow.Contains(probation.FormerLeader))
-                _probation = probation with { EndsAt = now + LoadMoveTime };
-            else if (isLeaderSlow)
-                BeginCooldown(leader, now);
-        }
+        if (isLeaderSlow && _cooldown is { } cooldown)
+            ExtendCooldown(cooldown, now);
+        else
+            JudgeProbation(verdict, leader, isLeaderSlow, now);
+    }
+
+    private void ExtendCooldown(Cooldown cooldown, TimeSpan now)
+    {
+        bool wasInterrupted = now - cooldown.LastSlowAt > MaxGap;
+        TimeSpan slowSince = wasInterrupted ? now : cooldown.SlowSince;
+        _cooldown = new Cooldown(slowSince, LastSlowAt: now);
+    }
+
+    private void JudgeProbation(LimpVerdict verdict, int leader, bool isLeaderSlow, TimeSpan now)
+    {
+        if (_probation is not { } probation || leader == probation.FormerLeader)
+            return;
+
+        // If the former leader stays slow, either the fault is its own, or its clients have yet to move. So a slow
+        // successor counts only shortly after the former leader has recovered.
+        bool hasDrained = now - probation.BeganAt >= DrainTime;
+        if (hasDrained && verdict.Slow.Contains(probation.FormerLeader))
+            _probation = probation with { EndsAt = now + LoadMoveTime };
+        else if (isLeaderSlow)
+            BeginCooldown(leader, now);
     }
 
     private void BeginProbationIfReplaced(int leader, TimeSpan now)
@@ -75,7 +87,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
     private void BeginCooldown(int leader, TimeSpan now)
     {
-        _slowPeriod = (From: now, To: now);
+        _cooldown = new Cooldown(SlowSince: now, LastSlowAt: now);
         logger.LogWarning(
             "The change of leader has not helped, because node {NodeId} is slow too. For at least an hour, no leader "
             + "is replaced for a slow {Cause}", leader, cause.ToString().ToLowerInvariant());
@@ -86,15 +98,18 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         if (_probation is { } probation && now >= probation.EndsAt)
             _probation = null;
 
-        if (_slowPeriod is not { } period)
+        if (_cooldown is not { } cooldown)
             return;
 
         // An hourly job keeps the cooldown going, but a fault that never ends is worth another try.
-        bool wasFastThroughout = now - period.To >= CooldownTime;
-        bool wasSlowThroughout = period.To - period.From >= CooldownTime;
+        bool wasFastThroughout = now - cooldown.LastSlowAt >= CooldownTime;
+        bool wasSlowThroughout = cooldown.LastSlowAt - cooldown.SlowSince >= CooldownTime;
         if (wasFastThroughout || wasSlowThroughout)
-            _slowPeriod = null;
+            _cooldown = null;
     }
+
+    /// <summary>A running cooldown, with the latest unbroken period in which the leader was slow.</summary>
+    private readonly record struct Cooldown(TimeSpan SlowSince, TimeSpan LastSlowAt);
 
     private readonly record struct Probation(int FormerLeader, TimeSpan BeganAt, TimeSpan EndsAt);
 }

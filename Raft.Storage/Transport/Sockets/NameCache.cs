@@ -46,8 +46,14 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
         while (!lookup.IsCompleted)
         {
             TimeSpan age = time.GetElapsedTime(startedAt);
-            if (age >= StaleAfter && (name.Addresses ?? (age >= HintAfter ? name.Hint : null)) is { } known)
-                return known;
+            if (age >= StaleAfter)
+            {
+                if (name.Addresses is { } stale)
+                    return stale;
+
+                if (age >= HintAfter && name.Hint is { } hint)
+                    return hint;
+            }
 
             if (age >= LookupTimeout)
                 throw new SocketException((int)SocketError.TryAgain);

@@ -12,7 +12,7 @@ namespace Raft.Storage.Node;
 /// <remarks>
 /// The file holds, in this order and little-endian:
 /// <list type="number">
-/// <item>A magic number (8 bytes). Its last digit says which <see cref="NodeSnapshotContent"/> the file has.</item>
+/// <item>A magic number (8 bytes). Its first digit says which <see cref="NodeSnapshotContent"/> the file has.</item>
 /// <item>The cluster id (32 bytes).</item>
 /// <item>The last entry's term, index and time (8 bytes each).</item>
 /// <item>The length of the membership configuration (4 bytes), and the configuration.</item>
@@ -22,7 +22,7 @@ namespace Raft.Storage.Node;
 /// </remarks>
 internal static class NodeSnapshot
 {
-    private const ulong BaseMagic = 0x3130_504E_5354_4652; // "RFTSNP01"; last digit = 1 + NodeSnapshotContent
+    private const ulong BaseMagic = 0x3130_504E_5354_4652; // "RFTSNP01"; the NodeSnapshotContent is added to the "0"
     private const int DigitShift = 48;
     private const int HeaderSize = 8 + Metadata.MaxClusterIdLength + (3 * 8) + 4;
     private const int ChecksumSize = 8;
@@ -33,9 +33,9 @@ internal static class NodeSnapshot
     {
         byte[] members = copy.Members.Encode();
         byte[] head = new byte[HeaderSize];
-        new ByteWriter(head).Put((long)(BaseMagic + ((ulong)copy.Content << DigitShift))).Put(
-            Encoding.ASCII.GetBytes(clusterId.PadRight(Metadata.MaxClusterIdLength)))
-            .Put(copy.Last).Put(copy.Time).Put(members.Length).End();
+        ulong magic = BaseMagic + ((ulong)copy.Content << DigitShift);
+        byte[] paddedId = Encoding.ASCII.GetBytes(clusterId.PadRight(Metadata.MaxClusterIdLength));
+        new ByteWriter(head).Put((long)magic).Put(paddedId).Put(copy.Last).Put(copy.Time).Put(members.Length).End();
 
         using SHA256 hash = SHA256.Create();
         using (CryptoStream hashed = new(file, hash, CryptoStreamMode.Write, leaveOpen: true))

@@ -103,10 +103,16 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
     }
 
     /// <returns>Null unless the member still runs at its old address.</returns>
-    private async Task<string?> RejectCopyAsync(Member moved) =>
-        moved.Id != context.NodeId && context.Configuration.Find(moved.Id) is { Address.Length: > 0 } member
-        && await DuplicateIdentityCheck.IsCopyAsync(context, member, moved.Address).ConfigureAwait(false)
-            ? $"it still runs at {member.Address}, so the other process has a copy of its data directory" : null;
+    private async Task<string?> RejectCopyAsync(Member moved)
+    {
+        if (moved.Id == context.NodeId || context.Configuration.Find(moved.Id) is not { Address.Length: > 0 } member)
+            return null;
+
+        if (!await DuplicateIdentityCheck.IsCopyAsync(context, member, moved.Address).ConfigureAwait(false))
+            return null;
+
+        return $"it still runs at {member.Address}, so the other process has a copy of its data directory";
+    }
 
     /// <returns>Null if the change is done, is in progress, or is worth retrying soon; otherwise the failure.</returns>
     private async Task<string?> RequestChangeAsync(Member moved)
