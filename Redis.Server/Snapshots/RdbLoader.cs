@@ -222,9 +222,11 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         if (fields?.ClusterId == clusterId)
             return fields;
 
-        return mayImport ? null : throw new ForeignFileException(
-            store.Path, fields is null ? "a redis-server"
-                : $"cluster '{fields.ClusterId}'", $"a node of cluster '{clusterId}'");
+        if (mayImport)
+            return null;
+
+        string writer = fields is null ? "a redis-server" : $"cluster '{fields.ClusterId}'";
+        throw new ForeignFileException(store.Path, writer, $"a node of cluster '{clusterId}'");
     }
 
     private static ulong ReadChecksum(Stream file)

@@ -16,19 +16,26 @@ internal sealed class RdbSnapshots(
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
     private const int SliceBytes = 64 * 1024;
 
-    // The longest delay of the apply loop for a snapshot, in all and while its disk makes no progress: to help
-    // it along, to keep pace where writes cannot be held back, and in a heap that is full, where the snapshot would
-    // otherwise be abandoned.
-    private static readonly Patience ForHelp = new(TimeSpan.FromMilliseconds(5), TimeSpan.Zero);
-    private static readonly Patience ForPace = new(TimeSpan.FromSeconds(2), TimeSpan.FromMilliseconds(250));
-    private static readonly Patience ForFullHeap = new(TimeSpan.FromSeconds(30), TimeSpan.FromSeconds(5));
+    // A node that can hold writes back only helps the snapshot along, and never waits for the disk.
+    private static readonly DelayLimit BriefDelay = new(
+        Total: TimeSpan.FromMilliseconds(5), WithoutProgress: TimeSpan.Zero);
+
+    // Any other node keeps pace by delaying its entries.
+    private static readonly DelayLimit PacingDelay = new(
+        Total: TimeSpan.FromSeconds(2), WithoutProgress: TimeSpan.FromMilliseconds(250));
+
+    // In a full heap, the only alternative to waiting is to abandon the snapshot.
+    private static readonly DelayLimit FullHeapDelay = new(
+        Total: TimeSpan.FromSeconds(30), WithoutProgress: TimeSpan.FromSeconds(5));
 
     // The snapshot in progress. It keeps the keys alive, so nothing else may refer to it. Apply thread only.
     private SnapshotView? _view;
     private long _latestBytes;
 
-    // What entries had allocated when the pace was last measured, and that pace.
+    // How much of the apply loop's AllocatedBytes the pacing has accounted for.
     private long _pacedAllocation;
+
+    // The bytes that the snapshot must write for each byte that entries allocate; 0 while the heap has ample space.
     private long _pace;
 
     /// <summary>
@@ -73,10 +80,10 @@ internal sealed class RdbSnapshots(
     }
 
     /// <summary>Writes the large values that are frozen. Apply thread only, also within a command.</summary>
-    public void WriteFrozenValues() => Advance(static view => view.HoldsFrozenValues, ForFullHeap);
+    public void WriteFrozenValues() => Advance(static view => view.HoldsFrozenValues, FullHeapDelay);
 
     /// <summary>Writes the rest of the snapshot. Apply thread only, also within a command.</summary>
-    public void Finish() => Advance(static _ => true, ForFullHeap);
+    public void Finish() => Advance(static _ => true, FullHeapDelay);
 
     /// <summary>
     /// In a nearly full heap, makes the snapshot advance in proportion to what writes allocate. That slows a burst
@@ -92,23 +99,27 @@ internal sealed class RdbSnapshots(
             return;
 
         long allocated = applyLoop.AllocatedBytes - _pacedAllocation;
-        if (allocated < SliceBytes)
-            allocated = 0;
-        else
+        bool isSliceDue = allocated >= SliceBytes;
+        if (isSliceDue)
             _pace = MeasurePace(context.Databases.UsedMemory);
 
-        if (_pace > 0 && !applyLoop.IsSlowed)
-        {
+        // Until the loop is slowed, this may be a network thread, which must not wait. The next batch catches up.
+        bool beginsSlowing = _pace > 0 && !applyLoop.IsSlowed;
+        if (beginsSlowing)
             applyLoop.IsSlowed = true;
-            allocated = 0; // this may be a network thread, so the next batch catches up
+
+        if (!isSliceDue || beginsSlowing)
+        {
+            backpressure.OnApplied(allocated: 0, _pace);
+            return;
         }
 
         _pacedAllocation += allocated;
         backpressure.OnApplied(allocated, _pace);
-        if (allocated > 0 && _pace > 0)
+        if (_pace > 0)
         {
-            bool admitsWrites = group.State.Role == RaftRole.Leader && !context.State.IsReplica;
-            AdvanceTo(view.BytesWritten + (allocated * _pace), admitsWrites ? ForHelp : ForPace);
+            bool canHoldWritesBack = group.State.Role == RaftRole.Leader && !context.State.IsReplica;
+            AdvanceTo(view.BytesWritten + (allocated * _pace), canHoldWritesBack ? BriefDelay : PacingDelay);
         }
     }
 
@@ -206,21 +217,25 @@ internal sealed class RdbSnapshots(
             part.Restore(reader.Extras);
     }
 
-    private void AdvanceTo(long bytes, Patience patience) => Advance(view => view.BytesWritten < bytes, patience);
+    private void AdvanceTo(long bytes, DelayLimit limit) => Advance(view => view.BytesWritten < bytes, limit);
 
-    private void Advance(Func<SnapshotView, bool> isBehind, Patience patience)
+    private void Advance(Func<SnapshotView, bool> isBehind, DelayLimit limit)
     {
-        long started = Platform.Timestamp, progressed = started;
-        while (_view is { } view && isBehind(view) && Platform.ElapsedSince(started) < patience.Total)
+        long startedAt = Platform.Timestamp;
+        long progressedAt = startedAt;
+        while (_view is { } view && isBehind(view) && Platform.ElapsedSince(startedAt) < limit.Total)
         {
-            bool isWaiting = view.IsWaitingForSink;
-            if (view.Step(SliceBytes) || (isWaiting && Platform.ElapsedSince(progressed) >= patience.WithoutProgress))
+            bool waitsForDisk = view.IsWaitingForSink;
+            bool hasEnded = view.Step(SliceBytes);
+            if (hasEnded)
                 return;
 
-            if (isWaiting)
+            if (!waitsForDisk)
+                progressedAt = Platform.Timestamp;
+            else if (Platform.ElapsedSince(progressedAt) < limit.WithoutProgress)
                 Platform.Sleep(1);
             else
-                progressed = Platform.Timestamp;
+                return;
         }
     }
 
@@ -249,8 +264,11 @@ internal sealed class RdbSnapshots(
 
         Platform.Sleep(options.Raft.Failures.SnapshotDelay);
         DelayPerKey(keys);
-        if (options.Raft.Failures.SnapshotFail || checksum is null)
-            throw new IOException(checksum is null ? "it was abandoned" : "raft.snapshot-fail is set");
+        if (checksum is null)
+            throw new IOException("it was abandoned");
+
+        if (options.Raft.Failures.SnapshotFail)
+            throw new IOException("raft.snapshot-fail is set");
 
         Volatile.Write(ref _latestBytes, file.Length);
         return checksum.Value;
@@ -279,5 +297,6 @@ internal sealed class RdbSnapshots(
             Platform.Sleep(1);
     }
 
-    private readonly record struct Patience(TimeSpan Total, TimeSpan WithoutProgress);
+    /// <summary>How long a snapshot may delay the apply loop: in all, and while its disk makes no progress.</summary>
+    private readonly record struct DelayLimit(TimeSpan Total, TimeSpan WithoutProgress);
 }

@@ -18,7 +18,9 @@ namespace Redis.Server.Engine.Entries;
 /// </remarks>
 internal static class WatchedPayload
 {
-    private const int KeysAt = 1 + 1 + 8 + 8 + 4;
+    private const int IndexAt = 1 + 1;
+    private const int KeysLengthAt = IndexAt + 8 + 8;
+    private const int KeysAt = KeysLengthAt + 4;
 
     /// <summary>Builds the header of the first attempt.</summary>
     /// <param name="watches">The client's watched keys.</param>
@@ -50,16 +52,21 @@ internal static class WatchedPayload
         if (payload[0] is not (EntryPayload.Watched or EntryPayload.WatchedRecently))
             return default;
 
-        ReadOnlySpan<byte> header = payload[..(KeysAt + new ByteReader(payload, KeysAt - 4).Int())];
+        int keysLength = new ByteReader(payload, KeysLengthAt).Int();
+        ReadOnlySpan<byte> header = payload[..(KeysAt + keysLength)];
         payload = payload[header.Length..];
         return header;
     }
 
     public static WatchClause Read(ReadOnlyMemory<byte> header)
     {
-        ByteReader reader = new(header.Span, 2);
-        return new WatchClause(AttemptOf(header.Span), reader.Long(), reader.Long(), header[KeysAt..],
-            header.Span[0] == EntryPayload.WatchedRecently ? header.Span[1] : null);
+        ByteReader reader = new(header.Span, IndexAt);
+        return new WatchClause(
+            Attempt: AttemptOf(header.Span),
+            Index: reader.Long(),
+            EarliestExpiry: reader.Long(),
+            Keys: header[KeysAt..],
+            CapacityBits: header.Span[0] == EntryPayload.WatchedRecently ? header.Span[1] : null);
     }
 
     private static byte AttemptOf(ReadOnlySpan<byte> header) => header[0] == EntryPayload.Watched ? header[1] : (byte)0;

@@ -78,8 +78,13 @@ internal sealed class MemoryBudget(CommandContext context)
     public long UsableHeap => MemoryRules.UsableHeap(Members.Effective);
 
     /// <summary>The limit that is in effect for a value of maxmemory. Thread-safe.</summary>
-    public long Lower(long maxMemory) => Math.Min(maxMemory > 0 ? maxMemory : Unlimited,
-        Members.Effective is > 0 and long memory ? Rules.MaxMemory(memory) : Unlimited);
+    public long Lower(long maxMemory)
+    {
+        long configured = maxMemory > 0 ? maxMemory : Unlimited;
+        long memory = Members.Effective;
+        long affordable = memory > 0 ? Rules.MaxMemory(memory) : Unlimited;
+        return Math.Min(configured, affordable);
+    }
 
     /// <summary>The limit that is in effect for a value of script-max-memory.</summary>
     public long LowerScriptMemory(long limit) =>

@@ -35,11 +35,12 @@ internal sealed class NextStringBuffer
             return;
 
         long wanted = Math.Min(RedisValue.CapacityFor(capacity), Array.MaxLength);
-        if ((_buffer ?? (wanted <= available ? TryAllocate((int)wanted) : null)) is not { } buffer
-            || buffer.Length != wanted)
-        {
+        byte[]? buffer = _buffer;
+        if (buffer is null && wanted <= available)
+            buffer = TryAllocate((int)wanted);
+
+        if (buffer is null || buffer.Length != wanted)
             return;
-        }
 
         _idleTicks = 0;
         long end = Math.Min(_touched + ((long)Pace * growth), buffer.Length);

@@ -18,9 +18,11 @@ internal static class ClientPorts
     public static (string Host, int Port) EndpointOf(string address, ServerOptions options, bool withTls)
     {
         (string host, int port) = HostPort.Parse(address);
-        return HasPlainAndTls(options) && withTls != options.PeersUseTls
-            ? (host, port + ((options.Tls.Port - options.Port) * (withTls ? 1 : -1)))
-            : (host, port);
+        if (!HasPlainAndTls(options) || withTls == options.PeersUseTls)
+            return (host, port);
+
+        int tlsOffset = options.Tls.Port - options.Port;
+        return (host, withTls ? port + tlsOffset : port - tlsOffset);
     }
 
     /// <summary>Whether nodes have both a plain and a TLS port.</summary>

@@ -115,18 +115,20 @@ internal sealed class OptionTable
             if (refusal is not null)
                 return refusal;
 
-            object?[] captured = [.. targets.Select(t => t.Capture())];
-            string[] before = [.. targets.Select(t => t.FullText)];
+            object?[] oldValues = [.. targets.Select(option => option.Capture())];
+            string[] oldTexts = [.. targets.Select(option => option.FullText)];
             refusal = SetAll(pairs, targets) ?? CheckConstraints(targets);
-            List<Option> changed = [.. targets.Where((t, i) => t.FullText != before[i])];
-            // A Volatile option names a file whose content may have changed, so it is applied even with the same value.
-            List<Option> applied = targets.FindAll(t => t.Has(OptionFlags.Volatile) || changed.Contains(t));
-            refusal ??= Apply(applied);
+            List<Option> changed = [.. targets.Where((option, i) => option.FullText != oldTexts[i])];
+            if (refusal is null)
+            {
+                // A Volatile option names a file whose content may have changed, so even the same value is applied.
+                List<Option> due = targets.FindAll(one => one.Has(OptionFlags.Volatile) || changed.Contains(one));
+                refusal = Apply(due);
+            }
+
             if (refusal is not null)
             {
-                for (int i = 0; i < targets.Count; i++)
-                    targets[i].Restore(captured[i]);
-                Apply(changed);
+                RollBack(targets, oldValues, changed);
                 return refusal;
             }
             foreach (Option option in changed.Distinct())
@@ -190,6 +192,15 @@ internal sealed class OptionTable
                 return Failed(pairs[i].Name, reason);
         }
         return null;
+    }
+
+    /// <summary>Restores the old values, and applies them in case a callback has already acted on a new one.</summary>
+    private void RollBack(List<Option> targets, object?[] oldValues, List<Option> changed)
+    {
+        for (int i = 0; i < targets.Count; i++)
+            targets[i].Restore(oldValues[i]);
+
+        Apply(changed);
     }
 
     private string? CheckConstraints(List<Option> targets)

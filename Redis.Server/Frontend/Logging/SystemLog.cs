@@ -15,8 +15,13 @@ internal sealed class SystemLog(SyslogSection options, string path) : IDisposabl
     };
 
     /// <summary>Returns null if syslog is disabled or unavailable on this platform.</summary>
-    public static SystemLog? Open(SyslogSection options) => options.Enabled && !OperatingSystem.IsWindows()
-        ? new SystemLog(options, OperatingSystem.IsMacOS() ? "/var/run/syslog" : "/dev/log") : null;
+    public static SystemLog? Open(SyslogSection options)
+    {
+        if (!options.Enabled || OperatingSystem.IsWindows())
+            return null;
+
+        return new SystemLog(options, OperatingSystem.IsMacOS() ? "/var/run/syslog" : "/dev/log");
+    }
 
     public void Write(DateTimeOffset time, LogVerbosity verbosity, string message)
     {

@@ -15,11 +15,12 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
     {
         RespReply reply = await client.CallAsync(address, ["RAFT.BOOTSTRAP"], cancellationToken).ConfigureAwait(false);
 
-        // The fifth item, the cluster name, is optional.
-        return reply.Items is [var instance, var phase, var clusterId, var seeds, ..]
-            ? new(instance.Text, phase.Text, clusterId.Text, seeds.Text,
-                reply.Items.Count > 4 ? reply.Items[4].Text : "")
-            : throw new SeedRefusalException(LoginRefusal.Explain(reply.ToString()));
+        if (reply.Items is not [var instance, var phase, var clusterId, var seeds, ..])
+            throw new SeedRefusalException(LoginRefusal.Explain(reply.ToString()));
+
+        // The fifth item is optional.
+        string clusterName = reply.Items.Count > 4 ? reply.Items[4].Text : "";
+        return new(instance.Text, phase.Text, clusterId.Text, seeds.Text, clusterName);
     }
 
     public async Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken)

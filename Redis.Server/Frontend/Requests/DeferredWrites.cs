@@ -114,9 +114,21 @@ internal sealed class DeferredWrites(CommandContext context)
         long now = Platform.TickCount;
         uint id = IdOf(queued);
         int position = PositionOf(id);
-        bool waits = isPaced || (fits
-            ? position != 0 && now - Math.Max(_deferred[0].Since, _releasedAt) > MaxOvertakingTime
-            : now - (_stalledSince ??= now) <= StallTimeout);
+        bool waits;
+        if (isPaced)
+        {
+            waits = true;
+        }
+        else if (fits)
+        {
+            waits = position != 0 && now - Math.Max(_deferred[0].Since, _releasedAt) > MaxOvertakingTime;
+        }
+        else
+        {
+            _stalledSince ??= now;
+            waits = now - _stalledSince <= StallTimeout;
+        }
+
         if (position >= 0 && waits)
         {
             _deferred[position] = _deferred[position] with { MaxUsed = maxUsed, RetriedAt = now };

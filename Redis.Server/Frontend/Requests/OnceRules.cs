@@ -68,10 +68,17 @@ internal static class OnceRules
     /// Returns an error reply if a transaction has a token and contains a command whose reply differs between nodes;
     /// otherwise null. Every node stores the transaction's reply, so the reply must be the same on all nodes.
     /// </summary>
-    public static byte[]? RefusalOfExec(TransactionQueue queue) => queue.HasIdempotencyToken
-        && queue.Frames.FirstOrDefault(static queued => queued.Command is LocalCommand { Handler: null }
-            || queued.Command.Has(CommandTraits.NodeLocalReply)).Command is { } other
-                ? TokenNotAllowedError(other) : null;
+    public static byte[]? RefusalOfExec(TransactionQueue queue)
+    {
+        if (!queue.HasIdempotencyToken)
+            return null;
+
+        Command? local = queue.Frames.FirstOrDefault(static queued => HasLocalReply(queued.Command)).Command;
+        return local is null ? null : TokenNotAllowedError(local);
+
+        static bool HasLocalReply(Command command) =>
+            command is LocalCommand { Handler: null } || command.Has(CommandTraits.NodeLocalReply);
+    }
 
     private static byte[] TokenNotAllowedError(Command command) =>
         System.Text.Encoding.ASCII.GetBytes($"-ERR '{command.FullName}' cannot have a token\r\n");

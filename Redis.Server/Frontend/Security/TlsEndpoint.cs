@@ -95,11 +95,14 @@ internal sealed class TlsEndpoint : IDisposable
     /// <exception cref="SocketException">The connection was refused.</exception>
     /// <exception cref="IOException">The attempt timed out, or the handshake failed.</exception>
     public async Task<Transport> DialAsync(
-        string address, TimeSpan timeout, bool usesTls, CancellationToken cancellation) =>
-        HostPort.TryParse(address, out string host, out int port)
-            ? await TcpDialer.ConnectAsync(host, port, timeout, usesTls ? Settings.ClientTo(host) : null, cancellation)
-                .ConfigureAwait(false)
-            : throw new IOException($"'{address}' is not an address of the form host:port");
+        string address, TimeSpan timeout, bool usesTls, CancellationToken cancellation)
+    {
+        if (!HostPort.TryParse(address, out string host, out int port))
+            throw new IOException($"'{address}' is not an address of the form host:port");
+
+        return await TcpDialer.ConnectAsync(host, port, timeout, usesTls ? Settings.ClientTo(host) : null, cancellation)
+            .ConfigureAwait(false);
+    }
 
     private TlsSettings Load(TlsSettings? previous)
     {

@@ -208,10 +208,14 @@ internal static class BackupArchive
         }
     }
 
-    private static TarEntry NextFile(TarReader archive, BackedUpGroup group) =>
-        NextEntry(archive) is { DataStream: not null } entry && entry.Name == group.FileName
-            && entry.Length == group.Size
-            ? entry : throw new InvalidDataException($"the file of group {group.Id} is missing");
+    private static TarEntry NextFile(TarReader archive, BackedUpGroup group)
+    {
+        TarEntry? entry = NextEntry(archive);
+        if (entry?.DataStream is null || entry.Name != group.FileName || entry.Length != group.Size)
+            throw new InvalidDataException($"the file of group {group.Id} is missing");
+
+        return entry;
+    }
 
     private static BackupContents ReadContents(TarReader archive)
     {

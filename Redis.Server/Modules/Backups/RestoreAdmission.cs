@@ -51,32 +51,50 @@ internal sealed class RestoreAdmission(ModuleContext node)
     {
         IncomingCopy? copy = DataReplacement.Of(node.Engine).Copy;
         if (args.Count == 3 && args.Is(1, "end"u8) && copy is not null)
-        {
-            if (copy.HasEnded)
-                return CheckMemory(copy, 0);
-
-            long received = RestoreState.Of(node.Engine).Progress?.Received ?? 0;
-            return CheckMemory(copy, MaxExpansion * Math.Max(received, Volatile.Read(ref _admittedBytes))) is null
-                ? null : "-TRYAGAIN the backup is not loaded yet: wait for it with RAFT.RESTORE CHECK\r\n"u8.ToArray();
-        }
+            return CheckEnd(copy);
 
         // RAFT.RESTORE PIECE restore-id offset chunk
-        if (args.Count != 5 || !args.Is(1, "piece"u8) || !Numbers.TryParseInteger(args[3], out long offset))
+        if (args.Count == 5 && args.Is(1, "piece"u8) && Numbers.TryParseInteger(args[3], out long offset))
+            return CheckChunk(copy, offset, args[4]);
+
+        return null;
+    }
+
+    private byte[]? CheckEnd(IncomingCopy copy)
+    {
+        if (copy.HasEnded)
+            return CheckMemory(copy, 0);
+
+        // The size of the data is unknown until the file is loaded, so END passes only if the worst case fits.
+        long received = RestoreState.Of(node.Engine).Progress?.Received ?? 0;
+        long fileBytes = Math.Max(received, Volatile.Read(ref _admittedBytes));
+        if (node.Capacity.HasMemoryFor(MaxExpansion * fileBytes, copy))
             return null;
 
-        int length = args[4].Length;
-        Volatile.Write(ref _admittedBytes, Math.Clamp(offset, 0, NodeHeap.OfProcess.Bytes) + length);
-        return node.Capacity.HasDiskSpaceFor(length)
-            ? CheckMemory(copy, Math.Max(length, offset == 0 ? DeclaredMemory(args[4]) : 0))
-            : "-MISCONF the disks have no room for the backup. Cancel it with RAFT.RESTORE ABORT\r\n"u8.ToArray();
+        return "-TRYAGAIN the backup is not loaded yet: wait for it with RAFT.RESTORE CHECK\r\n"u8.ToArray();
+    }
+
+    private byte[]? CheckChunk(IncomingCopy? copy, long offset, ReadOnlySpan<byte> chunk)
+    {
+        // A client can send any offset, which must not overflow when it is multiplied by MaxExpansion.
+        long start = Math.Clamp(offset, 0, NodeHeap.OfProcess.Bytes);
+        Volatile.Write(ref _admittedBytes, start + chunk.Length);
+        if (!node.Capacity.HasDiskSpaceFor(chunk.Length))
+            return "-MISCONF the disks have no room for the backup. Cancel it with RAFT.RESTORE ABORT\r\n"u8.ToArray();
+
+        long declared = offset == 0 ? DeclaredMemory(chunk) : 0;
+        return CheckMemory(copy, Math.Max(chunk.Length, declared));
     }
 
     /// <summary>The error if so many bytes do not fit beside the present data and the earlier chunks.</summary>
     private byte[]? CheckMemory(IncomingCopy? copy, long bytes)
     {
         long capacity = HeapBudget.DataCapacity(node.Capacity.HeapForCopies);
-        return node.Capacity.HasMemoryFor(bytes, copy) ? null : Encoding.ASCII.GetBytes(
-            $"-OOM this node has memory for {InfoText.HumanBytes(capacity)} of data, which the backup and the present data "
-            + "exceed. Cancel the restore with RAFT.RESTORE ABORT\r\n");
+        if (node.Capacity.HasMemoryFor(bytes, copy))
+            return null;
+
+        return Encoding.ASCII.GetBytes(
+            $"-OOM this node has memory for {InfoText.HumanBytes(capacity)} of data, which the backup and the present "
+            + "data exceed. Cancel the restore with RAFT.RESTORE ABORT\r\n");
     }
 }

@@ -44,7 +44,9 @@ internal sealed class EntryText(string command, byte[] text)
             line = IsSearch ? null : "(unknown)"; // written by a later release, or by another program
         }
 
-        Matches += line is null ? 0 : 1;
+        if (line is not null)
+            Matches++;
+
         return line;
     }
 
@@ -90,7 +92,8 @@ internal sealed class EntryText(string command, byte[] text)
         }
 
         bool needsNoQuotes = !shown.IsEmpty && quoted.Length == shown.Length && !shown.ContainsAny(" ;'"u8);
-        return (needsNoQuotes ? $"{quoted}" : $"\"{quoted}\"") + (shown.Length < word.Length ? "..." : "");
+        string result = needsNoQuotes ? $"{quoted}" : $"\"{quoted}\"";
+        return shown.Length < word.Length ? $"{result}..." : result;
     }
 
     private static string LineOf(CommandArgs args)
@@ -110,11 +113,16 @@ internal sealed class EntryText(string command, byte[] text)
         List<string> lines = [];
         for (int offset = 0; offset < payload.Length;)
         {
-            if (DescribeRequest(new Envelope(payload[PipelinePayload.Next(payload, ref offset)])) is { } line)
+            Envelope request = new(payload[PipelinePayload.Next(payload, ref offset)]);
+            if (DescribeRequest(request) is { } line)
                 lines.Add(line);
         }
 
-        return lines.Count == 0 ? null : (count > 1 ? $"(pipeline of {count}) " : "") + string.Join("; ", lines);
+        if (lines.Count == 0)
+            return null;
+
+        string prefix = count > 1 ? $"(pipeline of {count}) " : "";
+        return prefix + string.Join("; ", lines);
     }
 
     private string? DescribeRequest(Envelope envelope)
@@ -151,8 +159,12 @@ internal sealed class EntryText(string command, byte[] text)
             if (args.Count > OnceCommand.PrefixArgumentCount && args.Is(0, "raft.once"u8))
                 args = args.From(OnceCommand.PrefixArgumentCount);
 
-            if (args.Count > 0 && IsMatch(args) && ++found <= MaxCommands)
-                lines.Add(LineOf(args));
+            if (args.Count > 0 && IsMatch(args))
+            {
+                found++;
+                if (found <= MaxCommands)
+                    lines.Add(LineOf(args));
+            }
 
             frames = frames[length..];
         }

@@ -89,9 +89,13 @@ internal sealed class SubcommandSyntax
     public Lazy<long?> Number(string names, string valueName, string description, long min, long max = int.MaxValue)
     {
         Lazy<IReadOnlyList<long>> values = Values(names, valueName, description, text =>
-            long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number)
-                && number >= min && number <= max
-                ? number : throw new FormatException($"expected a number from {min} to {max}"));
+        {
+            bool isNumber = long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number);
+            if (!isNumber || number < min || number > max)
+                throw new FormatException($"expected a number from {min} to {max}");
+
+            return number;
+        });
         return new(() => values.Value is [.., var last] ? last : null);
     }
 

@@ -61,11 +61,8 @@ internal static class BitmapCommands
     {
         // In log entries of release 0.1.0, a call from a script behaves as in Redis 7.0. Redis 7.0
         // checks for a missing key or a wrong type before it validates the other arguments.
-        if (context.Reply.UsesRedis70Format
-            && !(context.TryReadString(args[1], out RedisValue first) && !TryReplyIfAbsent(context, first, 0)))
-        {
+        if (context.Reply.UsesRedis70Format && !TryReadExisting(context, args[1], resultIfAbsent: 0, out _))
             return;
-        }
 
         long start = 0, end = -1;
         bool isBits = false;
@@ -106,19 +103,14 @@ internal static class BitmapCommands
         int resultIfAbsent = wanted == 1 ? -1 : 0; // a missing key counts as endless zeros
 
         // As in BITCOUNT, Redis 7.0 looks up the key before it validates the range.
-        if (context.Reply.UsesRedis70Format
-            && !(context.TryReadString(args[1], out RedisValue first)
-                && !TryReplyIfAbsent(context, first, resultIfAbsent)))
-        {
+        if (context.Reply.UsesRedis70Format && !TryReadExisting(context, args[1], resultIfAbsent, out _))
             return;
-        }
 
-        if (!TryParseRange(context, args, out long start, out long end)
-            || !context.TryReadString(args[1], out RedisValue value)
-            || TryReplyIfAbsent(context, value, resultIfAbsent))
-        {
+        if (!TryParseRange(context, args, out long start, out long end))
             return;
-        }
+
+        if (!TryReadExisting(context, args[1], resultIfAbsent, out RedisValue value))
+            return;
 
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> bytes = value.AsSpan(scratch);
@@ -167,7 +159,9 @@ internal static class BitmapCommands
 
         if (length > 0)
         {
-            if (!BitCombination.TryParse(args[1], GroupVersion.Oldest, out _))
+            // A Redis replica may not know the newer operations, so it receives their result instead.
+            bool isNewerOperation = !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _);
+            if (isNewerOperation)
                 context.Budget.ChargeEffect(length);
             byte[] result = BitCombination.Compute(context, args, operation, length);
             context.Keyspace.Set(args[2], RedisValue.FromBuffer(result, length));
@@ -225,12 +219,17 @@ internal static class BitmapCommands
     /// <summary>Whether both ends of a range are negative and the start is after the end.</summary>
     private static bool IsBackwards(long start, long end) => start < 0 && end < 0 && start > end;
 
-    /// <summary>Replies with <paramref name="result"/> if the key is absent, and returns whether it was.</summary>
-    private static bool TryReplyIfAbsent(CommandContext context, RedisValue value, int result)
+    /// <summary>Reads a string. Returns false after replying, if the key is absent or has another type.</summary>
+    private static bool TryReadExisting(
+        CommandContext context, ReadOnlySpan<byte> key, int resultIfAbsent, out RedisValue value)
     {
+        if (!context.TryReadString(key, out value))
+            return false;
+
         if (value.IsNone)
-            context.Reply.Integer(result);
-        return value.IsNone;
+            context.Reply.Integer(resultIfAbsent);
+
+        return !value.IsNone;
     }
 
     /// <summary>Parses BITPOS's "[start [end [BYTE|BIT]]]". Returns false after replying with an error.</summary>

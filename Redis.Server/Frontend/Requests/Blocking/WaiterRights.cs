@@ -51,10 +51,16 @@ internal sealed class WaiterRights(
     }
 
     /// <summary>The error that these permissions give the blocked command; null if they allow it.</summary>
-    private string? RefusalOf(EntryPosition waiter, AclUser user, AclRights rights) =>
-        context.Databases.Blocked.Find(waiter) is { } client
-            && Check(client, rights, out Command command, out _) is { IsDenied: true } denial
-            ? denial.Reply(user.Name, command) : null;
+    private string? RefusalOf(EntryPosition waiter, AclUser user, AclRights rights)
+    {
+        if (context.Databases.Blocked.Find(waiter) is not { } client)
+            return null;
+
+        if (Check(client, rights, out Command command, out _) is { IsDenied: true } denial)
+            return denial.Reply(user.Name, command);
+
+        return null;
+    }
 
     private AclDenial Check(BlockedClient waiter, AclRights rights, out Command command, out CommandArgs args)
     {

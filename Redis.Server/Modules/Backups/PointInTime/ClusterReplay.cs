@@ -122,10 +122,14 @@ internal sealed class ClusterReplay(
             }
         }
 
-        return groups.Count > 0
-            ? [.. groups.OrderByDescending(group => group.Ended).ThenBy(group => group.Id, StringComparer.Ordinal)]
-            : throw new IOException($"there is no {(target.IsLatest ? "backup or " : "")}archived log"
-                + (cluster.Length > 0 ? $" of cluster {cluster}" : ""));
+        if (groups.Count == 0)
+        {
+            string missing = target.IsLatest ? "backup or archived log" : "archived log";
+            string ofCluster = cluster.Length > 0 ? $" of cluster {cluster}" : "";
+            throw new IOException($"there is no {missing}{ofCluster}");
+        }
+
+        return [.. groups.OrderByDescending(group => group.Ended).ThenBy(group => group.Id, StringComparer.Ordinal)];
     }
 
     /// <summary>

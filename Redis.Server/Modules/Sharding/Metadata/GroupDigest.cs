@@ -40,9 +40,15 @@ internal sealed record GroupDigest(string Group)
         ShardWriter writer = new ShardWriter().Text(table.Own.Id).Successors(table.Successors);
         writer.List(table.Groups, group => writer.Text(group.Id).Entry(group.Version))
             .Versions(table).NamedNumbers(stamps);
-        return !hasPosition ? writer : writer.Position(state.Coordination.Position)
-            .Flag(state.Coordination.IsGossiping).Flag(state.IsRestored).Flag(table.Own.ServesSlots)
-            .Text(string.Join(' ', table.Groups.Where(group => group.Ranges.Count > 0).Select(group => group.Id)));
+        if (!hasPosition)
+            return writer;
+
+        IEnumerable<string> withSlots = table.Groups.Where(group => group.Ranges.Count > 0).Select(group => group.Id);
+        return writer.Position(state.Coordination.Position)
+            .Flag(state.Coordination.IsGossiping)
+            .Flag(state.IsRestored)
+            .Flag(table.Own.ServesSlots)
+            .Text(string.Join(' ', withSlots));
     }
 
     /// <exception cref="IOException">The text is malformed.</exception>
@@ -56,7 +62,11 @@ internal sealed record GroupDigest(string Group)
         for (int left = reader.Count(); left > 0; left--)
             digest.Stamps[reader.Text()] = reader.Number();
 
-        return reader.IsAtEnd ? digest : digest with
+        // The digest of release 0.2.0 ends here.
+        if (reader.IsAtEnd)
+            return digest;
+
+        return digest with
         {
             Position = reader.Position(),
             IsGossiping = reader.Flag(),
@@ -66,8 +76,11 @@ internal sealed record GroupDigest(string Group)
         };
     });
 
-    /// <summary>Updates the digest after the group has acknowledged a slot table.</summary>
-    public GroupDigest With(ShardTable table)
+    /// <summary>
+    /// Records that the group has acknowledged a slot table. The result replaces this digest, whose versions are
+    /// updated in place and shared with it.
+    /// </summary>
+    public GroupDigest Acknowledge(ShardTable table)
     {
         for (int slot = 0; slot < KeySlot.Count; slot++)
             Slots[slot] = Math.Max(Slots[slot], table.VersionOf(slot));
@@ -82,6 +95,12 @@ internal sealed record GroupDigest(string Group)
     /// Whether this group was restored from the data of group <paramref name="id"/>, or from the data of a predecessor
     /// of that group. <paramref name="known"/> maps old group ids to their successors.
     /// </summary>
-    public bool Succeeds(string id, IReadOnlyDictionary<string, string> known) => id != Group && Successors.Any(
-        pair => pair.Value == Group && (pair.Key == id || known.GetValueOrDefault(pair.Key) == id));
+    public bool Succeeds(string id, IReadOnlyDictionary<string, string> known)
+    {
+        if (id == Group)
+            return false;
+
+        IEnumerable<string> formerIds = Successors.Where(pair => pair.Value == Group).Select(pair => pair.Key);
+        return formerIds.Any(former => former == id || known.GetValueOrDefault(former) == id);
+    }
 }

@@ -223,7 +223,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     /// <summary>The table is sent before metadata, so that a new coordinator knows which groups have slots.</summary>
     private Task? SendTable(RespClient client, ShardTable table) =>
         node.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest) ? null
-        : SendEntryAsync(client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.With(table));
+        : SendEntryAsync(
+            client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.Acknowledge(table));
 
     /// <summary>Sends changes among groups that have opened data of 0.2.0, and have no coordinator yet.</summary>
     private Task? Gossip(RespClient client)

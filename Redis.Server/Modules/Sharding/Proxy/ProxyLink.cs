@@ -79,8 +79,13 @@ internal sealed class ProxyLink : IPeerReceiver
                     continue;
                 }
 
-                ProxyTraits traits = candidate.Traits | (candidate.MayWait ? ProxyTraits.MayBlock : ProxyTraits.None) |
-                    (candidate.Watching is { } watching ? session.Watch(watching) : ProxyTraits.None);
+                ProxyTraits traits = candidate.Traits;
+                if (candidate.MayWait)
+                    traits |= ProxyTraits.MayBlock;
+
+                if (candidate.Watching is { } watching)
+                    traits |= session.Watch(watching);
+
                 session.AddCall(candidate.QueueNumber, candidate.MayWait);
                 _sending.Add(new ProxiedRequest(traits, candidate.Bytes));
             }

@@ -178,8 +178,15 @@ internal sealed class GroupLink : IDisposable
     private bool IsSuccessorOf(string id, GroupLink other) =>
         Digest().Succeeds(id, other.Digest().Successors);
 
-    private GroupDigest Digest() => _digest ??= !IsGone && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply
-        ? GroupDigest.Read(reply.Text) : new GroupDigest(Group.Id);
+    private GroupDigest Digest() => _digest ??= RequestDigest();
+
+    private GroupDigest RequestDigest()
+    {
+        if (!IsGone && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply)
+            return GroupDigest.Read(reply.Text);
+
+        return new GroupDigest(Group.Id);
+    }
 
     private void LinkTo(GroupLink other)
     {

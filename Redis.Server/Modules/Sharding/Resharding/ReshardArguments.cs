@@ -85,8 +85,14 @@ internal sealed record ReshardArguments(string Command)
         ? [.. ranges.SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)).Distinct()]
         : throw new FormatException("expected slots such as 0-99,200");
 
-    private static (string Group, double Weight) ParseWeight(string text) =>
-        text.LastIndexOf('=') is > 0 and int sign && double.TryParse(
-            text.AsSpan(sign + 1), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double weight)
-            ? (text[..sign], weight) : throw new FormatException("expected GROUP=WEIGHT");
+    private static (string Group, double Weight) ParseWeight(string text)
+    {
+        int sign = text.LastIndexOf('=');
+        bool isNumber = double.TryParse(
+            text.AsSpan(sign + 1), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double weight);
+        if (sign <= 0 || !isNumber)
+            throw new FormatException("expected GROUP=WEIGHT");
+
+        return (text[..sign], weight);
+    }
 }
