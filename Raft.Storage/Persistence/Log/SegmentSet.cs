@@ -112,7 +112,9 @@ internal sealed class SegmentSet : IDisposable
             catch
             {
                 // After a failed sync the file's content is unknown, so it is begun again.
-                Interlocked.Exchange(ref _next, null)?.Dispose();
+                SegmentFile.Unfinished? failed = _next;
+                _next = null;
+                failed?.Dispose();
                 throw;
             }
         }
@@ -220,20 +222,18 @@ internal sealed class SegmentSet : IDisposable
                 return false;
             }
 
-            int spares = _spares.Count;
-            Remove(old);
-            deletedBytes = _spares.Count > spares ? 0 : old.Length;
+            deletedBytes = Remove(old);
             _freeSpace.Refresh();
             return true;
         }
     }
 
-    private void Remove(SegmentFile old)
+    /// <summary>Deletes a segment's file, or keeps it as a spare. Returns how many bytes were deleted.</summary>
+    private long Remove(SegmentFile old)
     {
         Invariant.Check(old.Sequence < Newest, "the newest segment is never removed");
 
-        // Damaged files are not recycled. Neither is a file that was made longer than a segment for one large entry: it
-        // would waste disk space as a spare. The small first segments would have to grow.
+        bool isKept = false;
         if (old.Damage is not null)
         {
             // Delete the file so that its bad sectors are not reused, and sync so that a power failure cannot bring it
@@ -241,14 +241,14 @@ internal sealed class SegmentSet : IDisposable
             _directory.Disk.Delete(old.File.Path);
             _directory.Disk.SyncDirectory(_directory.Path);
         }
-        else if (_spares.Count < MaxSpares && old.File.Length <= _options.SegmentBytes && !_freeSpace.IsLow
-            && _options.BytesOf(old.Sequence) == _options.SegmentBytes)
+        else if (IsWantedAsSpare(old))
         {
             string spare = old.File.Path + SegmentFile.SpareSuffix;
             _directory.Disk.Rename(old.File.Path, spare);
             _spares.Enqueue(spare);
             _spareCount = _spares.Count;
             _hasUnsyncedSpares = true;
+            isKept = true;
         }
         else
         {
@@ -262,6 +262,18 @@ internal sealed class SegmentSet : IDisposable
         }
 
         old.Dispose();
+        return isKept ? 0 : old.Length;
+    }
+
+    private bool IsWantedAsSpare(SegmentFile old)
+    {
+        if (_spares.Count >= MaxSpares)
+            return false;
+
+        // A file that was extended for one large entry would waste space. The small first segments would have to grow.
+        bool isOversized = old.File.Length > _options.SegmentBytes;
+        bool isSmall = _options.BytesOf(old.Sequence) != _options.SegmentBytes;
+        return !isOversized && !isSmall && !_freeSpace.IsLow;
     }
 
     private SegmentFile? FirstBelow(uint sequence)

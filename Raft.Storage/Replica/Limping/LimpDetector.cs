@@ -257,14 +257,9 @@ internal sealed class LimpDetector
     private EchoReport UpdateOwnReport(RaftServer server, TimeSpan now)
     {
         TimeSpan workLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
-        _self.UpdateReport(server, workLimit, now);
-        EchoReport report = _self.Report;
-        report.Set(EchoFlags.IsUnready, _isTooSlow);
-
-        // Leader work would begin again at the next leader, and slow that one too.
-        bool wouldNotHelp = _self.MayBeSlowedByWork(now) || _replacement.IsInCooldown;
-        report.Set(EchoFlags.ReplacesLeader, _replacesLeader && !wouldNotHelp);
-        return report;
+        bool mayReplaceLeader = _replacesLeader && !_replacement.IsInCooldown;
+        _self.UpdateReport(server, workLimit, isUnready: _isTooSlow, mayReplaceLeader, now);
+        return _self.Report;
     }
 
     private void NoteNewRequests(RaftServer server, TimeSpan now)

@@ -44,8 +44,8 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
             SampleWaits(server, isUnready, now);
     }
 
-    /// <summary>Brings the figures and flags of <see cref="Report"/> up to date.</summary>
-    public void UpdateReport(RaftServer server, TimeSpan workLimit, TimeSpan now)
+    /// <summary>Rewrites the figures and flags of <see cref="Report"/>. Flags that only echoes carry are off.</summary>
+    public void UpdateReport(RaftServer server, TimeSpan workLimit, bool isUnready, bool mayReplaceLeader, TimeSpan now)
     {
         if (workLimit > TimeSpan.Zero)
             _workSeenAt = now;
@@ -55,16 +55,19 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         Report.Committed = server.Cursors.Committed;
         Report.Wait = Waits.Current;
         Report.Load = processor.MeasureLoad(now);
+
+        // Leader work would begin again at the next leader, and slow that one too.
+        bool seesNetworkDelay = SeesNetworkDelay(now);
+        bool mayBeSlowedByWork = now - _workSeenAt < Thresholds.WorkMemory && !seesNetworkDelay;
+
         Report.Flags = EchoFlags.None;
+        Report.Set(EchoFlags.ReplacesLeader, mayReplaceLeader && !mayBeSlowedByWork);
+        Report.Set(EchoFlags.IsUnready, isUnready);
         Report.Set(EchoFlags.CanLead, CanLead(server));
         Report.Set(EchoFlags.IsStarved, processor.IsStarved);
-        Report.Set(EchoFlags.SeesNetworkDelay, SeesNetworkDelay(now));
+        Report.Set(EchoFlags.SeesNetworkDelay, seesNetworkDelay);
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
     }
-
-    /// <summary>Whether leader work, rather than the network, may be what makes this member slow.</summary>
-    public bool MayBeSlowedByWork(TimeSpan now) =>
-        now - _workSeenAt < Thresholds.WorkMemory && !Report.Has(EchoFlags.SeesNetworkDelay);
 
     private void SampleWaits(RaftServer server, bool isUnready, TimeSpan now)
     {
