@@ -184,6 +184,38 @@ internal sealed class LossCheckTests
         Assert.That(files.AcceptLoss, Throws.TypeOf<FilesRefusedException>());
     }
 
+    /// <summary>An earlier release began a second log when the name changed. A position fits either of them.</summary>
+    [Test]
+    public void TheOlderOfTwoLogs_IsRefused_EvenIfItIsLonger()
+    {
+        FaultyDisk disk = OfEarlierRelease(entries: 5);
+        RaftLogOptions renamed = StorageNode.Options with { FileName = "renamed" };
+        using (ReplicaFiles files = new("/data", "renamed", "snapshot", disk))
+        {
+            files.SaveTermAndVote(2, votedFor: 0);
+            using RaftLog log = RaftLog.Open(files.Directory, renamed);
+            Append(log, 1, term: 2);
+        }
+
+        using (ReplicaFiles files = new("/data", "renamed", "snapshot", disk))
+        {
+            files.OpenLog(_ => renamed, NullLogger.Instance);
+            files.OnStarting();
+        }
+
+        Dictionary<string, byte[]> before = disk.Contents();
+        Assert.That(() => Start(disk), Throws.TypeOf<FilesRefusedException>().With.Message.Contains("named 'renamed'"));
+        Assert.That(disk.ChangedSince(before), Is.Empty);
+    }
+
+    [Test]
+    public void ACopyOfOneSegment_IsNoNewerLog([Values(1, 2)] int segment)
+    {
+        FaultyDisk disk = OfEarlierRelease(entries: 5);
+        disk.Put($"/data/copy.000000000{segment}", disk[$"/data/log.000000000{segment}"].Content());
+        Assert.That(() => Start(disk), Throws.Nothing);
+    }
+
     private static ReplicaFiles Open(FaultyDisk disk) => new("/data", "log", "snapshot", disk);
 
     private static ReplicaFiles Start(FaultyDisk disk, bool syncs = true)

@@ -1,3 +1,4 @@
+using Raft.Core;
 using Raft.Storage.Disk;
 using Raft.Storage.Holds;
 using Raft.Storage.Log;
@@ -46,7 +47,14 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
     }
 
     /// <summary>Another name under which the directory has a log of this member, or null.</summary>
-    public string? FindOtherLogName(Metadata metadata)
+    public string? FindOtherLogName(Metadata metadata) => OtherLogNames(metadata).FirstOrDefault();
+
+    /// <summary>The name of another log of this member that is more up to date than an entry, or null.</summary>
+    /// <remarks>The notes cannot show that, because their positions do not say which log they belong to.</remarks>
+    public string? FindNewerLogName(Metadata metadata, EntryId last) =>
+        OtherLogNames(metadata).Distinct().FirstOrDefault(name => LastEntryOf(name) > last);
+
+    private IEnumerable<string> OtherLogNames(Metadata metadata)
     {
         foreach (string name in _names.Order(StringComparer.Ordinal))
         {
@@ -55,11 +63,21 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
                 && SegmentFile.TryReadHeader(disk, Path.Combine(directory, name), out SegmentHeader header)
                 && header.ClusterId == metadata.ClusterId && header.NodeId == metadata.NodeId)
             {
-                return other;
+                yield return other;
             }
         }
+    }
 
-        return null;
+    private EntryId LastEntryOf(string otherLog)
+    {
+        try
+        {
+            return LogRecovery.Inspect(disk, directory, otherLog).Entries.Last;
+        }
+        catch (Exception exception) when (exception is StorageException or IOException or UnauthorizedAccessException)
+        {
+            return EntryId.None; // a partial copy must not stop the member
+        }
     }
 
     private bool HasHadLog(DurableNote[] notes, Metadata metadata, bool hasSnapshot)

@@ -346,6 +346,14 @@ public sealed class ReplicaFiles : IDisposable
                 + "the node with that one. Nothing was changed.");
         }
 
+        if (log is not null && check.FindNewerLogName(Identity, log.Entries.Last) is { } newer)
+        {
+            throw new FilesRefusedException(
+                $"The log '{_directory.PathOf(LogName)}' ends with entry {log.Entries.Last}, but the directory has a "
+                + $"newer log of this node named '{newer}'. Nothing was changed. Start the node with that one, and "
+                + "keep both: each may have writes that the other lacks. To use the older one, recover from it.");
+        }
+
         return loss;
     }
 
