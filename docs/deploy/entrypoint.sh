@@ -33,13 +33,21 @@ case ${0##*/} in
         exec "redis-${0##*valkey-}" "$@" ;;
 esac
 
+# Any of them counts, so that a node that has lost one does not start empty in another directory.
+has_node_files() {
+    for found in "$1/raft.meta" "$1/raft.durable" "$1"/redisraft.db.0*; do
+        [ ! -e "$found" ] || return 0
+    done
+    return 1
+}
+
 data=${DATA_DIR:-/data} port=${PORT:-}
 if [ -n "${RAFT_STANDALONE:-}" ]; then
     [ "$(umask)" != 0022 ] || umask 077
     # The services of a compose file often share their variables, so PORT and DATA_DIR may be the application's. They
     # count only if the node's address or files confirm them. Otherwise the data is in the working directory.
     case ${RAFT_ADDR:-} in *":$port") ;; *) port= ;; esac
-    [ -e "$data/raft.meta" ] || data=$PWD
+    has_node_files "$data" || data=$PWD
 fi
 
 as_user() { setpriv --reuid "$RUN_AS" --regid "$group" --clear-groups "$@"; }

@@ -191,12 +191,16 @@ internal sealed class ContainerTests
     }
 
     /// <summary>A node's address and files show that such a variable was meant for it, as 0.4.0 allowed.</summary>
-    [Test]
-    public async Task InPlaceOfRedis_TheVariablesOfAnApplication_AreIgnored([Values] bool areMeant)
+    [TestCase("upload.png", false)]
+    [TestCase("upload.0000000001", false)]
+    [TestCase("raft.meta", true)]
+    [TestCase("redisraft.db.0000000007", true)]
+    [TestCase("raft.durable", true)]
+    public async Task InPlaceOfRedis_TheVariablesOfAnApplication_AreIgnored(string file, bool areMeant)
     {
         Fake("redis-raft-server", "echo \"$@\"; echo \"$REDIS_RAFT_DEFAULTS\"");
         string other = Directory.CreateDirectory(Path.Combine(_root, "other")).FullName;
-        await File.WriteAllTextAsync(Path.Combine(other, areMeant ? "raft.meta" : "upload.png"), "");
+        await File.WriteAllTextAsync(Path.Combine(other, file), "");
         string[] lines = await StandaloneAsync("valkey-server", ("RAFT_STANDALONE", "yes"), ("PORT", "3000"),
             ("DATA_DIR", other), ("RAFT_ADDR", areMeant ? "redis1:3000" : "redis1:6379"));
 
