@@ -50,6 +50,8 @@ internal sealed class NodeStartup(
         // A removed node stays out: its cluster lives on elsewhere.
         if (formsAlone && !files.IsMember && Directory.GetDirectories(files.Path, "removed-node-*").Length == 0)
         {
+            WarnIfMemberIsLost(files);
+
             // The recovery below completes this like an interrupted INIT, so clients never see NOCLUSTER.
             files.SaveIdentity(ReplicaFiles.NewClusterId(), Math.Max(options.Raft.Id, 1), isFounding: true);
             logger.LogInformation("raft.standalone is yes: forming a new cluster of this node alone");
@@ -182,6 +184,16 @@ internal sealed class NodeStartup(
             bool canRejoin = !consensus.Replica.IsStarted
                 && await membership.CanRejoinAsync(exception, options.Raft.ElectionTimeout).ConfigureAwait(false);
             fail(canRejoin ? new RejoinException(exception) : exception);
+        }
+    }
+
+    /// <summary>It is no refusal, because operators also delete these files in order to begin anew.</summary>
+    private void WarnIfMemberIsLost(ReplicaFiles files)
+    {
+        if (files.Directory.Disk.Exists(files.Directory.PathOf(DurableNote.FileName)))
+        {
+            logger.LogWarning("A node has run in {Path}, but its log and {File} are missing. The writes since its "
+                + "last snapshot were in that log, so the new cluster lacks them", files.Path, MetadataFile.FileName);
         }
     }
 

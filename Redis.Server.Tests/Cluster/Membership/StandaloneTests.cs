@@ -22,6 +22,29 @@ public sealed class StandaloneTests
         Assert.That(node.Warnings, Is.Empty);
     }
 
+    [Test]
+    public void ANodeWithoutItsLogAndMetadata_WarnsThatItServesOlderData()
+    {
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Start();
+        FirstCall(cluster, node, "SET a old");
+        node.Compact();
+        node.Call("SET a new");
+        node.Stop();
+        cluster.RunUntil(() => node.Process is null);
+        foreach (string path in node.Disk.Paths.ToArray())
+        {
+            if (Path.GetFileName(path) is not ("dump.rdb" or "raft.durable"))
+                node.Disk.Put(path, null);
+        }
+
+        node.Start();
+
+        Assert.That(FirstCall(cluster, node, "GET a"), Is.EqualTo("old"));
+        Assert.That(node.Warnings, Has.One.Contains("are missing"));
+    }
+
     [TestCase("", "waiting for RAFT.CLUSTER INIT")]
     [TestCase(Seeds, "looking for the nodes of raft.bootstrap")]
     [TestCase($"--raft.bootstrap {SimulatedNameServers.AllNodes}:6379/3", "looking for the nodes of raft.bootstrap")]
