@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text;
 using System.Text.Json;
 using Benchmarks.Measuring;
 
@@ -18,53 +17,120 @@ internal static class ClusterFigures
     {
         using JsonDocument report = JsonDocument.Parse(json);
         JsonElement root = report.RootElement;
-        JsonElement circumstances = root.GetProperty("circumstances");
-        JsonElement[] loads = [.. root.GetProperty("loads").EnumerateArray()];
-        StringBuilder text = new();
-        text.Append(CultureInfo.InvariantCulture, $"""
-            {Begin}
-            Medians of {root.GetProperty("rounds").GetInt32()} interleaved rounds, Redis {root.GetProperty("redis").GetString()}, {circumstances.GetProperty("cores").GetInt32()} cores, {circumstances.GetProperty("os").GetString()}, {circumstances.GetProperty("runtime").GetString()}, {circumstances.GetProperty("time").GetString()![..10]}:
-
-            """);
-        JsonElement redisRaft = root.GetProperty("redisRaft");
-        Table($"load | release {redisRaft.GetProperty("release").GetString()}, as a multiple of RedisRaft's rate",
-            redisRaft.GetProperty("loads").EnumerateArray(), load => $"{Label(load)} | {Ratio(load):0.0#}");
-        Table("load | Redis with two replicas, requests/s | three nodes, requests/s | ratio", Replicated(root),
-            load => $"{Label(load)} | {Rate(load, "redis"):N0} | {Rate(load, "cluster"):N0} | {Ratio(load):F2}");
-        Table("load | etcd, requests/s | three nodes, requests/s | ratio",
-            loads.Where(load => load.GetProperty("etcd").GetArrayLength() > 0),
-            load => $"{Label(load)} | {Median(load, "etcd"):N0} | {Median(load, "cluster"):N0} | {Median(load, "cluster") / Median(load, "etcd"):F1}");
-        Table("load | one redis-server, requests/s | three nodes, requests/s | ratio", loads,
-            load => $"{Label(load)} | {Median(load, "yardstick"):N0} | {Median(load, "cluster"):N0} | {Ratio(load):F2}");
-        Table("CPU time per request | redis-server, µs | leader, µs | ratio", loads,
-            load => $"{Label(load)} | {Cpu(load, "yardstick"):F1} | {Cpu(load, "cluster"):F1} | {Cpu(load, "cluster") / Cpu(load, "yardstick"):F2}");
-        Table("load at a fixed rate | server | p50, ms | p99, ms | p99.9, ms",
-            root.GetProperty("openLoop").EnumerateArray().Where(row => ServerOf(row) is not null),
-            row => $"{Number(row, "Rate"):N0} {row.GetProperty("Command").GetString()}s a second{(row.GetProperty("DuringSnapshot").GetBoolean() ? ", with a snapshot" : "")} | {ServerOf(row)} | {Number(row, "P50"):F1} | {Number(row, "P99"):F1} | {Number(row, "P999"):F1}");
-        return text.Append(End).ToString();
-
-        void Table(string headings, IEnumerable<JsonElement> rows, Func<JsonElement, FormattableString> cells)
-        {
-            string body = string.Concat(rows.Select(row => $"| {FormattableString.Invariant(cells(row))} |\n"));
-            string rule = string.Concat(Enumerable.Repeat("|---", headings.Split('|').Length));
-            text.Append(body.Length == 0 ? "" : $"\n| {headings} |\n{rule}|\n{body}");
-        }
+        return $"{Begin}\n{Circumstances(root)}\n"
+            + AgainstRedisRaft(root.GetProperty("redisRaft"))
+            + AgainstReplicatedRedis(root)
+            + AgainstOneRedis(root)
+            + ProcessorTime(root)
+            + AgainstEtcd(root)
+            + Latency(root)
+            + End;
     }
 
     /// <summary>The chart's label for each load.</summary>
     public static IEnumerable<string> OnTheChart(string json)
     {
         using JsonDocument report = JsonDocument.Parse(json);
-        return [.. report.RootElement.GetProperty("loads").EnumerateArray().Concat(Replicated(report.RootElement))
-            .Concat(report.RootElement.GetProperty("redisRaft").GetProperty("loads").EnumerateArray())
-            .SelectMany(load => (string[])[Label(load), Ratio(load).ToString("F2", CultureInfo.InvariantCulture)])];
+        JsonElement root = report.RootElement;
+        return [.. Loads(root).Concat(Replicated(root)).Concat(Loads(root.GetProperty("redisRaft")))
+            .SelectMany(load => (string[])[Label(load), Ratio(load)])];
     }
+
+    private static string Circumstances(JsonElement root)
+    {
+        JsonElement run = root.GetProperty("circumstances");
+        return $"""
+            Except for RedisRaft's, these comparisons are from one run of release {Text(run, "version")}
+            on {Text(run, "time")[..10]}, with {Text(run, "cores")} cores, {Text(run, "os")},
+            {Text(run, "runtime")} and Redis {Text(root, "redis")}.
+            Rates are the medians of {Text(root, "rounds")} interleaved rounds.
+            """;
+    }
+
+    private static string AgainstRedisRaft(JsonElement run) => Section("Against RedisRaft",
+        $"""
+        Release {Text(run, "release")} and RedisRaft ade4aa8 on Redis 7.2 each have three nodes with their defaults.
+        The ratios are the medians of three alternating rounds, in a separate run on a machine with two cores.
+        """,
+        ["load", "rate, as a multiple of RedisRaft's"],
+        Loads(run).Select(load => Row(Label(load), Ratio(load))));
+
+    private static string AgainstReplicatedRedis(JsonElement root) => Section("Against Redis with two replicas",
+        """
+        All three Redis servers sync, and each SET is followed by `WAIT 1`. That promises less, because a failover may
+        still lose the write. redis-benchmark cannot send this pair of commands, so the benchmark's own client sends the
+        load to both systems (`--replicated`).
+        """,
+        ["load", "rate, as a multiple of the replicated Redis's"],
+        Replicated(root).Select(load => Row(Label(load), Ratio(load))));
+
+    private static string AgainstOneRedis(JsonElement root) => Section("Against one Redis",
+        "This Redis syncs every write, and has no replica. It has the cores and the disk that three nodes share.",
+        ["load", "one redis-server, requests/s", "three nodes, requests/s", "ratio"],
+        Loads(root).Select(load => Row(Label(load), Rate(load, "yardstick"), Rate(load, "cluster"), Ratio(load))));
+
+    private static string ProcessorTime(JsonElement root) => Section("Processor time per request",
+        "This is the time of the leader's process and of that one Redis, in the same rounds. Lower is better.",
+        ["load", "redis-server, µs", "leader, µs", "ratio"],
+        Loads(root).Select(load => Row(Label(load), Tenths(Cpu(load, "yardstick")), Tenths(Cpu(load, "cluster")),
+            RatioLabel.OfCost(Cpu(load, "cluster") / Cpu(load, "yardstick")))));
+
+    private static string AgainstEtcd(JsonElement root) => Section("Against etcd",
+        """
+        etcd 3.4.16 also has three nodes (`--etcd`). The benchmark's own client sends it `Put` and linearizable `Range`
+        calls over gRPC. That client takes 20 to 60 % of a core, so etcd would do better with its clients on another
+        machine.
+        """,
+        ["load", "etcd, requests/s", "three nodes, requests/s", "ratio"],
+        Loads(root).Where(IsComparableWithEtcd).Select(load => Row(Label(load), Rate(load, "etcd"),
+            Rate(load, "cluster"), RatioLabel.OfRate(Median(load, "cluster") / Median(load, "etcd")))));
+
+    /// <summary>With pipelining, the benchmark's client starves etcd of processor time.</summary>
+    private static bool IsComparableWithEtcd(JsonElement load) =>
+        load.GetProperty("etcd").GetArrayLength() > 0 && Text(load, "name").Split(' ').Contains("P=1");
+
+    private static string Latency(JsonElement root) => Section("Latency at a fixed rate",
+        """
+        All servers get the same rate, and latency counts from when a request was due (`--open-loop`). In the rows with
+        a snapshot, a million keys are stored, and all three nodes take a snapshot, or each Redis rewrites its file.
+        """,
+        ["load", "server", "p50, ms", "p99, ms", "p99.9, ms"],
+        root.GetProperty("openLoop").EnumerateArray().Where(row => ServerOf(row) is not null).Select(LatencyRow));
+
+    private static string LatencyRow(JsonElement row)
+    {
+        string load = $"{Whole(Number(row, "Rate"))} {Text(row, "Command")}s a second";
+        if (row.GetProperty("DuringSnapshot").GetBoolean())
+            load += ", with a snapshot";
+        return Row(
+            load, ServerOf(row)!, Tenths(Number(row, "P50")), Tenths(Number(row, "P99")), Tenths(Number(row, "P999")));
+    }
+
+    /// <summary>A comparison with its heading and method, or nothing if the run has not measured it.</summary>
+    private static string Section(string heading, string method, string[] columns, IEnumerable<string> rows)
+    {
+        string body = string.Concat(rows);
+        if (body.Length == 0)
+            return "";
+        string rule = string.Concat(Enumerable.Repeat("|---", columns.Length));
+        return $"\n### {heading}\n\n{method}\n\n{Row(columns)}{rule}|\n{body}";
+    }
+
+    private static string Row(params string[] cells) => $"| {string.Join(" | ", cells)} |\n";
+
+    private static string Whole(double value) => value.ToString("N0", CultureInfo.InvariantCulture);
+
+    private static string Tenths(double value) => value.ToString("F1", CultureInfo.InvariantCulture);
+
+    private static string Text(JsonElement row, string name) => row.GetProperty(name).ToString();
+
+    private static JsonElement[] Loads(JsonElement run) => [.. run.GetProperty("loads").EnumerateArray()];
 
     private static string Label(JsonElement load) => LoadLabel.Of(load.GetProperty("name").GetString()!);
 
     private static double Number(JsonElement row, string name) => row.GetProperty(name).GetDouble();
 
-    private static double Ratio(JsonElement load) => Number(load, "ratio");
+    private static string Ratio(JsonElement load) => RatioLabel.OfRate(Number(load, "ratio"));
 
     private static double Cpu(JsonElement load, string target) => Median(load, target, "CpuMicroseconds");
 
@@ -80,8 +146,7 @@ internal static class ClusterFigures
     private static JsonElement[] Replicated(JsonElement root) =>
         root.TryGetProperty("replicated", out JsonElement loads) ? [.. loads.EnumerateArray()] : [];
 
-    private static double Rate(JsonElement load, string target) =>
-        Medians.Of(load.GetProperty(target).EnumerateArray().Select(round => round.GetDouble()));
+    private static string Rate(JsonElement load, string target) => Whole(Median(load, target));
 
     private static double Median(JsonElement load, string target, string figure = "PerSecond") =>
         Medians.Of(load.GetProperty(target).EnumerateArray().Select(round => round.GetProperty(figure).GetDouble()));

@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+using Benchmarks.Measuring;
 using NUnit.Framework;
 
 namespace Redis.Server.Tests.Documents;
@@ -24,6 +26,30 @@ internal sealed class ClusterFiguresTests
             Assert.That(page[begin..end], Is.EqualTo(made),
                 "Run the tests once with REWRITE_DOCS=1 and commit docs/performance.md.");
         }
+    }
+
+    [TestCase(1.06, "1.0", "1.1")]
+    [TestCase(0.29, "0.29", "0.29")]
+    [TestCase(0.816, "0.81", "0.82")]
+    [TestCase(10.6, "10", "11")]
+    public void ARatio_IsRoundedAgainstThisProject(double ratio, string asRate, string asCost)
+    {
+        Assert.That(RatioLabel.OfRate(ratio), Is.EqualTo(asRate));
+        Assert.That(RatioLabel.OfCost(ratio), Is.EqualTo(asCost));
+    }
+
+    [Test]
+    public void AComparison_AppearsOnlyIfItWasMeasured()
+    {
+        JsonNode report = JsonNode.Parse(Figures)!;
+        report["openLoop"] = new JsonArray();
+        Assert.That(ClusterFigures.Make(report.ToJsonString()), Does.Not.Contain("### Latency"));
+
+        report["openLoop"] = JsonNode.Parse("""
+            [{"Command":"SET", "DuringSnapshot":true, "Target":"cluster", "Rate":5000, "P50":1, "P99":2, "P999":3}]
+            """);
+        Assert.That(ClusterFigures.Make(report.ToJsonString()), Does.Contain("### Latency")
+            .And.Contain("| 5,000 SETs a second, with a snapshot | three nodes | 1.0 | 2.0 | 3.0 |"));
     }
 
     [Test]

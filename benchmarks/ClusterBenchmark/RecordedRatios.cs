@@ -1,5 +1,4 @@
 using System.Text.Json;
-using Benchmarks.Measuring;
 
 namespace Benchmarks.ClusterBenchmark;
 
@@ -34,10 +33,9 @@ internal sealed class RecordedRatios
     }
 
     public string Chart() => RatioChart.Draw(
-        ($"Against three nodes of RedisRaft (measured with release {_redisRaftRelease})", Svg.Good,
-            Published(_redisRaft)),
-        ("Against a Redis primary with two replicas, all with appendfsync always, and WAIT 1", Svg.Good, _replicated),
-        ("Against one redis-server with appendfsync always, which does not replicate", Svg.Accent, Published(_ratios)));
+        ($"Against three nodes of RedisRaft (measured with release {_redisRaftRelease})", Published(_redisRaft)),
+        ("Against a Redis primary with two replicas, all with appendfsync always, and WAIT 1", _replicated),
+        ("Against one redis-server with appendfsync always, which does not replicate", Published(_ratios)));
 
     /// <summary>Whether a load reached less than 60 % of what is recorded for it.</summary>
     public bool IsFarBelow(Measurement m) =>

@@ -80,7 +80,7 @@ internal static class Report
             {
                 release = ServerVersion.Text,
                 loads = measurements.Select(
-                    m => new { name = m.Load.Name, ratio = Math.Round(m.RedisRaftRatio!.Value, 2) }),
+                    m => new { name = m.Load.Name, ratio = Math.Round(m.RedisRaftRatio!.Value, 3) }),
             })
             : File.Exists(plan.Output) ? JsonNode.Parse(File.ReadAllText(plan.Output))?["redisRaft"] : null;
 }
