@@ -23,6 +23,7 @@ public sealed class ExampleListingTests
     [TestCase("raft-core.md")]
     [TestCase("raft-differences.md")]
     [TestCase("embedding.md")]
+    [TestCase("embedding-deploys.md")]
     public void QuotedCodeIsInItsExample(string page)
     {
         MatchCollection quotes = Regex.Matches(Read(page), @"(?s)<!-- From (\S+) --> ```(?:csharp|text) (.*?) ```");

@@ -9,6 +9,7 @@ internal sealed partial class LinkTests
     private static IEnumerable<string> Documents =>
         [SourceTree.PathOf("README.md"), SourceTree.PathOf("benchmarks", "README.md"),
             SourceTree.PathOf("docs", "examples", "README.md"),
+            SourceTree.PathOf("Redis.Server", "Engine", "Formats", "README.md"),
             .. Directory.GetFiles(SourceTree.PathOf("docs"), "*.md").Order(StringComparer.Ordinal),
             .. Directory.GetFiles(SourceTree.PathOf(".github"), "*.md").Order(StringComparer.Ordinal)];
 
@@ -27,6 +28,15 @@ internal sealed partial class LinkTests
                     Assert.That(Anchors(path), Does.Contain(target[1]), $"{document} links to {link.Groups[1].Value}");
             }
         });
+    }
+
+    [Test]
+    public void TheIndex_ListsEveryPage()
+    {
+        string index = SourceTree.PathOf("docs", "README.md");
+        IEnumerable<string> listed = LocalLink().Matches(File.ReadAllText(index)).Select(link => link.Groups[1].Value);
+        IEnumerable<string> pages = Directory.GetFiles(SourceTree.PathOf("docs"), "*.md").Where(page => page != index);
+        Assert.That(pages.Select(Path.GetFileName), Is.SubsetOf(listed));
     }
 
     /// <summary>Sources are named as `Folder/File.cs`; the name has to be that of a file.</summary>

@@ -1,6 +1,6 @@
 # The server on a small base image, with redis-cli for health checks and operators. For x64 and arm64, with or without
 # BuildKit. The context is the repository, an unpacked release archive, or a directory with the published program and
-# the two scripts: see docs/deployment.md, "Build the image". "--target standalone" takes the place of Redis's image.
+# the two scripts: see docs/containers.md, "Build the image". "--target standalone" takes the place of Redis's image.
 
 # To build from source, pass SDK=mcr.microsoft.com/dotnet/sdk:10.0. A stage that named this image itself would make the
 # classic builder download it for a published program too.

@@ -13,7 +13,7 @@
 # Protected mode is off, so that the other nodes can connect. A configuration file must say that itself.
 # Subcommands that connect to nodes also get REDISCLI_ARGS, the options for TLS. They read REQUIREPASS themselves.
 #
-# With RAFT_STANDALONE=yes or member it behaves like the images of Redis and Valkey: see docs/deployment.md.
+# With RAFT_STANDALONE=yes or member it behaves like the images of Redis and Valkey: see docs/containers.md.
 set -eu
 
 # The image links the names of Redis's and Valkey's programs to this file.

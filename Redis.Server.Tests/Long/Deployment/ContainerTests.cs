@@ -438,7 +438,7 @@ internal sealed class ContainerTests
         Assert.That(PropertiesIn(text),
             Is.Not.Empty.And.SubsetOf(PropertiesIn(File.ReadAllText(SourceTree.PathOf(".ci", "cake", "publish.cake")))));
         Assert.That(Compose, Does.Contain($"/dotnet/sdk:{Environment.Version.ToString(2)}\n"));
-        Assert.That(File.ReadAllText(SourceTree.PathOf("docs", "deployment.md")),
+        Assert.That(File.ReadAllText(SourceTree.PathOf("docs", "containers.md")),
             Does.Contain($"-t redis-on-raft:{ServerVersion.Text} "), "the tag in kubernetes.yml");
     }
 

@@ -27,7 +27,7 @@ internal sealed partial class StackWalkTests
     {
         if (OperatingSystem.IsWindows())
             Assert.Ignore("Machines are made of namespaces, which Linux has.");
-        Page page = Page.Read("docs", "deployment.md");
+        Page page = Page.Read("docs", "containers.md");
         string stack = await File.ReadAllTextAsync(SourceTree.PathOf("docs", "deploy", "stack.yml"));
         string host = Host().Match(stack).Groups[1].Value;
         string command = Command().Match(stack).Groups[1].Value;
