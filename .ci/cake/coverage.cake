@@ -21,15 +21,49 @@ using System.Xml.Linq;
     ("timers", "ReplicatedTimers|LeaderTime|ClusterClock"),
 ];
 
+// The numbers of the product's lines that are new or changed since a commit, by file. Moving a file changes none.
+Dictionary<string, HashSet<int>> LinesAddedSince(string commit)
+{
+    var arguments = $"diff --unified=0 --no-color --no-prefix -M -l0 {commit} -- Raft.Core Raft.Storage Redis.Server";
+    var git = new ProcessSettings { Arguments = arguments, RedirectStandardOutput = true };
+    if (StartProcess("git", git, out var diff) != 0) throw new CakeException($"git {arguments} has failed.");
+
+    var added = new Dictionary<string, HashSet<int>>();
+    var lines = new HashSet<int>();
+    var next = 0;
+    foreach (var line in diff)
+    {
+        if (line.StartsWith("+++ "))
+            added[line[4..]] = lines = new HashSet<int>();
+        else if (line.StartsWith("@@ "))
+            next = int.Parse(Regex.Match(line, @"\+(\d+)").Groups[1].Value);
+        else if (line.StartsWith('+'))
+            lines.Add(next++);
+    }
+
+    return added;
+}
+
 Task("Coverage")
     .Description("Lists the guards that the default tests take only one way, in artifacts/coverage; "
-        + "--filter=EXPRESSION selects other tests.")
+        + "--filter=EXPRESSION selects other tests, and --since=COMMIT the lines added since then.")
     .IsDependentOn("Build")
     .Does(() =>
 {
     var (root, output) = (MakeAbsolute(Directory(".")).FullPath, MakeAbsolute(artifacts + Directory("coverage")));
     string Relative(string file) => file[(root.Length + 1)..].Replace('\\', '/');
-    string AreaOf(string file) => guardedAreas.FirstOrDefault(area => Regex.IsMatch(Relative(file), area.Paths)).Name;
+    var added = HasArgument("since") ? LinesAddedSince(Argument<string>("since")) : null;
+    bool IsSelected(string file, int line) =>
+        added is null || (added.TryGetValue(Relative(file), out var lines) && lines.Contains(line));
+
+    string AreaOf(string file)
+    {
+        var name = guardedAreas.FirstOrDefault(area => Regex.IsMatch(Relative(file), area.Paths)).Name;
+        if (added is null)
+            return name;
+
+        return added.ContainsKey(Relative(file)) ? name ?? "other" : null;
+    }
 
     // Coverlet can only exclude files, and tries each pattern on each method, so whole folders get one pattern.
     var excluded = GetFiles("{Raft.Core,Raft.Storage,Redis.Server}/**/*.cs")
@@ -66,6 +100,7 @@ Task("Coverage")
         from file in assembly.Value.AsObject()
         from method in file.Value.AsObject().SelectMany(type => type.Value.AsObject())
         from branch in method.Value["Branches"].AsArray()
+        where IsSelected(file.Key, (int)branch["Line"])
         group branch by (File: file.Key, Line: (int)branch["Line"], method.Key, (int)branch["Offset"]) into jump
         orderby jump.Key
         let ways = jump.GroupBy(way => (int)way["Path"], (_, runs) => runs.Any(run => (int)run["Hits"] > 0))
