@@ -14,7 +14,7 @@ Task("Test")
 
 Task("PlantedBugs")
     .Description("Plants known bugs one at a time and checks that the tests catch them; --bugs=6,13 selects some, "
-        + "--bugs=searches those that an exhaustive search must find.")
+        + "--bugs=libraries or server one list, and --bugs=searches those that an exhaustive search must find.")
     .IsDependentOn("Build")
     .Does(() => Simulator($"planted {Argument("bugs", "").Replace(',', ' ')}"));
 

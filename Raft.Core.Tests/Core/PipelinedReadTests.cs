@@ -84,6 +84,22 @@ public sealed class PipelinedReadTests
         Assert.That(leader.Server.BeginRound(), Is.EqualTo(129));
     }
 
+    [Test]
+    public void ASecondReplyWithALowerIndex_ReleasesNoLaterRead()
+    {
+        LoneServer follower = new(1, 0);
+        follower.Append(1, new EntryId(1, 1), committed: 1);
+        follower.Server.SetPipelineDepth(2, 8);
+        Read(follower, 2);
+        long first = follower.Take<ReadIndexRequest>()[0].ReadId;
+        follower.Server.Receive(2, new ReadIndexReply(1, first, Index: 2));
+        follower.Server.Receive(2, new ReadIndexReply(1, first + 1, Index: 3));
+
+        follower.Server.Receive(2, new ReadIndexReply(1, first, Index: 1));
+
+        Assert.That(follower.ReadsReady, Is.EqualTo(1));
+    }
+
     private static void Read(LoneServer node, int count)
     {
         for (int id = 1; id <= count; id++)

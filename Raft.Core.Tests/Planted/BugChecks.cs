@@ -12,6 +12,8 @@ internal sealed class BugChecks(string assembly)
     private const int FirstSeeds = 300;
     private const int FirstSeedsOfNodes = 12;
 
+    private static readonly TimeSpan LongestNamedTest = TimeSpan.FromMinutes(2);
+
     public Func<string?>[] ForCore() =>
     [
         () => Simulate($"find-seed 0 {FirstSeeds}"),
@@ -37,7 +39,8 @@ internal sealed class BugChecks(string assembly)
         () => RunTests("cat == Gate"),
     ];
 
-    public string? RunTestsOf(params PlantedBug[] bugs) => RunTests(string.Join(" or ", bugs.Select(SelectTest)));
+    public string? RunTestsOf(params PlantedBug[] bugs) =>
+        RunTests(string.Join(" or ", bugs.Select(SelectTest)), bugs.Length * LongestNamedTest);
 
     /// <summary>Only a broken rule counts. A search that crashes or grows too large has found nothing.</summary>
     public string? Explore(string search) =>
@@ -68,10 +71,10 @@ internal sealed class BugChecks(string assembly)
 
     private string? TestStorage() => RunTests("test =~ /Tests.Storage/");
 
-    private string? RunTests(string selection)
+    private string? RunTests(string selection, TimeSpan? maxWait = null)
     {
         string settings = $"--Settings:{SourceTree.PathOf("Raft.Core.Tests", "quick.runsettings")}";
-        return FailureOf(
-            Run("vstest", assembly, settings, "--", $"NUnit.Where={selection}", "NUnit.StopOnError=true"), "Failed ");
+        string[] line = ["vstest", assembly, settings, "--", $"NUnit.Where={selection}", "NUnit.StopOnError=true"];
+        return FailureOf(ChildProcess.Run("dotnet", line, SourceTree.Root, maxWait), "Failed ");
     }
 }

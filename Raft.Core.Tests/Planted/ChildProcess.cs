@@ -8,7 +8,7 @@ internal static class ChildProcess
     /// <summary>
     /// Processor time after which a program counts as hung. Elapsed time would mistake a busy machine for a loop.
     /// </summary>
-    private static readonly TimeSpan ProcessorTimeLimit = TimeSpan.FromMinutes(4);
+    private static readonly TimeSpan ProcessorTimeLimit = TimeSpan.FromMinutes(5);
 
     /// <summary>A limit on elapsed time, because a deadlocked program uses no processor time.</summary>
     private static readonly TimeSpan LongestWait = TimeSpan.FromMinutes(20);
@@ -17,7 +17,7 @@ internal static class ChildProcess
     /// <param name="program">What to start.</param>
     /// <param name="arguments">The program's arguments.</param>
     /// <param name="folder">The working directory.</param>
-    /// <param name="maxWait">The limit on processor time.</param>
+    /// <param name="maxWait">The limit on elapsed time, if the program is known to be quick.</param>
     public static (int Code, string Output) Run(
         string program, IEnumerable<string> arguments, string folder, TimeSpan? maxWait = null)
     {
@@ -27,7 +27,7 @@ internal static class ChildProcess
         Stopwatch watch = Stopwatch.StartNew();
         while (!process.WaitForExit(TimeSpan.FromSeconds(1)))
         {
-            if (ProcessorTimeOf(process) > (maxWait ?? ProcessorTimeLimit) || watch.Elapsed > LongestWait)
+            if (ProcessorTimeOf(process) > ProcessorTimeLimit || watch.Elapsed > (maxWait ?? LongestWait))
             {
                 process.Kill(entireProcessTree: true);
                 process.WaitForExit(); // its files are replaced next

@@ -346,12 +346,13 @@ public sealed class SimulatorFindingTests
     }
 
     [Test]
-    public void NameServersThatAreSlowerThanTheConnectionTimeout_OnlyDelayARestartedNode()
+    public void WhileNameServersAreSlowAndFail_NodesReconnectToTheLastAddresses()
     {
         using SimulatedCluster cluster =
             SimulatedCluster.Start(new() { UsesNames = true, Options = "--raft.connection-timeout 600" });
         cluster.NameServers.Latency = TimeSpan.FromSeconds(1);
-        cluster[3].Restart();
+        cluster.NameServers.AreDown = true;
+        cluster.Network.Reset(1, 3);
         cluster.RunFor(3000);
 
         Assert.That(cluster[3].Call("SET key value"), Is.EqualTo("OK"));

@@ -38,6 +38,27 @@ internal sealed class ReadOrderTests
         Assert.That(new[] { client.Read(), client.Read() }, Is.EqualTo(new[] { "100", "7" }));
     }
 
+    /// <summary>A later write of the same client would answer the read before it proposes anything.</summary>
+    [Test]
+    public void ALoneReadWhoseEntryIsLost_IsAnswered()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient client = cluster[1].Connect();
+        client.Call("PFADD h x y z");
+        cluster[1].StallApply();
+        cluster.RunFor(10);
+        client.Send("PFCOUNT h");
+        cluster.RunFor(20);
+        cluster.Network.Isolate(1);
+        long last = cluster[1].LastIndex;
+        cluster[1].StallApply(false);
+        cluster.RunUntil(() => cluster[1].LastIndex > last);
+        cluster.RunUntil(() => cluster.CurrentLeader is { Id: not 1 });
+        cluster.Network.Heal();
+
+        Assert.That(client.Read(), Is.EqualTo("3"));
+    }
+
     [Test]
     public void AReadThatNeedsAnEntry_IsAnsweredAtADeposedLeader()
     {
@@ -117,6 +138,22 @@ internal sealed class ReadOrderTests
 
         Assert.That(client.Read(), Is.EqualTo("2"));
         Assert.That(client.Call("GET n"), Is.EqualTo("2"));
+    }
+
+    [Test]
+    public void AScriptWithATokenThatASnapshotInterrupts_TimesOutAtOnce_AndItsRetryGetsTheReply()
+    {
+        const string request = "RAFT.ONCE t EVAL \"redis.call('INCR', 'n') for i = 1, 5100000 do end return 7\" 0";
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        SimulatedClient client = cluster[2].Connect();
+        client.Send(request);
+        cluster.RunUntil(() => cluster[2].HasBlockedThread);
+        cluster.Network.Hold(1, 2);
+        cluster[1].Call("SET other 1");
+        SendSnapshotToNode2(cluster);
+
+        Assert.That(client.Read(TimeSpan.FromSeconds(3)), Does.StartWith("-TIMEOUT"));
+        Assert.That((client.Call(request), client.Call("GET n")), Is.EqualTo(("7", "1")));
     }
 
     [Test]
