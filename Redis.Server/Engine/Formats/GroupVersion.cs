@@ -322,6 +322,6 @@ internal static class GroupVersion
     /// <summary>A lexicographic range over unequal scores does not depend on how the sorted set was built.</summary>
     public const int LexicalSearchByRank = 7;
 
-    /// <summary>The highest version that this release (0.8.0) supports.</summary>
+    /// <summary>The highest version that this release supports, as 0.8.0 does.</summary>
     public const int Newest = 9;
 }
