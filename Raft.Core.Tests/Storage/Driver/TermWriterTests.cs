@@ -7,13 +7,15 @@ namespace Raft.Core.Tests.Storage.Driver;
 
 /// <summary>Saves of the term and vote that overlap or follow each other. Each takes a second.</summary>
 [FixtureLifeCycle(LifeCycle.InstancePerTestCase)]
-internal sealed class TermWriterTests
+internal sealed class TermWriterTests : IDisposable
 {
     private static readonly RaftOptions Options = new();
 
     private readonly LoneMember _member = new();
 
     private Metadata Saved => _member.Replica.Files!.Identity;
+
+    public void Dispose() => _member.Dispose();
 
     [TestCase(0, 10, 2)]
     [TestCase(2, 11, 0)]

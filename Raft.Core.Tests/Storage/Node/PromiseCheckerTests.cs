@@ -29,8 +29,7 @@ internal sealed class PromiseCheckerTests
         cluster[3].SyncTime = Timeout.InfiniteTimeSpan;
         cluster[1].Propose(1);
         cluster.RunFor(10);
-        IPeerLinks links = cluster[3].Node.Member.Network;
-        IFrameQueue queue = links.LinkTo(cluster[2].Node.NodeId)!.Queue!;
+        IFrameQueue queue = cluster[3].Node.Member.Network.LinkTo(cluster[2].Node.NodeId)!.Queue!;
         EntryId unsynced = cluster[3].OpenFiles!.Log!.Last;
 
         cluster[3].Post(() => cluster[3].Node.Member.Step(_ => Messages[promise](queue, unsynced)));

@@ -63,7 +63,7 @@ internal sealed class LateRollbackTests : FreshSimulation
         Cluster.RunFor(100);
     }
 
-    private void AssertEveryStartEnds(SimulatedNode node)
+    private static void AssertEveryStartEnds(SimulatedNode node)
     {
         for (int start = 0; start < 4; start++)
         {

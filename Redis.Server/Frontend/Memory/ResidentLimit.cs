@@ -57,7 +57,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     /// <summary>Whether the process lives beyond its container, which is then evidently larger than assumed.</summary>
     public bool IsOutgrown => Volatile.Read(ref _floor) > container;
 
-    private long Threshold => _ceiling - UncheckedBytes;
+    private long CheckThreshold => _ceiling - UncheckedBytes;
 
     /// <summary>Releases memory if that is due. Returns false if the bytes then still do not fit.</summary>
     /// <param name="bytes">The coming allocation; 0 to check only what has been allocated.</param>
@@ -73,7 +73,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
             _next = Math.Min(_next, NextAfter(resident));
             _resident = resident;
             _floor = Math.Min(_floor, resident);
-            return bytes <= Math.Max(_next, Threshold) - resident || ReleaseFor(bytes);
+            return bytes <= Math.Max(_next, CheckThreshold) - resident || ReleaseFor(bytes);
         }
     }
 
