@@ -194,6 +194,8 @@ public sealed class TransportReader
     {
         _needed = needed;
         _readsIntoBuffer = false;
+
+        // The last read has filled the buffer, so the next buffer is larger.
         if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
             _minCapacity = (int)Math.Clamp(2L * _buffer.Length, _minCapacity, MaxAdaptiveCapacity);
 
@@ -207,6 +209,8 @@ public sealed class TransportReader
         if (_start == _end)
         {
             _start = _end = 0;
+
+            // Between messages, a peer keeps its buffer, and a client only the smallest one.
             int capacity = _buffer.Length > _maxReusedCapacity ? _minCapacity : Math.Max(_buffer.Length, _minCapacity);
             bool keepsBuffer = _areLengthsExact || (_epoll is not null && capacity == InitialCapacity);
             if (!keepsBuffer || _buffer.Length != capacity)

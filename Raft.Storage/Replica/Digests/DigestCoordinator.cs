@@ -183,7 +183,7 @@ internal sealed class DigestCoordinator(
         // that they lack, and nobody could be elected. So the others reload one at a time, under a right leader.
         bool reloadsInTurn = verdict.Majority is not null && !isQuorum && agreeing.Contains(server.NodeId);
         bool isVoterReloading = _diverged.Any(id => server.Configuration.Find(id) is { IsVoter: true });
-        int next = 0;
+        int next = 0; // the member whose turn it is to reload, if any
         if (reloadsInTurn && !isVoterReloading && differing.Count > 0)
             next = differing[0];
         if (next != 0)
@@ -194,8 +194,9 @@ internal sealed class DigestCoordinator(
 
         digests.OnVerdict(server, VerdictFor(server.NodeId));
         if (!isQuorum && differing.Contains(server.NodeId))
-            _ = agreeing.Any(server.TransferLeadership);
+            _ = agreeing.Any(server.TransferLeadership); // stops at the first transfer that begins
 
+        // A member that differs reloads its state only if its verdict has the majority's digest.
         DigestVerdict VerdictFor(int id) =>
             isQuorum || id == next || agreeing.Contains(id) ? verdict : verdict with { Majority = null };
     }

@@ -82,10 +82,13 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
     private bool IsBinding(int[] agreeing, int[] differing, IReadOnlySet<int> diverged)
     {
         Member[] voters = [.. members.Members.Where(member => member.IsVoter && !diverged.Contains(member.Id))];
-        int[] counted = [.. voters.Select(voter => voter.Id).Except(agreeing.Concat(differing).Except(_confirmed))];
-        return counted.Intersect(agreeing).Count() >= Majority.Of(counted.Length)
-            || (IsQuorum(agreeing)
-                && voters.All(voter => voter.Role == MemberRole.Witness || agreeing.Contains(voter.Id)));
+        IEnumerable<int> unconfirmed = agreeing.Concat(differing).Except(_confirmed);
+        int[] counted = [.. voters.Select(voter => voter.Id).Except(unconfirmed)];
+        if (counted.Intersect(agreeing).Count() >= Majority.Of(counted.Length))
+            return true;
+
+        return IsQuorum(agreeing)
+            && voters.All(voter => voter.Role == MemberRole.Witness || agreeing.Contains(voter.Id));
     }
 
     /// <summary>

@@ -91,12 +91,13 @@ internal sealed class DivergenceFiles(RaftReplica replica)
         using IDiskFile to = Disk.Open(path, DiskOpen.Create);
         byte[] chunk = new byte[Math.Clamp(from.Length, 1, ChunkSize)];
         long offset = 0;
-        for (int count; (count = from.Read(chunk)) > 0; offset += count)
+        for (int count = from.Read(chunk); count > 0; count = from.Read(chunk))
         {
             if (!replica.IsStarted)
                 throw new IOException("the node has stopped");
 
             to.Write(chunk.AsSpan(0, count), offset);
+            offset += count;
         }
 
         to.Sync();

@@ -56,10 +56,15 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
     }
 
     /// <summary>Whether this member should ask the leader for a comparison now.</summary>
-    public bool WantsComparison(RaftServer server) =>
-        _attemptsLeft > 0 && replica.Time.Milliseconds() >= _nextAttemptAt
-        && replica.Loop.AppliedIndex > 0 && server.Configuration.Find(server.NodeId)
-            is { Role: MemberRole.Learner } or { Role: MemberRole.Voter, IsVoter: true };
+    public bool WantsComparison(RaftServer server)
+    {
+        bool isDue = _attemptsLeft > 0 && replica.Time.Milliseconds() >= _nextAttemptAt;
+        if (!isDue || replica.Loop.AppliedIndex <= 0)
+            return false;
+
+        Member? self = server.Configuration.Find(server.NodeId);
+        return self is { Role: MemberRole.Learner } or { Role: MemberRole.Voter, IsVoter: true };
+    }
 
     /// <summary>Called when a comparison begins. No other is requested until it has ended or timed out.</summary>
     public void OnRequest() => _nextAttemptAt = replica.Time.Milliseconds() + StateDigests.MaxRoundMilliseconds;

@@ -117,7 +117,8 @@ public sealed class StateDigests
                 return;
 
             long startTimeout = StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
-            _calls.Add(call = new Call(Now + startTimeout));
+            call = new Call(Now + startTimeout);
+            _calls.Add(call);
             AskLeader(server);
         });
         return call?.Result.Task ?? Task.FromResult(StateComparison.None);
@@ -236,10 +237,12 @@ public sealed class StateDigests
         if (comparison.Differing.Count > 0
             && (Latest?.Outcome != comparison.Outcome || !Latest.Differing.SequenceEqual(comparison.Differing)))
         {
+            string consequence = comparison.Agreeing.Count == 0
+                ? "no majority agrees, so nothing is overwritten"
+                : "they reload the state of the majority";
             _logger.LogError(
                 "The states of nodes {Nodes} differ at entry {Index}: {Consequence}",
-                string.Join(", ", comparison.Differing), comparison.Index, comparison.Agreeing.Count == 0
-                    ? "no majority agrees, so nothing is overwritten" : "they reload the state of the majority");
+                string.Join(", ", comparison.Differing), comparison.Index, consequence);
         }
 
         if (comparison.Outcome != ComparisonOutcome.Inconclusive)
@@ -372,9 +375,12 @@ public sealed class StateDigests
             AskLeader(server);
     }
 
-    private static bool IsEndedByRemoval(StateComparison difference, ClusterConfiguration members) =>
-        difference.Differing.Count(id => !members.HasRemoved(id))
-            < (difference.Outcome == ComparisonOutcome.NoMajority ? 2 : 1);
+    private static bool IsEndedByRemoval(StateComparison difference, ClusterConfiguration members)
+    {
+        // Without a majority, the members differ from each other, which takes two of them.
+        int remaining = difference.Differing.Count(id => !members.HasRemoved(id));
+        return difference.Outcome == ComparisonOutcome.NoMajority ? remaining < 2 : remaining == 0;
+    }
 
     private bool WantsConfirmation(RaftServer server) =>
         !_isDiverged && _confirmation.WantsComparison(server) && _source is { IsSupportedByAll: true };

@@ -53,6 +53,7 @@ internal sealed class DiskSurvey(RaftReplica replica)
     {
         if (server.Role != RaftRole.Leader)
         {
+            // A follower learns the states from the leader, in a reply that arrives after the check began.
             DurabilityTracker tracker = replica.Durability;
             _earlierReplies ??= tracker.ReplyCount;
             tracker.Request(server.Leader);

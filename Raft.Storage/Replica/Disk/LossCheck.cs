@@ -117,8 +117,8 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
 
         return Path.GetExtension(name) switch
         {
-            SegmentFile.UnfinishedSuffix => sequence - 1,
-            SegmentFile.SpareSuffix => sequence + 1,
+            SegmentFile.UnfinishedSuffix => sequence - 1, // a segment being prepared follows an existing one
+            SegmentFile.SpareSuffix => sequence + 1, // a segment is retired only if it has a successor
             _ => 0,
         };
     }

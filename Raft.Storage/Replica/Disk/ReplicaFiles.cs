@@ -357,9 +357,12 @@ public sealed class ReplicaFiles : IDisposable
         return loss;
     }
 
-    private bool IsLog(string name) => SegmentFile.TryParseName(LogName,
-        System.IO.Path.GetExtension(name) is SegmentFile.SpareSuffix or SegmentFile.UnfinishedSuffix
-            ? System.IO.Path.GetFileNameWithoutExtension(name) : name, out _);
+    private bool IsLog(string name)
+    {
+        bool isScratch = System.IO.Path.GetExtension(name) is SegmentFile.SpareSuffix or SegmentFile.UnfinishedSuffix;
+        string segmentName = isScratch ? System.IO.Path.GetFileNameWithoutExtension(name) : name;
+        return SegmentFile.TryParseName(LogName, segmentName, out _);
+    }
 
     /// <summary>
     /// Reads the cluster id and node id from the header of a log segment. Term and vote are 0 in the result. Returns

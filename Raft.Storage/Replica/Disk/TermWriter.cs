@@ -21,6 +21,8 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     // Beyond this, the oldest message is dropped, and Raft repeats it. Only a leader's heartbeats cause so many.
     private const int MaxDelayedFrames = 256;
 
+    // After a slow save, no pre-vote is requested for this multiple of its duration, up to so many election timeouts.
+    private const double SilenceFactor = 1.25;
     private const int MaxSilentTimeouts = 10;
 
     // Each frame waits for the last vote that was requested before it.
@@ -37,8 +39,14 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     public bool IsSaving => _saved != _requested;
 
     /// <summary>How long the save in progress has taken so far, or zero. Thread-safe.</summary>
-    public TimeSpan Running =>
-        Volatile.Read(ref _runningSince) is not 0 and long since ? Platform.ElapsedSince(since) : TimeSpan.Zero;
+    public TimeSpan Running
+    {
+        get
+        {
+            long since = Volatile.Read(ref _runningSince);
+            return since == 0 ? TimeSpan.Zero : Platform.ElapsedSince(since);
+        }
+    }
 
     /// <summary>Makes a term and a vote durable before it returns.</summary>
     public void Save(long term, int votedFor)
@@ -144,7 +152,8 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     {
         if (server.Leader == 0 && took > server.Options.HeartbeatInterval)
         {
-            double ticks = Math.Min(1.25 * took.Ticks, MaxSilentTimeouts * server.Options.ElectionTimeout.Ticks);
+            long maxTicks = MaxSilentTimeouts * server.Options.ElectionTimeout.Ticks;
+            double ticks = Math.Min(SilenceFactor * took.Ticks, maxTicks);
             _silence = (Platform.Timestamp, new TimeSpan((long)ticks));
         }
 

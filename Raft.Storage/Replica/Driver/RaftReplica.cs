@@ -167,8 +167,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             return;
         }
 
-        _clock = time is BootClock
-            ? new RaftClock(() => UntilTick, Tick) : new TimerClock(time, () => UntilTick, Tick);
+        if (time is BootClock)
+            _clock = new RaftClock(() => UntilTick, Tick);
+        else
+            _clock = new TimerClock(time, () => UntilTick, Tick);
     }
 
     /// <summary>

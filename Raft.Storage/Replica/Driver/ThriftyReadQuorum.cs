@@ -49,6 +49,8 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 
         // If the clock has not advanced, a test may have frozen it, and the timer would never release the heartbeat.
         bool followsClosely = now > voter.SentAt && time.GetElapsedTime(voter.SentAt, now) < MinSpacing;
+
+        // Only a heartbeat that repeats the previous one, apart from its round, may wait.
         if (voter.IsSpare && followsClosely && message == voter.Sent with { Round = message.Round })
         {
             voter.Delayed = message;

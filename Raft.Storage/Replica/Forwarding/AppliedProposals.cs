@@ -39,8 +39,12 @@ public sealed class AppliedProposals
         if (sequence <= 0)
             return;
 
-        if (!_sessions.TryGetValue(ProposalHeader.NodeOf(session), out List<ProposalId>? sessions))
-            _sessions.Add(ProposalHeader.NodeOf(session), sessions = []);
+        int node = ProposalHeader.NodeOf(session);
+        if (!_sessions.TryGetValue(node, out List<ProposalId>? sessions))
+        {
+            sessions = [];
+            _sessions.Add(node, sessions);
+        }
 
         int index = IndexOf(sessions, session);
 

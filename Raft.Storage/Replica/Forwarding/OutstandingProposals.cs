@@ -262,7 +262,8 @@ internal sealed class OutstandingProposals<T>
             {
                 OutstandingProposal<T> next = queue.Dequeue();
                 bool mayCommit = MayCommit(next);
-                if (seen++ >= count || waitsOn(next, mayCommit))
+                seen++;
+                if (seen > count || waitsOn(next, mayCommit))
                 {
                     queue.Enqueue(next);
                     continue;

@@ -90,6 +90,8 @@ internal sealed class ApplyMark
         }
 
         mark._recovered = EntryPart.PositionOf(Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect)), EntryPart.Whole);
+
+        // The last run was killed, and no command is suspected. It may have applied any command of the log.
         if (mark._page is { IsOpen: not 0, Suspect: 0 })
             mark._page.MayHavePassed = mark._recovered;
 
@@ -278,11 +280,11 @@ internal sealed class ApplyMark
 
         // A heap that fills up over many entries does not run out at the same one each time. So a failure also counts
         // if it comes before the previous one.
-        if (EntryPart.IndexOf(position) != EntryPart.IndexOf(Suspect)
-            && !(position < Suspect && (evidence & Evidence).HasFlag(Evidence.Failed)))
-        {
+        bool isSameEntry = EntryPart.IndexOf(position) == EntryPart.IndexOf(Suspect);
+        bool haveBothFailed = (evidence & Evidence).HasFlag(Evidence.Failed);
+        bool isEarlierFailure = position < Suspect && haveBothFailed;
+        if (!isSameEntry && !isEarlierFailure)
             ClearSuspect();
-        }
 
         // A kill on the way to the suspect, as during a promise, must not pass its evidence to an earlier command.
         if (evidence == Evidence.None && position < Suspect)

@@ -265,11 +265,9 @@ public sealed class EntryHolds
     internal void OnPoll(RaftServer server, in HoldPoll poll)
     {
         Affinity.Require(ThreadRole.Consensus);
-        if (poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_polled) < 0
-            || !HasSeen(server, poll.DecidedThrough) || _state == HoldState.AwaitingRestart)
-        {
+        bool isStale = poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_polled) < 0;
+        if (isStale || !HasSeen(server, poll.DecidedThrough) || _state == HoldState.AwaitingRestart)
             return;
-        }
 
         _polled = (poll.Term, poll.Round);
         _leaderApplied = poll.Applied;
@@ -379,11 +377,13 @@ public sealed class EntryHolds
         if (_file.Requested is { } wanted && (held is null || wanted.Position < held.Position))
             held = wanted;
 
-        long holdAt = Earlier(held?.Index ?? 0, _file.Promise.Index > applied ? _file.Promise.Index : 0);
+        long promised = _file.Promise.Index > applied ? _file.Promise.Index : 0;
+        long holdAt = Earlier(held?.Index ?? 0, promised);
         if (holdAt != server.HeldAt)
             server.HoldAt(holdAt);
 
-        bool hasMoved = held?.Position != _held?.Position, mustReload = _state == HoldState.MustReload;
+        bool hasMoved = held?.Position != _held?.Position;
+        bool mustReload = _state == HoldState.MustReload;
         if ((hasMoved || mustReload) && _state != HoldState.AwaitingRestart)
             _state = held is null ? HoldState.Applying : HoldState.Held;
 
@@ -399,7 +399,13 @@ public sealed class EntryHolds
         if (_call is { IsSkipped: true })
             EndCall(SkipOutcome.Skipped, 0);
 
-        static long Earlier(long one, long other) => one == 0 || other == 0 ? one + other : Math.Min(one, other);
+        // The index 0 stands for no entry.
+        static long Earlier(long one, long other)
+        {
+            if (one == 0)
+                return other;
+            return other == 0 ? one : Math.Min(one, other);
+        }
     }
 
     private void ReadAhead(long through, long budget)
@@ -527,8 +533,9 @@ public sealed class EntryHolds
     private Call BeginCall(RaftServer server, long index, bool isForced)
     {
         EndCall(SkipOutcome.Unknown, 0);
-        return _call = new Call(
-            new SkipRequest(_options.Random.NextInt64(1, long.MaxValue), index, isForced), Now + TimeoutOf(server));
+        long requestId = _options.Random.NextInt64(1, long.MaxValue);
+        _call = new Call(new SkipRequest(requestId, index, isForced), Now + TimeoutOf(server));
+        return _call;
     }
 
     private void EndCall(SkipOutcome outcome, int member)

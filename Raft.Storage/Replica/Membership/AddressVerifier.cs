@@ -48,11 +48,13 @@ internal sealed class AddressVerifier(MembershipContext context)
             MembershipReply reply =
                 await CallAsync(registered, context.Protocol.GetInstanceAsync).ConfigureAwait(false);
             using CancellationTokenSource limit = Platform.NewTimeout(NameCache.LookupTimeout);
+            if (!IsWithheld(reply))
+                return reply.Text == instance;
+
             // Without an instance to compare, check whether both names resolve to a common address.
-            return IsWithheld(reply)
-                ? (await HostNames.ResolveAsync(registered, limit.Token).ConfigureAwait(false))
-                    .Intersect(await HostNames.ResolveAsync(address, limit.Token).ConfigureAwait(false)).Any()
-                : reply.Text == instance;
+            IReadOnlyList<string> known = await HostNames.ResolveAsync(registered, limit.Token).ConfigureAwait(false);
+            IReadOnlyList<string> given = await HostNames.ResolveAsync(address, limit.Token).ConfigureAwait(false);
+            return known.Intersect(given).Any();
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
@@ -73,10 +75,9 @@ internal sealed class AddressVerifier(MembershipContext context)
 
         try
         {
-            return await CallAsync(address, (at, limit) => context.Protocol.HandshakeAsync(nodeId, at, limit))
-                .ConfigureAwait(false)
-                ? null
-                : $"address {address} leads to a node that says this one was removed";
+            bool isAccepted = await CallAsync(
+                address, (at, limit) => context.Protocol.HandshakeAsync(nodeId, at, limit)).ConfigureAwait(false);
+            return isAccepted ? null : $"address {address} leads to a node that says this one was removed";
         }
         catch (IOException exception)
         {

@@ -244,7 +244,10 @@ public sealed class ClusterMembership : IDisposable
         _addresses.Check(now);
         _deadMembers.Check(status.Configuration, now);
         _preferredLeader.Check(status, now);
-        if (_ticks++ % 2 == 0)
+
+        // These checks run once a second, which is every other tick.
+        _ticks++;
+        if (_ticks % 2 == 1)
         {
             _clock.Check();
             _health.Check(status);

@@ -62,7 +62,8 @@ internal sealed class LeaderWork(TimeSpan limit, ILogger logger)
     {
         lock (_lock)
         {
-            if (_pauses++ == 0)
+            _pauses++;
+            if (_pauses == 1)
             {
                 foreach (Job job in _jobs.Where(job => !job.Stop.IsCancellationRequested))
                     job.Cancelling = Platform.CancelAsync(job.Stop);
@@ -80,7 +81,8 @@ internal sealed class LeaderWork(TimeSpan limit, ILogger logger)
         lock (_lock)
         {
             Invariant.Check(_pauses > 0, "Each Resume must match a pause.");
-            if (--_pauses == 0)
+            _pauses--;
+            if (_pauses == 0)
                 _resumed.SetResult();
         }
     }

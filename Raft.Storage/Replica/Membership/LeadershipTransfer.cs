@@ -19,7 +19,8 @@ internal sealed class LeadershipTransfer(MembershipContext context)
     /// <param name="patience">How long it may take to catch up, if longer than Raft's transfer timeout.</param>
     public Task<string?> TransferAsync(int target, TimeSpan patience = default)
     {
-        // Over a slow link, a successor that is receiving a backlog looks stalled. The caller's patience is for that.
+        // Over a slow link, a successor that is receiving a backlog looks stalled. So a caller that allows
+        // extra time skips the check of the disks.
         string? refusal = context.Read(server => CheckTarget(server, target), "not leader");
         if (refusal is null && patience == TimeSpan.Zero)
             refusal = context.Read(server => CheckDisks(server, target), null);
@@ -36,7 +37,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         // If the chosen successor disconnects, try another one. When a whole cluster shuts down, no successor remains,
         // and the loop ends before the timeout.
         long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
-        while (BestSuccessor() is > 0 and int successor)
+        for (int successor = BestSuccessor(); successor > 0; successor = BestSuccessor())
         {
             Task transfer = RunAsync(successor);
             while (!transfer.IsCompleted && Platform.TickCount < deadline && context.Mesh.IsConnected(successor))

@@ -39,7 +39,10 @@ internal sealed class MembershipRequestHandler(
                 break;
             case MembershipChange.Register:
                 Change(NoObjection, (server, out entry) =>
-                    server.AddMember(id = IdFor(server, request), request.Address, request.Role, out entry));
+                {
+                    id = IdFor(server, request);
+                    return server.AddMember(id, request.Address, request.Role, out entry);
+                });
                 break;
             case MembershipChange.Remove:
                 Change(request.Force ? NoObjection : CheckRemovalAsync(id, request.CanBeForced),
@@ -50,9 +53,10 @@ internal sealed class MembershipRequestHandler(
                     (server, out entry) => server.MoveMember(id, request.Address, out entry));
                 break;
             case MembershipChange.SetRole:
-                Change(request.Role == MemberRole.Learner
-                        ? QuorumCheck.RunAsync(context, id) : context.CheckVotersAsync([id], []),
-                    (server, out entry) => server.ChangeRole(id, request.Role, out entry));
+                Task<string?> roleCheck = request.Role == MemberRole.Learner
+                    ? QuorumCheck.RunAsync(context, id)
+                    : context.CheckVotersAsync(gaining: [id], losing: []);
+                Change(roleCheck, (server, out entry) => server.ChangeRole(id, request.Role, out entry));
                 break;
             case MembershipChange.Demote:
                 Change(QuorumCheck.RunAsync(context, id), (server, out entry) => server.DemoteMember(id, out entry));
@@ -71,9 +75,13 @@ internal sealed class MembershipRequestHandler(
                 break;
         }
 
-        void Change(Task<string?> check, EntryProposal propose) =>
-            _ = request.TakesVote && id == context.NodeId && context.LeaderWork is { } work
-                ? StepDownAsync(work, check, propose, reply) : ChangeAsync(check, propose, () => Done(id), reply);
+        void Change(Task<string?> check, EntryProposal propose)
+        {
+            if (request.TakesVote && id == context.NodeId && context.LeaderWork is { } work)
+                _ = StepDownAsync(work, check, propose, reply);
+            else
+                _ = ChangeAsync(check, propose, () => Done(id), reply);
+        }
     }
 
     private static MembershipReply Refused(string reason) => new(MembershipStatus.Refused, reason);
@@ -175,8 +183,10 @@ internal sealed class MembershipRequestHandler(
 
             bool willVote = registered.Length == 0
                 ? request.Role == MemberRole.Voter : registered.All(member => member.Role == MemberRole.Voter);
-            return await verification.ConfigureAwait(false)
-                ?? (willVote ? await CheckNewVoterAsync(address).ConfigureAwait(false) : null);
+            if (await verification.ConfigureAwait(false) is { } objection)
+                return objection;
+
+            return willVote ? await CheckNewVoterAsync(address).ConfigureAwait(false) : null;
         }
 
         ProposeResult Admit(RaftServer server, out EntryId entry)
@@ -263,18 +273,26 @@ internal sealed class MembershipRequestHandler(
         Member[] pending = [.. members.Where(
             member => member is { IsVoter: false, Role: MemberRole.Voter } && context.Mesh.IsConnected(member.Id))];
         string? objection = await context.Host.CheckVotersAsync(voters).ConfigureAwait(false);
-        return objection is not null || pending.Length == 0 ? objection
-            : await context.Host.CheckVotersAsync([.. voters, .. pending]).ConfigureAwait(false);
+        if (objection is not null || pending.Length == 0)
+            return objection;
+
+        return await context.Host.CheckVotersAsync([.. voters, .. pending]).ConfigureAwait(false);
     }
 
-    private async Task<string?> CheckRemovalAsync(int id, bool canBeForced) =>
-        await QuorumCheck.RunAsync(context, id).ConfigureAwait(false) is { } objection
-            ? objection + (canBeForced ? $", or force it: {context.SettingNames.Remove} {id} FORCE" : "")
-            : null;
+    private async Task<string?> CheckRemovalAsync(int id, bool canBeForced)
+    {
+        string? objection = await QuorumCheck.RunAsync(context, id).ConfigureAwait(false);
+        if (objection is null || !canBeForced)
+            return objection;
 
-    private async Task TransferAsync(int id, Action<MembershipReply> reply) =>
-        reply(await transfer.TransferAsync(id).ConfigureAwait(false) is { } failure
-            ? new MembershipReply(MembershipStatus.Retry, failure) : Done(id));
+        return $"{objection}, or force it: {context.SettingNames.Remove} {id} FORCE";
+    }
+
+    private async Task TransferAsync(int id, Action<MembershipReply> reply)
+    {
+        string? failure = await transfer.TransferAsync(id).ConfigureAwait(false);
+        reply(failure is null ? Done(id) : new MembershipReply(MembershipStatus.Retry, failure));
+    }
 
     /// <summary>Removes or demotes this leader, after its work has ended.</summary>
     private async Task StepDownAsync(

@@ -55,18 +55,18 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
     private (bool IsSettled, string? Objection) Evaluate(RaftServer server)
     {
         if (server.Role != RaftRole.Leader || !losing.All(id => server.Configuration.Find(id) is { IsVoter: true }))
-            return (true, null);
+            return (IsSettled: true, Objection: null);
 
         ClusterConfiguration remaining = AfterChange(server.Configuration);
         Dictionary<int, Finding> findings = remaining.Members.Where(member => member.IsVoter)
             .ToDictionary(voter => voter.Id, voter => Examine(server, voter.Id));
         if (remaining.HasMajority(voter => findings[voter.Id] == Finding.Acknowledges))
-            return (true, null);
+            return (IsSettled: true, Objection: null);
 
         if (remaining.HasMajority(voter => findings[voter.Id] is Finding.Acknowledges or Finding.Open))
-            return (false, null);
+            return (IsSettled: false, Objection: null);
 
-        return (true, Describe(findings));
+        return (IsSettled: true, Objection: Describe(findings));
     }
 
     private ClusterConfiguration AfterChange(ClusterConfiguration members)

@@ -117,7 +117,8 @@ public sealed class DiskScrubber
     {
         ReplicaFiles files = _replica.Files!;
         files.Directory.EnsurePresent();
-        _pass ??= Pass(files, _buffer ??= new byte[RecordReader.WindowSize]).GetEnumerator();
+        _buffer ??= new byte[RecordReader.WindowSize];
+        _pass ??= Pass(files, _buffer).GetEnumerator();
         if (_pass.MoveNext())
         {
             _passBytes += _pass.Current;

@@ -122,11 +122,14 @@ public sealed class SnapshotManager
     /// <returns>Null when the snapshot is on disk; otherwise the reason why none was taken.</returns>
     public async Task<string?> TakeAsync(bool keepsTail, bool waits = false)
     {
-        string? failure;
-        while ((failure = await Begin(keepsTail).ConfigureAwait(false)) == Busy && waits)
-            await Platform.Delay(PollInterval).ConfigureAwait(false);
+        while (true)
+        {
+            string? failure = await Begin(keepsTail).ConfigureAwait(false);
+            if (failure != Busy || !waits)
+                return failure;
 
-        return failure;
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Opens the file of the latest snapshot.</summary>

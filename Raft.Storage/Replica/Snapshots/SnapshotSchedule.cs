@@ -161,7 +161,8 @@ internal sealed class SnapshotSchedule(
         if (replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false))
             return SnapshotUrgency.None;
 
-        return size > Math.Min(limit + (limit / 2), space) ? SnapshotUrgency.Immediate : SnapshotUrgency.InTurn;
+        long urgentSize = Math.Min(limit + (limit / 2), space);
+        return size > urgentSize ? SnapshotUrgency.Immediate : SnapshotUrgency.InTurn;
     }
 
     /// <summary>

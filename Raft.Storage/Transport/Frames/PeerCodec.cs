@@ -120,6 +120,7 @@ internal static class PeerCodec
     // The last entry that the follower has acknowledged, and the id of the node that may save a snapshot.
     private const int AppendTailSize = 16 + 8;
 
+    // In each Write, the sum lists the sizes of the fields in the order in which they are written.
     public static void Write(IFrameQueue queue, in VoteRequest message) =>
         queue.Append(HeaderSize + 8 + 4 + 16 + 1, message, static (span, in m) =>
         Begin(span, PeerFrame.VoteRequest).Put(m.Term).Put(m.Candidate).Put(m.LastEntry)

@@ -134,7 +134,10 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
                 PeerCodec.EncodeHeadAndTail(rest with { Entries = entries, Committed = committed }, snapshotPermit);
             lane.Send(head, last.Payload, tail);
             if (large >= 0)
-                _unanswered.Enqueue((rest.Previous.Index, _largeAppendEnd = last.Id));
+            {
+                _largeAppendEnd = last.Id;
+                _unanswered.Enqueue((rest.Previous.Index, last.Id));
+            }
 
             rest = rest with { Previous = last.Id, Entries = rest.Entries[entries.Length..] };
         }

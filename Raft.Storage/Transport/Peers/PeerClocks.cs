@@ -51,8 +51,10 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     public long OffsetOf(int nodeId)
     {
         long localEpoch = wallClock() - monotonicClock();
-        long error =
-            _epochs.TryGetValue(nodeId, out long epoch) ? epoch - localEpoch - Compare(localEpoch).Correction : 0;
+        if (!_epochs.TryGetValue(nodeId, out long epoch))
+            return 0;
+
+        long error = epoch - localEpoch - Compare(localEpoch).Correction;
         return Math.Abs(error) < Tolerance ? 0 : error;
     }
 
@@ -64,7 +66,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     {
         long epoch = time - monotonicClock();
         bool hasChanged = time != 0
-            && !(_epochs.TryGetValue(from, out long known) && Math.Abs(epoch - known) < MinChange);
+            && (!_epochs.TryGetValue(from, out long known) || Math.Abs(epoch - known) >= MinChange);
         if (hasChanged)
             _epochs[from] = epoch;
 
@@ -92,8 +94,12 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     private Comparison Compare(long localEpoch)
     {
         Comparison last = _comparison;
-        return Math.Abs(localEpoch - last.Own) < MinChange || last.Members.Members.Count == 0
-            ? last : _comparison = Compare(last.Members, localEpoch);
+        if (Math.Abs(localEpoch - last.Own) < MinChange || last.Members.Members.Count == 0)
+            return last;
+
+        Comparison current = Compare(last.Members, localEpoch);
+        _comparison = current;
+        return current;
     }
 
     /// <summary>

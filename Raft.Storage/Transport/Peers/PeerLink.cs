@@ -69,9 +69,17 @@ public sealed class PeerLink : IPeerLink, IDisposable
     public bool IsConnected => ActiveQueue is not null;
 
     /// <summary>Whether the peer has been disconnected for longer than a restart takes.</summary>
-    public bool IsDown =>
-        !IsConnected && Volatile.Read(ref _disconnectedAt) is > 0 and long since
-            && Platform.TickCount - since > RestartMilliseconds;
+    public bool IsDown
+    {
+        get
+        {
+            if (IsConnected)
+                return false;
+
+            long since = Volatile.Read(ref _disconnectedAt);
+            return since > 0 && Platform.TickCount - since > RestartMilliseconds;
+        }
+    }
 
     /// <summary>The number of successful handshakes.</summary>
     public long ConnectionsMade { get; private set; }

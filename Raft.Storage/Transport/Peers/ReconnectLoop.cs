@@ -67,7 +67,8 @@ internal sealed class ReconnectLoop(int nodeId, ILogger logger)
 
     private void LogOnce(Exception exception)
     {
-        string reason = _lastFailure = LinkFailures.ReasonOf(exception);
+        string reason = LinkFailures.ReasonOf(exception);
+        _lastFailure = reason;
         if (_loggedFailures.Add($"{Address} {reason}"))
             logger.LogWarning("No connection to node {NodeId} at {Address}: {Reason}", nodeId, Address, reason);
     }

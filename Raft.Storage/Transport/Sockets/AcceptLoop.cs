@@ -36,7 +36,8 @@ public static class AcceptLoop
             {
                 // The process is out of descriptors, or the client has aborted. The listener still works. Retry the
                 // first failure at once, and pause before further retries.
-                if (failures++ == 0)
+                failures++;
+                if (failures == 1)
                 {
                     logger.LogWarning("Could not accept a connection: {Reason}", exception.Message);
                     continue;

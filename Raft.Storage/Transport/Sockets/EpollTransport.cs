@@ -161,14 +161,18 @@ internal sealed partial class EpollTransport : SocketTransport
             return (int)result;
 
         int error = Marshal.GetLastPInvokeError();
-        return error == LibC.WouldBlock ? -1 : throw new SocketException((int)(error switch
+        if (error == LibC.WouldBlock)
+            return -1;
+
+        SocketError reason = error switch
         {
             32 => SocketError.Shutdown, // EPIPE
-            104 => SocketError.ConnectionReset,
-            110 => SocketError.TimedOut,
-            113 => SocketError.HostUnreachable,
+            104 => SocketError.ConnectionReset, // ECONNRESET
+            110 => SocketError.TimedOut, // ETIMEDOUT
+            113 => SocketError.HostUnreachable, // EHOSTUNREACH
             _ => SocketError.SocketError,
-        }));
+        };
+        throw new SocketException((int)reason);
     }
 
     [LibraryImport("libc", EntryPoint = "recv", SetLastError = true)]

@@ -106,7 +106,7 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
                 name.StartedAt = time.GetTimestamp();
                 name.Lookup = RefreshAsync(host, name);
 
-                // All callers may have left by the time that it fails.
+                // Observe the exception, because all callers may have left by the time that the lookup fails.
                 _ = name.Lookup.ContinueWith(static failed => failed.Exception, CancellationToken.None,
                     TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously,
                     TaskScheduler.Default);
@@ -131,7 +131,9 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
     {
         try
         {
-            return name.Addresses = await lookUp(host).ConfigureAwait(false);
+            IPAddress[] addresses = await lookUp(host).ConfigureAwait(false);
+            name.Addresses = addresses;
+            return addresses;
         }
         catch (SocketException exception)
             when (exception.SocketErrorCode is SocketError.HostNotFound or SocketError.NoData)

@@ -184,8 +184,9 @@ public sealed class SocketLoop
 
     private static SocketLoop[] StartAll()
     {
-        int count = int.TryParse(Environment.GetEnvironmentVariable(CountVariable), CultureInfo.InvariantCulture,
-            out int given) && given > 0 ? given : DefaultCount;
+        string? setting = Environment.GetEnvironmentVariable(CountVariable);
+        if (!int.TryParse(setting, CultureInfo.InvariantCulture, out int count) || count <= 0)
+            count = DefaultCount;
         SocketLoop[] loops = new SocketLoop[count];
         for (int i = 0; i < count; i++)
         {
@@ -211,7 +212,9 @@ public sealed class SocketLoop
             if (slot == _slots.Length)
                 Array.Resize(ref _slots, slot * 2);
 
-            transport = new EpollTransport(this, (_generation++ << 32) | (uint)slot, socket, onAccepted);
+            long key = (_generation << 32) | (uint)slot;
+            _generation++;
+            transport = new EpollTransport(this, key, socket, onAccepted);
             _slots[slot] = transport;
         }
 

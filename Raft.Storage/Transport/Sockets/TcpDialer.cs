@@ -90,7 +90,8 @@ public static class TcpDialer
         List<Task<Socket>> attempts = [];
         try
         {
-            for (int next = 0; ;)
+            int next = 0;
+            while (true)
             {
                 if (next < addresses.Length)
                     attempts.Add(ConnectToAsync(addresses[next++], port, race.Token));

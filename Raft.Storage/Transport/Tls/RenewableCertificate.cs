@@ -109,7 +109,8 @@ public sealed class RenewableCertificate
         }
 
         string digest = content?.Digest ?? "unreadable";
-        bool isSettled = digest == _seen, isNew = digest != _loaded;
+        bool isSettled = digest == _seen;
+        bool isNew = digest != _loaded;
         _seen = digest;
         if (!isNew)
         {
@@ -178,11 +179,10 @@ public sealed class RenewableCertificate
         {
             DateTime from = certificate.NotBefore.ToUniversalTime();
             DateTime to = certificate.NotAfter.ToUniversalTime();
-            if (now < from || now > to)
-            {
-                return now < from ? $"'{certificate.Subject}' is not valid before {from:u}"
-                    : $"'{certificate.Subject}' expired on {to:u}";
-            }
+            if (now < from)
+                return $"'{certificate.Subject}' is not valid before {from:u}";
+            if (now > to)
+                return $"'{certificate.Subject}' expired on {to:u}";
         }
 
         return null;

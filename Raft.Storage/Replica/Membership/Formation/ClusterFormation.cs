@@ -91,10 +91,13 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         try
         {
             bool wasEmpty = context.ClusterId.Length == 0;
-            while (context.ClusterId.Length == 0
-                && await TryFormAsync(_policy, stopping).ConfigureAwait(false) is { } why)
+            while (context.ClusterId.Length == 0)
             {
-                ReportWaitReason(why);
+                string? waitReason = await TryFormAsync(_policy, stopping).ConfigureAwait(false);
+                if (waitReason is null)
+                    break;
+
+                ReportWaitReason(waitReason);
                 await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
             }
 
@@ -155,12 +158,16 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>Returns the seed addresses at which another member of this node's cluster replies.</summary>
-    public async Task<string[]> FindOtherMembersAsync(CancellationToken stopping) => _policy is null ? [] :
-    [
-        .. (await AskSeedsAsync(_policy, stopping).ConfigureAwait(false))
+    public async Task<string[]> FindOtherMembersAsync(CancellationToken stopping)
+    {
+        if (_policy is null)
+            return [];
+
+        SeedReply[] replies = await AskSeedsAsync(_policy, stopping).ConfigureAwait(false);
+        return [.. replies
             .Where(reply => reply.State?.ClusterId == context.ClusterId && reply.State.Instance != context.Instance)
-            .Select(reply => reply.Address),
-    ];
+            .Select(reply => reply.Address)];
+    }
 
     /// <summary>One round: asks all seeds, then joins or bootstraps if possible.</summary>
     /// <returns>Null if this node is a member now; otherwise what it waits for.</returns>
@@ -301,12 +308,14 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         }
 
         if (former is null)
-            return (true, 0, null);
+            return (IsDone: true, Former: 0, Leader: null);
 
         // If the older member is connected, it is alive and has moved, and the configuration will soon have its new
         // address.
-        return context.Mesh.IsConnected(former.Id)
-            ? default : (false, former.Id, configuration.Find(server.Leader)?.Address);
+        if (context.Mesh.IsConnected(former.Id))
+            return default;
+
+        return (IsDone: false, Former: former.Id, Leader: configuration.Find(server.Leader)?.Address);
     }
 
     /// <summary>

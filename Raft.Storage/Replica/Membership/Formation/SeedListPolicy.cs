@@ -61,9 +61,14 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
             : null;
     }
 
-    private string? GetWaitReason(SeedReply reply) =>
-        reply.State is { Phase: not BootstrapState.Manual, Seeds: { } seeds }
-            && !string.Equals(seeds, Seeds, StringComparison.OrdinalIgnoreCase)
-            ? $"{reply.Address} has another list, {seeds}"
-            : reply.GetWaitReason(context.SettingNames);
+    private string? GetWaitReason(SeedReply reply)
+    {
+        if (reply.State is { Phase: not BootstrapState.Manual, Seeds: { } seeds }
+            && !string.Equals(seeds, Seeds, StringComparison.OrdinalIgnoreCase))
+        {
+            return $"{reply.Address} has another list, {seeds}";
+        }
+
+        return reply.GetWaitReason(context.SettingNames);
+    }
 }

@@ -55,20 +55,28 @@ internal sealed class SeedNamePolicy(string address, int expectedNodes, string i
     /// are reachable over only IPv4 or only IPv6. If all addresses of one family reply, and they lead to enough nodes,
     /// the addresses that do not reply are dropped. An IPv6 address starts with '['.
     /// </summary>
-    private IReadOnlyList<SeedReply> WithoutUnusedFamily(IReadOnlyList<SeedReply> replies) =>
-        replies.GroupBy(reply => reply.Address.StartsWith('['))
-            .Any(family => family.All(reply => reply.State is not null)
-                && family.DistinctBy(reply => reply.State!.Instance).Count() >= expectedNodes)
-            ? [.. replies.Where(reply => reply.State is not null)]
-            : replies;
+    private IReadOnlyList<SeedReply> WithoutUnusedFamily(IReadOnlyList<SeedReply> replies)
+    {
+        bool hasCompleteFamily = replies.GroupBy(reply => reply.Address.StartsWith('[')).Any(IsComplete);
+        return hasCompleteFamily ? [.. replies.Where(reply => reply.State is not null)] : replies;
+
+        bool IsComplete(IGrouping<bool, SeedReply> family) =>
+            family.All(reply => reply.State is not null)
+            && family.DistinctBy(reply => reply.State!.Instance).Count() >= expectedNodes;
+    }
 
     /// <summary>
     /// Why one node prevents the bootstrap, for example because it is configured with another name or count; null if it
     /// does not.
     /// </summary>
-    private string? GetWaitReason(SeedReply reply) =>
-        reply.State is { Phase: not BootstrapState.Manual, Seeds: { } seeds }
-            && !seeds.StartsWith($"{_setting} ", StringComparison.OrdinalIgnoreCase)
-            ? $"{reply.Address} has another {settingNames.Seeds}, {seeds}"
-            : reply.GetWaitReason(settingNames);
+    private string? GetWaitReason(SeedReply reply)
+    {
+        if (reply.State is { Phase: not BootstrapState.Manual, Seeds: { } seeds }
+            && !seeds.StartsWith($"{_setting} ", StringComparison.OrdinalIgnoreCase))
+        {
+            return $"{reply.Address} has another {settingNames.Seeds}, {seeds}";
+        }
+
+        return reply.GetWaitReason(settingNames);
+    }
 }

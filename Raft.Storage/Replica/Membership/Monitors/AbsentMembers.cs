@@ -27,8 +27,8 @@ internal sealed class AbsentMembers
                 _absences[member.Id] = new Absence(now, members.UsedIds[^1], IntendedSize(member));
         }
 
-        bool KeepsRole(int id) => (_members.Find(id), members.Find(id)) is ({ } before, { } after)
-            && (before.Role, before.IsVoter) == (after.Role, after.IsVoter);
+        bool KeepsRole(int id) => _members.Find(id) is { } before && members.Find(id) is { } after
+            && before.Role == after.Role && before.IsVoter == after.IsVoter;
     }
 
     /// <summary>

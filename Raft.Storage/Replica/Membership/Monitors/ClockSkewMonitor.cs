@@ -26,7 +26,8 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
     public void Check()
     {
         // Correction is the majority's time minus this node's, in milliseconds; 0 within the tolerance.
-        _failedChecks = context.IsLeader && context.Replica.Clocks.Correction != 0 ? _failedChecks + 1 : 0;
+        bool isSkewed = context.IsLeader && context.Replica.Clocks.Correction != 0;
+        _failedChecks = isSkewed ? _failedChecks + 1 : 0;
         if (_failedChecks % ChecksBetweenAttempts == ChecksBeforeAttempt)
             TransferLeadership();
 

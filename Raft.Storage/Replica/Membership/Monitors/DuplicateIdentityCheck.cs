@@ -31,9 +31,15 @@ internal static class DuplicateIdentityCheck
     /// Whether a member still answers at its address, and that process does not answer at a new one. A copy stops as
     /// soon as it finds the original, so it may be silent by now.
     /// </summary>
-    public static async Task<bool> IsCopyAsync(MembershipContext context, Member member, string address) =>
-        await FindInstanceAsync(context, member.Id, member.Address, default).ConfigureAwait(false) is { } original
-        && await FindInstanceAsync(context, member.Id, address, default).ConfigureAwait(false) != original;
+    public static async Task<bool> IsCopyAsync(MembershipContext context, Member member, string address)
+    {
+        string? original = await FindInstanceAsync(context, member.Id, member.Address, default).ConfigureAwait(false);
+        if (original is null)
+            return false;
+
+        string? atNewAddress = await FindInstanceAsync(context, member.Id, address, default).ConfigureAwait(false);
+        return atNewAddress != original;
+    }
 
     /// <summary>The instance of a member at an address; null if it does not answer there, or hides it.</summary>
     private static async Task<string?> FindInstanceAsync(

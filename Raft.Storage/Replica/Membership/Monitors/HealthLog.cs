@@ -83,6 +83,16 @@ internal sealed class HealthLog(MembershipContext context)
         _reportedLostEntry = forgotten;
     }
 
+    /// <summary>Empty unless the member's clock is known to differ from the majority's.</summary>
+    private string DescribeClockSkew(int nodeId)
+    {
+        long skew = context.Replica.Clocks.OffsetOf(nodeId);
+        if (skew == 0)
+            return "";
+
+        return $"has a clock that is {Math.Abs(skew) / 1000} s {(skew > 0 ? "ahead" : "behind")}: set it";
+    }
+
     /// <summary>Logs a member's problem when it begins, changes or ends.</summary>
     private void CheckPeer(PeerStatus peer, long lastIndex, TimeSpan silenceLimit)
     {
@@ -96,9 +106,7 @@ internal sealed class HealthLog(MembershipContext context)
                 "differs from the majority and gets a snapshot",
             { State: PeerState.Snapshot } => "is too far behind for the log and gets a snapshot",
             { LagEntries: > MaxLagEntries } => "falls behind",
-            _ when context.Replica.Clocks.OffsetOf(peer.Id) is not 0 and long skew =>
-                $"has a clock that is {Math.Abs(skew) / 1000} s {(skew > 0 ? "ahead" : "behind")}: set it",
-            _ => "",
+            _ => DescribeClockSkew(peer.Id),
         };
         bool hadProblem = _problems.TryGetValue(peer.Id, out (string Text, long LastIndex) known);
         if (problem.Length > 0)

@@ -55,7 +55,10 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
 
         TrackLeadership(status.Leader == preferred.Id, now);
         TimeSpan timeout = context.Read(static server => server.Options.ElectionTimeout, TimeSpan.Zero);
-        _healthySince = IsHealthy(status, preferred) ? _healthySince ?? now : null;
+        if (IsHealthy(status, preferred))
+            _healthySince ??= now;
+        else
+            _healthySince = null;
         _committedAtLastCheck = status.Cursors.Committed;
         long probation = ((long)timeout.TotalMilliseconds * ProbationInElectionTimeouts) << _doublings;
         bool isInCooldown = _lastLimp is { } limp && limp.Node == preferred.Id && now < limp.MayReturnAt;
@@ -107,17 +110,25 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
     /// Whether the preferred member could take over now. Always false on a follower, because only a leader has the
     /// status of its peers.
     /// </summary>
-    private bool IsHealthy(RaftStatus status, Member preferred) =>
-        preferred.CanLead()
-        && status is { IsConfigurationCommitted: true, IsTransferring: false }
-        // IsWiped and HasForgotten: the peer has lost its disk, or entries that it had acknowledged.
-        && status.Peers.FirstOrDefault(peer => peer.Id == preferred.Id) is { IsWiped: false, HasForgotten: false } peer
-        && peer.Silence < context.SilenceLimit
-        && peer.Match >= _committedAtLastCheck
-        && context.Mesh.IsConnected(peer.Id)
-        && context.Replica.Clocks.OffsetOf(peer.Id) == 0 // a leader with a skewed clock would resign again
-        && (!context.Options.ReplacesSlowLeader
-            || context.Read(_ => CheckRecovery(peer.Id), false));
+    private bool IsHealthy(RaftStatus status, Member preferred)
+    {
+        if (!preferred.CanLead() || !status.IsConfigurationCommitted || status.IsTransferring)
+            return false;
+
+        PeerStatus? peer = status.Peers.FirstOrDefault(one => one.Id == preferred.Id);
+        if (peer is null || peer.IsWiped || peer.HasForgotten)
+            return false;
+
+        bool keepsUp = peer.Silence < context.SilenceLimit && peer.Match >= _committedAtLastCheck;
+        if (!keepsUp || !context.Mesh.IsConnected(peer.Id))
+            return false;
+
+        // A leader with a skewed clock would resign again.
+        if (context.Replica.Clocks.OffsetOf(peer.Id) != 0)
+            return false;
+
+        return !context.Options.ReplacesSlowLeader || context.Read(_ => CheckRecovery(peer.Id), false);
+    }
 
     /// <summary>Returns whether a member is known not to limp. Until then, it keeps the echoes going.</summary>
     private bool CheckRecovery(int node)

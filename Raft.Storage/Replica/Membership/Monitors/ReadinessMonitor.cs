@@ -151,8 +151,10 @@ internal sealed class ReadinessMonitor
         ApplyLoop loop = _context.Replica.Loop;
         long applied = loop.AppliedIndex;
         long parts = loop.AppliedParts; // progress within an entry moves both positions
-        long stalledFor = Math.Max(_items.Sample(loop.RunningItem + parts),
-            _entries.Sample(applied < server.Cursors.Committed ? applied + parts : null));
+        long itemStall = _items.Sample(loop.RunningItem + parts);
+        bool hasBacklog = applied < server.Cursors.Committed;
+        long entryStall = _entries.Sample(hasBacklog ? applied + parts : null);
+        long stalledFor = Math.Max(itemStall, entryStall);
         bool isStalled =
             stalledFor >= Math.Max(MinStallMilliseconds, _context.Options.RequestTimeout.TotalMilliseconds / 2);
         if (isStalled && !_isStalled)

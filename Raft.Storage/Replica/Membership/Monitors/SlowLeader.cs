@@ -31,10 +31,12 @@ internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer t
         {
             context.Logger.LogWarning(
                 "A majority finds this node slower than the others, so it hands the leadership over");
-            await (work?.PauseAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+            if (work is not null)
+                await work.PauseAsync().ConfigureAwait(false);
 
             // New proposals wait while the successor receives the backlog, but not until they time out.
-            if (Detector.IsHandOverDue && context.Read(FindSuccessor, 0) is > 0 and int successor)
+            int successor = Detector.IsHandOverDue ? context.Read(FindSuccessor, 0) : 0;
+            if (successor > 0)
                 await transfer.TransferAsync(successor, context.Options.RequestTimeout / 2).ConfigureAwait(false);
 
             while (Detector.IsHandOverDue && !stopping.IsCancellationRequested)
@@ -46,7 +48,10 @@ internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer t
         }
     }
 
-    // A leader with a wrong clock would resign again.
+    /// <summary>
+    /// The best successor, or 0. A correct clock counts first, because a leader with a wrong one would resign again.
+    /// Then the longest log wins.
+    /// </summary>
     private int FindSuccessor(RaftServer server) => server.Status().Peers
         .Where(peer => !peer.IsWiped && !peer.HasForgotten && Detector.IsSuccessor(peer.Id))
         .MaxBy(peer => (context.Replica.Clocks.OffsetOf(peer.Id) == 0, peer.Match))?.Id ?? 0;
