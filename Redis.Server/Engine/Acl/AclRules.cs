@@ -52,10 +52,15 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
     }
 
     /// <summary>Whether any rule is invalid regardless of the user it is applied to.</summary>
-    public bool HasInvalidRule(IReadOnlyList<string> rules) =>
-        !TryJoinSelectors(rules, out List<string> merged, out _) || merged.Exists(rule => Apply(NewUser(), rule)
+    public bool HasInvalidRule(IReadOnlyList<string> rules)
+    {
+        if (!TryJoinSelectors(rules, out List<string> merged, out _))
+            return true;
+
+        return merged.Exists(rule => Apply(NewUser(), rule)
             is AclRuleError.Syntax or AclRuleError.UnknownCommand or AclRuleError.BadHash
             or AclRuleError.FirstArgumentOfSubcommand or AclRuleError.Databases);
+    }
 
     /// <summary>Parses rules serialized by <see cref="AclText.Rules(AclRights)"/>.</summary>
     public AclRights Parse(string text)
@@ -123,8 +128,11 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
         {
             case "":
                 return AclRuleError.None;
-            case "on" or "off":
-                rights.IsEnabled = rule.Length == 2; // "on"
+            case "on":
+                rights.IsEnabled = true;
+                return AclRuleError.None;
+            case "off":
+                rights.IsEnabled = false;
                 return AclRuleError.None;
             case "nopass":
                 rights.NeedsNoPassword = true;

@@ -59,8 +59,8 @@ internal sealed class AclSelector
     private bool AllowsKey(ReadOnlySpan<byte> key, KeyFlags use)
     {
         KeyPermissions needed = (use & KeyFlags.Access) != 0 ? KeyPermissions.Read : KeyPermissions.None;
-        needed |= (use & (KeyFlags.Insert | KeyFlags.Delete | KeyFlags.Update)) != 0
-            ? KeyPermissions.Write : KeyPermissions.None;
+        if ((use & (KeyFlags.Insert | KeyFlags.Delete | KeyFlags.Update)) != 0)
+            needed |= KeyPermissions.Write;
         foreach (KeyPattern pattern in Keys)
         {
             if ((pattern.Permissions & needed) == needed && Glob.Matches(pattern.Glob, key))

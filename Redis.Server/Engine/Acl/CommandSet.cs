@@ -6,6 +6,7 @@ namespace Redis.Server.Engine.Acl;
 internal sealed class CommandSet
 {
     // One bit per command, indexed by Command.Ordinal. Commands beyond the array are allowed if IncludesFuture is set.
+    // The word is Ordinal >> 6, and a shift by Ordinal uses only its low six bits.
     private ulong[] _bits = [];
     private Dictionary<Command, List<byte[]>> _firstArguments = [];
     private List<string> _rules = [];
@@ -66,7 +67,10 @@ internal sealed class CommandSet
     public void AllowFirstArgument(Command command, string argument)
     {
         if (!_firstArguments.TryGetValue(command, out List<byte[]>? allowed))
-            _firstArguments.Add(command, allowed = []);
+        {
+            allowed = [];
+            _firstArguments.Add(command, allowed);
+        }
 
         byte[] bytes = AclText.Bytes(argument);
         if (!allowed.Exists(known => System.Text.Ascii.EqualsIgnoreCase(known, bytes)))

@@ -55,7 +55,11 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// connection got in only because its node had not applied that change yet. Connections that were admitted before
     /// the change stay authenticated, as in Redis. Thread-safe.
     /// </summary>
-    public bool LocksOut(long admittedAt) => Volatile.Read(ref _lockedAt) is > 0 and long at && admittedAt > at;
+    public bool LocksOut(long admittedAt)
+    {
+        long lockedAt = LockedAt;
+        return lockedAt > 0 && admittedAt > lockedAt;
+    }
 
     /// <summary>
     /// The time of the entry that made the default user require authentication; 0 if it requires none.
@@ -141,11 +145,14 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         bool known = _users.TryGetValue(name, out ReplicatedUser? user);
 
         // The user does not exist if it has a tombstone, or is neither replicated nor local.
-        if (known ? user!.Rights is null : !isLocal)
+        bool exists = known ? user!.Rights is not null : isLocal;
+        if (!exists)
             return false;
 
-        _users =
-            isLocal || user!.HidesLocal ? _users.SetItem(name, new ReplicatedUser(null, true)) : _users.Remove(name);
+        if (isLocal || user!.HidesLocal)
+            _users = _users.SetItem(name, new ReplicatedUser(Rights: null, HidesLocal: true));
+        else
+            _users = _users.Remove(name);
 
         changed(name);
         CountChange();
@@ -221,7 +228,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         foreach (string line in AclText.Decode(extras.Find(Field) ?? [])
             .Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
-            string[] parts = line.Split(' ', 3);
+            string[] parts = line.Split(' ', 3); // the name, the marker and the rules (see Save)
             users[parts[0]] = new ReplicatedUser(parts[1] == "-" ? null : rules.Parse(parts[2]), parts[1] != "+");
             names.Add(parts[0]);
         }

@@ -97,10 +97,12 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
             permissions |= permission;
         }
 
+        if (permissions == KeyPermissions.None && !selector.AllKeys)
+            return AclRuleError.Syntax;
+
         // As in Redis, permissions without a tilde give the empty pattern.
-        return permissions == KeyPermissions.None && !selector.AllKeys
-            ? AclRuleError.Syntax
-            : AddKeys(selector, permissions, i < rule.Length ? rule[(i + 1)..] : "");
+        string pattern = i < rule.Length ? rule[(i + 1)..] : "";
+        return AddKeys(selector, permissions, pattern);
     }
 
     private static AclRuleError AddKeys(AclSelector selector, KeyPermissions permissions, string pattern)
@@ -115,9 +117,8 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
         int existing = selector.Keys.FindIndex(one => one.Glob.AsSpan().SequenceEqual(glob));
         if (existing >= 0)
         {
-            selector.Keys[existing] = selector.Keys[existing]
-                with
-            { Permissions = selector.Keys[existing].Permissions | permissions };
+            KeyPattern known = selector.Keys[existing];
+            selector.Keys[existing] = known with { Permissions = known.Permissions | permissions };
         }
         else
         {

@@ -112,6 +112,8 @@ internal static class PortableExponentials
     {
         if (x == 1)
             return 1;
+
+        // Beyond 1e20, even the doubles next to 1 overflow or underflow. So does 2 to the power of 2000 or -2000.
         if (x == 0 || double.IsInfinity(x) || Math.Abs(y) > 1e20)
             return (x > 1) == (y > 0) ? double.PositiveInfinity : 0;
         if (double.IsPow2(x) && double.IsInteger(y))
@@ -129,6 +131,8 @@ internal static class PortableExponentials
         (DoubleDouble power, DoubleDouble rest, int exponent) = ReduceExp(x);
         DoubleDouble value = power + (power * rest);
         exponent += scale;
+
+        // The smallest normal double is 2^-1022.
         if (exponent > -1022 || Math.ScaleB(value.High, exponent + 1022) >= 1)
             return Math.ScaleB(value.High, exponent);
 

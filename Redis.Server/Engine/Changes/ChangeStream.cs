@@ -24,7 +24,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     private const string Field = "raft-change-stream";
     private const byte Format = 1;
 
-    // The events may take this part of maxmemory, and the key of one event this part of that.
+    // The events may take an eighth of maxmemory, and the key of one event an eighth of that.
     private const int ShareDivisor = 8;
     private const int MinBytes = 8 * 1024;
     private const int MaxBytes = 1 << 30;
@@ -136,9 +136,18 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             context.Budget.Announce(_pending.Length);
 
         Keyspace keyspace = context.Databases[0];
-        StreamValue? stream = (_isTouched || IsStalled ? null : keyspace.FindForWrite(_key).Object as StreamValue)
-            ?? Reopen(keyspace);
-        bool hasChanged = stream is not null && (Append(stream) | Trim(stream, _options.MaxLength));
+        StreamValue? stream = null;
+        if (!_isTouched && !IsStalled)
+            stream = keyspace.FindForWrite(_key).Object as StreamValue;
+        stream ??= Reopen(keyspace);
+
+        bool hasChanged = false;
+        if (stream is not null)
+        {
+            hasChanged = Append(stream);
+            hasChanged |= Trim(stream, _options.MaxLength);
+        }
+
         if (hasChanged)
         {
             keyspace.SignalModified(_key, EventClass.Stream, _pending.Length > 0 ? "xadd"u8 : "xtrim"u8);
@@ -297,9 +306,14 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             return null;
 
         if (stream is null)
-            keyspace.Set(_key, new RedisValue(stream = new StreamValue()));
+        {
+            stream = new StreamValue();
+            keyspace.Set(_key, new RedisValue(stream));
+        }
         else
+        {
             _ = keyspace.FindForWrite(_key);
+        }
 
         if (!isIntact && !_pending.HasReset)
             _pending.AddReset("stream"u8);
@@ -317,7 +331,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
 
         stream.ReuseNodes();
         Span<ArgRange> words = stackalloc ArgRange[PendingChanges.MaxWords];
-        while (_pending.ReadNext(words) is > 0 and int count)
+        for (int count = _pending.ReadNext(words); count > 0; count = _pending.ReadNext(words))
         {
             CommandArgs fields = new(_pending.Frame, words[..count]);
             _last = new StreamId(time, _last.Sequence + 1);

@@ -100,8 +100,10 @@ internal sealed class EngineStep(CommandContext context)
 
         if (_microseconds == 0)
         {
-            _microseconds = IsApplying ? _state.ScriptClock.Next(context.Now, context.Version)
-                : clockOfRead?.Invoke() ?? NextForRead();
+            if (IsApplying)
+                _microseconds = _state.ScriptClock.Next(context.Now, context.Version);
+            else
+                _microseconds = clockOfRead?.Invoke() ?? NextForRead();
         }
 
         return _microseconds;
@@ -114,7 +116,8 @@ internal sealed class EngineStep(CommandContext context)
     public void BeginEntry(EntryPosition entry, long time, int ordinal = 0)
     {
         Entry = entry;
-        EntriesBegun += ordinal == 0 ? 1 : 0;
+        if (ordinal == 0)
+            EntriesBegun++;
         _seed = entry.Index + ((long)ordinal << OrdinalShift);
         IsApplying = true;
         IsAbandoned = false;
@@ -182,7 +185,10 @@ internal sealed class EngineStep(CommandContext context)
         if (latest >= now * 1000)
             return latest;
 
-        return MicrosecondsOfLastRead = MicrosecondsOfLastRead / 1000 == now
-            ? Math.Min(MicrosecondsOfLastRead + 1, (now * 1000) + 999) : ScriptClock.FirstOfRead(now, context.Version);
+        if (MicrosecondsOfLastRead / 1000 == now)
+            MicrosecondsOfLastRead = Math.Min(MicrosecondsOfLastRead + 1, (now * 1000) + 999);
+        else
+            MicrosecondsOfLastRead = ScriptClock.FirstOfRead(now, context.Version);
+        return MicrosecondsOfLastRead;
     }
 }

@@ -86,17 +86,25 @@ internal sealed class OnceExecutor(CommandContext context)
         if (Replies.TryFind(request.Token, request.Hash, context.Now, out StoredReply known))
         {
             if (!request.Fingerprint.Matches(known.Fingerprint))
+            {
                 context.Reply.Error(Errors.TokenReused);
+            }
             else if (known.Reply.IsEmpty) // the reply was too long to store
+            {
                 context.Reply.Error(TooLong);
+            }
             else
-                Send(repeated = known.Reply, known.Version, context.Reply);
+            {
+                repeated = known.Reply;
+                Send(repeated, known.Version, context.Reply);
+            }
 
             return true;
         }
 
         BlockedClients blocked = context.Databases.Blocked;
-        if ((blocked.Find(request.Token) ?? blocked.Reservations.Find(request.Token)?.Waiter) is not { } waiter)
+        BlockedClient? waiter = blocked.Find(request.Token) ?? blocked.Reservations.Find(request.Token)?.Waiter;
+        if (waiter is null)
             return false;
 
         if (!request.Fingerprint.Matches(waiter.Once!.Fingerprint))
@@ -113,8 +121,8 @@ internal sealed class OnceExecutor(CommandContext context)
     /// <summary>Starts capturing the reply of a request, in the given RESP version.</summary>
     public void Begin(int version)
     {
-        _bufferLimit = context.Budget.MeasureBufferLimit() is not MemoryBudget.Unlimited and long limit
-            ? Math.Min(limit, MaxStoredReplyBytes) : MemoryBudget.Unlimited;
+        long limit = context.Budget.MeasureBufferLimit();
+        _bufferLimit = limit == MemoryBudget.Unlimited ? limit : Math.Min(limit, MaxStoredReplyBytes);
         _clientReply = context.Reply;
         CapturedReply.Version = version;
         CapturedReply.ErrorWritten = _clientReply.ErrorWritten;
@@ -144,7 +152,8 @@ internal sealed class OnceExecutor(CommandContext context)
     /// </summary>
     public void End(in OnceRequest request)
     {
-        RespWriter reply = context.Reply = _clientReply!;
+        RespWriter reply = _clientReply!;
+        context.Reply = reply;
         _clientReply = null;
         context.Request = context.Request with { RepliesToScript = false };
         if (CapturedReply.IsDropped || CapturedReply.Length > _bufferLimit)

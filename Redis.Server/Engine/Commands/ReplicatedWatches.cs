@@ -133,7 +133,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         _changed.Clear();
         ByteReader reader = new(new ReadOnlySpan<byte>(extras.Find(Field)), 0);
         while (!reader.IsAtEnd)
-            Add(reader.Long(), reader.Long(), reader.Take(reader.Int()));
+            Add(reader.Long(), reader.Long(), reader.Take(reader.Int())); // index, deadline, keys
     }
 
     private bool IsProvenUnchanged(in WatchClause clause)
@@ -151,7 +151,11 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
     {
         // Count only changes made by log entries. A command that bypasses the log runs on one node only, and would make
         // that node's verdict differ from the others'.
-        WatchSet watches = new(onChange: () => _ = context.Step.IsApplying && _changed.Add(index));
+        WatchSet watches = new(onChange: () =>
+        {
+            if (context.Step.IsApplying)
+                _changed.Add(index);
+        });
         watches.AddEncodedKeys(keys, context.Databases);
         _watches[index] = (deadline, watches);
         _nextDeadline = Math.Min(_nextDeadline, deadline);

@@ -51,7 +51,8 @@ internal sealed class ScriptClock : ISnapshotPart
         if (latest < start + FirstMicrosecond)
             return _latest = start + FirstMicrosecond + (random % EntryJitter);
 
-        // Under a load that lasts, the spacing yields, so that TIME stays near the clock that expires keys.
+        // The step shrinks as the values run further ahead of the entry's timestamp (both in microseconds). So under a
+        // lasting load, TIME stays near the clock that expires keys.
         return _latest = latest + (latest - start) switch
         {
             < 400_000 => 5 + (random % 2),

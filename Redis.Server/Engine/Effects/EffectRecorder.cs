@@ -178,7 +178,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public void OnModified(ReadOnlySpan<byte> key)
     {
-        if (_changes++ == 0)
+        _changes++;
+        if (_changes == 1)
         {
             if (key.Length > _changedKey.Length)
                 _changedKey = new byte[key.Length * 2];
@@ -288,8 +289,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.Producers when command.Name == "xcfgset":
                 BeginProducers(args[1], ids: 0);
                 break;
-            case EffectForm.Producers when BeginProducers(args[1], ids: 1):
-                With(args, 2, 5);
+            case EffectForm.Producers:
+                if (BeginProducers(args[1], ids: 1))
+                    With(args, from: 2, to: 5);
                 break;
         }
     }
@@ -343,8 +345,13 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private void RecordExpiry(ReadOnlySpan<byte> key)
     {
         if (_context.Keyspace.Peek(key).IsNone)
+        {
             Delete(key);
-        else if (_context.Keyspace.ExpiryOf(key) is >= 0 and long expiry)
+            return;
+        }
+
+        long expiry = _context.Keyspace.ExpiryOf(key);
+        if (expiry >= 0)
             Begin(3, "PEXPIREAT"u8).With(key).With(expiry);
         else
             Begin(2, "PERSIST"u8).With(key);
@@ -356,7 +363,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             return;
 
         Begin(4, "HSET"u8).With(key).With(field).With(value); // HSET clears the field's expiry
-        if (FieldExpiryOf(hash, field) is >= 0 and long time)
+        long time = FieldExpiryOf(hash, field);
+        if (time >= 0)
             RecordFieldExpiry(key, field, time);
     }
 

@@ -74,7 +74,10 @@ internal static class StreamStateCommands
         {
             int left = group.ReleasedCount;
             foreach (StreamId[] ids in group.GetReleased().Chunk(IdsPerCommand))
-                WriteReleased(commands, key, group, ids, isLast: (left -= ids.Length) == 0);
+            {
+                left -= ids.Length;
+                WriteReleased(commands, key, group, ids, isLast: left == 0);
+            }
         }
     }
 

@@ -139,6 +139,9 @@ internal static class EntryPayload
     /// </summary>
     public const byte Subscribers = 38;
 
+    // Setting this bit turns an ASCII letter into lower case.
+    private const int LowerCaseBit = 0x20;
+
     /// <summary>The complete payload of a <see cref="Tick"/> entry.</summary>
     public static readonly byte[] TickBytes = [Tick];
 
@@ -172,11 +175,11 @@ internal static class EntryPayload
 
     /// <summary>Recognizes RAFT.ONCE. No other write command has a nine-letter name that begins with "ra".</summary>
     private static bool IsOnceCommand(ReadOnlySpan<byte> name) =>
-        name.Length == 9 && (name[0] | 0x20, name[1] | 0x20) is ('r', 'a');
+        name.Length == 9 && (name[0] | LowerCaseBit, name[1] | LowerCaseBit) is ('r', 'a');
 
     /// <summary>Recognizes EVAL, EVALSHA and FCALL. No other command begins with "ev" or "fc".</summary>
     private static bool RunsScript(ReadOnlySpan<byte> name) =>
-        name.Length >= 4 && ((name[0] | 0x20, name[1] | 0x20) is ('e', 'v') or ('f', 'c'));
+        name.Length >= 4 && ((name[0] | LowerCaseBit, name[1] | LowerCaseBit) is ('e', 'v') or ('f', 'c'));
 
     /// <summary>Reads the RESP bulk string at the start of <paramref name="from"/>.</summary>
     private static ReadOnlySpan<byte> Bulk(ReadOnlySpan<byte> from, out ReadOnlySpan<byte> rest)

@@ -60,16 +60,19 @@ internal static class EvictionPayload
     public static void EvictDownTo(long target, CommandContext context)
     {
         EvictionScope scope = context.Options.Eviction;
-        for (int misses = 0; misses < MaxMisses && context.Budget.MeasureBytesToEvict(target) > 0
-            && context.Budget.UsedBytes > target;)
+        int misses = 0;
+        while (misses < MaxMisses && context.Budget.MeasureBytesToEvict(target) > 0
+            && context.Budget.UsedBytes > target)
         {
+            // Draw a position among the evictable keys of all databases, and skip to the database that has it.
             ReadOnlySpan<Keyspace> keyspaces = context.Databases.Used;
             long position = context.Step.Random.Next(context.Databases.CountEvictable(scope));
             for (; position >= keyspaces[0].CountEvictable(scope); keyspaces = keyspaces[1..])
                 position -= keyspaces[0].CountEvictable(scope);
 
             int index = scope == EvictionScope.Volatile ? DrawExpiring(context, keyspaces[0]) : (int)position;
-            misses = TryEvict(context, keyspaces[0], keyspaces[0].KeyAt(index)) ? 0 : misses + 1;
+            bool isEvicted = TryEvict(context, keyspaces[0], keyspaces[0].KeyAt(index));
+            misses = isEvicted ? 0 : misses + 1;
         }
     }
 

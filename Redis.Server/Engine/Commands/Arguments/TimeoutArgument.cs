@@ -25,8 +25,8 @@ internal static class TimeoutArgument
         // members support GroupVersion.Timeouts. Until then it is handled as in older releases, so that all replicas
         // agree.
         long milliseconds = seconds.ToMillisecondsCeiling();
-        if (seconds.Sign > 0 && (milliseconds < 0 || milliseconds > long.MaxValue - context.Now)
-            && context.Version >= GroupVersion.Timeouts)
+        bool overflows = seconds.Sign > 0 && (milliseconds < 0 || milliseconds > long.MaxValue - context.Now);
+        if (overflows && context.Version >= GroupVersion.Timeouts)
         {
             context.Reply.Error(Errors.TimeoutTooLong);
             return false;

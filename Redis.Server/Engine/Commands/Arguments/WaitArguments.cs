@@ -15,11 +15,14 @@ internal readonly record struct WaitArguments(bool IsAof, long Local, long Repli
     {
         parsed = default;
         long local = 0;
-        bool isAof = args.Count == 4;
-        if (isAof && (!Numbers.TryParseInteger(args[1], out local) || local is < 0 or > 1))
+        bool isAof = args.Count == 4; // WAITAOF numlocal numreplicas timeout
+        if (isAof && !Numbers.TryParseInteger(args[1], out local))
         {
-            reply.Error(Numbers.TryParseInteger(args[1], out _)
-                ? "ERR value is out of range, value must between 0 and 1"u8 : Errors.NotInteger);
+            reply.Error(Errors.NotInteger);
+        }
+        else if (local is < 0 or > 1)
+        {
+            reply.Error("ERR value is out of range, value must between 0 and 1"u8);
         }
         else if (!Numbers.TryParseInteger(args[^2], out long replicas) || (isAof && replicas < 0))
         {

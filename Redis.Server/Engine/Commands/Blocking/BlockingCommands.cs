@@ -330,10 +330,12 @@ internal sealed class BlockingCommands
             return;
         }
 
-        RespWriter reply = _context.Reply = Replies!.Begin(client.Id);
+        RespWriter reply = Replies!.Begin(client.Id);
+        _context.Reply = reply;
         _servedKey = key;
         IsWaiting = false;
-        Reservation? reservation = Reserving = MayReserve(client, key) ? new Reservation(client) : null;
+        Reservation? reservation = MayReserve(client, key) ? new Reservation(client) : null;
+        Reserving = reservation;
         _context.State.Once.Serve(client, _context.Table.Find(args[0])!, args);
         _servedKey = null;
         Reserving = null;
@@ -346,8 +348,13 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>The error for a waiter whose user has lost the permission, as in Redis 7.2; otherwise empty.</summary>
-    private byte[] RefusalOf(BlockedClient client, CommandArgs args) =>
-        (client.User.Length == 0 ? null : DenialOf?.Invoke(client.User, args)) ?? client.PendingError;
+    private byte[] RefusalOf(BlockedClient client, CommandArgs args)
+    {
+        if (client.User.Length == 0)
+            return client.PendingError;
+
+        return DenialOf?.Invoke(client.User, args) ?? client.PendingError;
+    }
 
     /// <summary>Whether the waiter has a node that can claim, and its key stays in this group until then.</summary>
     private bool MayReserve(BlockedClient client, byte[] key) => _context.Version >= GroupVersion.Reservations

@@ -17,7 +17,8 @@ internal static class ElementReturn
     {
         int selected = context.Keyspace.Number;
         RespWriter reply = context.Reply;
-        using RespWriter ignored = context.Reply = new RespWriter();
+        using RespWriter ignored = new();
+        context.Reply = ignored;
         context.Select(taken.Database);
         if (taken.Source == ElementSource.ConsumerGroup)
             RewindGroup(taken, context);
@@ -43,8 +44,10 @@ internal static class ElementReturn
 
         // NX keeps the score of a member that was added again meanwhile.
         string push = taken.Source == ElementSource.ListHead ? "LPUSH" : "RPUSH";
-        Run(context, taken.Source == ElementSource.SortedSet ? [Word("ZADD"), taken.Key, Word("NX"), .. taken.Words]
-            : [Word(push), taken.Key, .. Enumerable.Reverse(taken.Words)]);
+        if (taken.Source == ElementSource.SortedSet)
+            Run(context, [Word("ZADD"), taken.Key, Word("NX"), .. taken.Words]);
+        else
+            Run(context, [Word(push), taken.Key, .. Enumerable.Reverse(taken.Words)]);
         if (restoresExpiry)
             Run(context, [Word("PEXPIREAT"), taken.Key, Word(taken.Expiry)]);
     }
@@ -55,15 +58,18 @@ internal static class ElementReturn
     /// </summary>
     private static void RewindGroup(TakenElements taken, CommandContext context)
     {
-        if (taken.Words is not [var name, var consumer, var previousId, var previousCount, .. var ids]
-            || (context.Keyspace.Peek(taken.Key).Object as StreamValue)?.FindGroup(name) is not { } group)
-        {
+        if (taken.Words is not [var name, var consumer, var previousId, var previousCount, .. var ids])
             return;
-        }
 
-        Run(context, Word(group.LastDeliveredId).AsSpan().SequenceEqual(taken.Words[^1])
+        StreamValue? stream = context.Keyspace.Peek(taken.Key).Object as StreamValue;
+        if (stream?.FindGroup(name) is not { } group)
+            return;
+
+        bool canRewind = Word(group.LastDeliveredId).AsSpan().SequenceEqual(taken.Words[^1]);
+        byte[][] command = canRewind
             ? [Word("XGROUP"), Word("SETID"), taken.Key, name, previousId, Word("ENTRIESREAD"), previousCount]
-            : [Word("XCLAIM"), taken.Key, name, consumer, Word(0), .. ids, Word("FORCE"), Word("JUSTID")]);
+            : [Word("XCLAIM"), taken.Key, name, consumer, Word(0), .. ids, Word("FORCE"), Word("JUSTID")];
+        Run(context, command);
         context.Databases.Blocked.SignalKeyAsReady(context.Keyspace.Number, taken.Key);
     }
 }

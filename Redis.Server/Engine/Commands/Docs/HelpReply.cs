@@ -49,9 +49,14 @@ internal static class HelpReply
         while (reader.ReadLine() is { } line)
         {
             if (line.StartsWith("# ", StringComparison.Ordinal))
-                texts.Add(line[2..], lines = []);
+            {
+                lines = [];
+                texts.Add(line[2..], lines);
+            }
             else
+            {
                 lines.Add(line);
+            }
         }
 
         return texts;

@@ -7,6 +7,8 @@ namespace Redis.Server.Engine.Commands;
 /// <summary>The server's commands, with case-insensitive, allocation-free lookup by name.</summary>
 internal sealed class CommandTable
 {
+    private const int MaxQuotedBytes = 128;
+
     // A hash table with linear probing, at most half full.
     private readonly Slot[] _slots;
     private readonly Dictionary<Command, CommandTable> _subcommands = [];
@@ -77,7 +79,7 @@ internal sealed class CommandTable
             if (subcommand == null)
             {
                 ReadOnlySpan<byte> name = args[1];
-                reply.Error("ERR unknown subcommand '"u8, name[..Math.Min(name.Length, 128)],
+                reply.Error("ERR unknown subcommand '"u8, name[..Math.Min(name.Length, MaxQuotedBytes)],
                     Encoding.ASCII.GetBytes($"'. Try {command.Name.ToUpperInvariant()} HELP."));
                 return null;
             }
@@ -95,13 +97,13 @@ internal sealed class CommandTable
     {
         // As Redis: at most 128 bytes of the name and about as many of the arguments are quoted.
         StringBuilder text = new("ERR unknown command '");
-        text.Append(Encoding.Latin1.GetString(Clip(args[0], 128))).Append('\'');
+        text.Append(Encoding.Latin1.GetString(Clip(args[0], MaxQuotedBytes))).Append('\'');
         if (args.Count > 1)
             text.Append(", with args beginning with: ");
         int quoted = 0;
-        for (int i = 1; i < args.Count && quoted < 128; i++)
+        for (int i = 1; i < args.Count && quoted < MaxQuotedBytes; i++)
         {
-            string argument = $"'{Encoding.Latin1.GetString(Clip(args[i], 128 - quoted))}' ";
+            string argument = $"'{Encoding.Latin1.GetString(Clip(args[i], MaxQuotedBytes - quoted))}' ";
             text.Append(argument);
             quoted += argument.Length;
         }

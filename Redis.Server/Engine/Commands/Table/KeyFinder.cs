@@ -40,8 +40,9 @@ internal static class KeyFinder
         bool isForward = spec.StartFrom > 0;
         int end = isForward ? args.Count - 1 : 1;
         byte[] word = spec.WordBytes;
-        for (int i = isForward ? spec.StartFrom : args.Count + spec.StartFrom; isForward
-            ? i < end : i > end; i += isForward ? 1 : -1)
+        int start = isForward ? spec.StartFrom : args.Count + spec.StartFrom;
+        int step = isForward ? 1 : -1;
+        for (int i = start; isForward ? i < end : i > end; i += step)
         {
             if (!args.Is(i, word))
                 continue;
@@ -60,9 +61,12 @@ internal static class KeyFinder
             // A negative LastKey counts back from the end of the arguments. With a Limit, only the first part of the
             // remaining arguments is considered (half of them for a Limit of 2), and LastKey counts back from the end
             // of that part.
-            last = spec.LastKey >= 0 ? first + spec.LastKey
-                : spec.Limit == 0 ? args.Count + spec.LastKey
-                : first + (args.Count - first) / spec.Limit + spec.LastKey;
+            if (spec.LastKey >= 0)
+                last = first + spec.LastKey;
+            else if (spec.Limit == 0)
+                last = args.Count + spec.LastKey;
+            else
+                last = first + (args.Count - first) / spec.Limit + spec.LastKey;
         }
         else
         {
