@@ -33,7 +33,9 @@ internal sealed class BackupCatalog
         // only the newest manifest for each id. If the group in the older file names was later removed, the newest
         // manifest no longer lists it, so one cluster looks like two. The oldest manifest of each apparent cluster may
         // still list the removed group, so read that manifest too, and merge the clusters that share a group.
-        foreach (StoredBackup oldest in _clusters.Count > 1 ? _clusters.ConvertAll(cluster => cluster.Backups[^1]) : [])
+        if (_clusters.Count <= 1)
+            return;
+        foreach (StoredBackup oldest in _clusters.ConvertAll(cluster => cluster.Backups[^1]))
         {
             if (oldest.Summary is { } summary)
                 Merge(summary.Contents.Groups.Select(group => group.ShortId));
@@ -108,10 +110,14 @@ internal sealed class BackupCatalog
     }
 
     /// <summary>The same cluster's backup before this one, or null.</summary>
-    public string? FindPrevious(string name) => _all.Find(backup => backup.Name == name) is { } known
-        ? (ClusterOf(known)?.Backups ?? _all).SkipWhile(backup => backup != known).Skip(1)
-            .FirstOrDefault(backup => !backup.IsUnfinished)?.Name
-        : null;
+    public string? FindPrevious(string name)
+    {
+        if (_all.Find(backup => backup.Name == name) is not { } known)
+            return null;
+        List<StoredBackup> newestFirst = ClusterOf(known)?.Backups ?? _all;
+        IEnumerable<StoredBackup> older = newestFirst.SkipWhile(backup => backup != known).Skip(1);
+        return older.FirstOrDefault(backup => !backup.IsUnfinished)?.Name;
+    }
 
     /// <summary>
     /// Deletes the oldest backups of one cluster, so that <paramref name="keep"/> complete ones stay. An incomplete

@@ -71,6 +71,8 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
     public void Delete(string name) => WithIoErrors(() =>
     {
         string path = Path.Combine(directory, name);
+
+        // Only for backups and archive files does RemoveAbandoned clean up after an interrupted gradual deletion.
         if (BackupName.IsUnfinished(name + BackupName.Unfinished))
             FileSync.DeleteGradually(path, path + BackupName.Unfinished);
         else

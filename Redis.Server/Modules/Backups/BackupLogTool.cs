@@ -80,18 +80,20 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
 
         bool isNewestFirst = _newestFirst.Value || (context.IsTerminal && !_oldestFirst.Value);
         bool readsBackward = isNewestFirst || _limit.Value is not null;
-        IEnumerable<(string Group, string Text)> lines = Select(readsBackward
+        IEnumerable<(string Group, LogEntry Entry)> entries = readsBackward
             ? NewestFirst(groups, id => history.ReadBackward(id, first, last, problems))
-            : groups.SelectMany(id => history.ReadForward(id, first, last, problems), (id, entry) => (id, entry)),
-            files, readsBackward, context.Error, stop);
+            : groups.SelectMany(id => history.ReadForward(id, first, last, problems), (id, entry) => (id, entry));
+        IEnumerable<(string Group, string Text)> lines = Select(entries, files, readsBackward, context.Error, stop);
         if (readsBackward && !isNewestFirst)
             lines = lines.Reverse().OrderBy(line => groups.IndexOf(line.Group));
 
         foreach ((_, string text) in lines)
             context.Report(text);
 
-        if (problems.Count > 0 || _filter.Value.Matches == 0)
-            throw new IOException(problems.Count > 0 ? string.Join("; ", problems.Distinct()) : "no entry matches");
+        if (problems.Count > 0)
+            throw new IOException(string.Join("; ", problems.Distinct()));
+        if (_filter.Value.Matches == 0)
+            throw new IOException("no entry matches");
     }
 
     /// <summary>The lines of the matching entries, up to the limit.</summary>

@@ -102,10 +102,11 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
 
             // After the timeout, fail at once if migrations could not be paused. If they were paused but keys moved
             // during the snapshots, allow several attempts, because one slow attempt can use up the timeout.
-            if (Platform.ElapsedSince(start) > MigrationTimeout
-                && (slotOwners is null || ++attempts == MaxAttempts))
+            if (Platform.ElapsedSince(start) > MigrationTimeout)
             {
-                throw new IOException(pause.FailureReason);
+                attempts++;
+                if (slotOwners is null || attempts == MaxAttempts)
+                    throw new IOException(pause.FailureReason);
             }
 
             Platform.Sleep(PollInterval, stop);

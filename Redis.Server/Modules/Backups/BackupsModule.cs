@@ -35,10 +35,12 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
     /// </summary>
     public static bool IsProgram(string destination, Func<string, bool> isFile)
     {
+        if (destination.Length == 0)
+            return false;
         bool isProgram = false;
-        return destination.Length > 0
-            && BackgroundThread.Start("backup lookup", () => isProgram = isFile(destination)).Join(LookupTimeout)
-            && isProgram;
+        BackgroundThread lookup = BackgroundThread.Start("backup lookup", () => isProgram = isFile(destination));
+        bool hasAnswered = lookup.Join(LookupTimeout);
+        return hasAnswered && isProgram;
     }
 
     public override void AddState(CommandContext context)

@@ -177,7 +177,8 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
                 $"{node} has {InfoText.HumanBytes(free)} of free disk space, and would need {InfoText.HumanBytes(2 * size)}");
         }
 
-        if (info.Number("maxmemory") is > 0 and long limit && incoming > limit)
+        long limit = info.Number("maxmemory");
+        if (limit > 0 && incoming > limit)
             output($"warning: the backup's {InfoText.HumanBytes(incoming)} exceed maxmemory of {node}, so writes will be refused");
     }
 

@@ -72,7 +72,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         string[] keyCounts = GroupCalls.Run(_targets, target => target.End());
         _isDone = true;
         foreach ((RestoreTarget target, string count) in _targets.Zip(keyCounts))
-            Output($"  {target.Group.Id[..8]} ({target.Group.Addresses[0]}): {count} keys");
+            Output($"  {BackupName.ShortId(target.Group.Id)} ({target.Group.Addresses[0]}): {count} keys");
 
         if (UserChanges.Describe(users, _targets[0].ListUsers()) is { } changes)
             Output(changes);

@@ -101,8 +101,12 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
 
     private string Execute(IReadOnlyList<string> words) => ThrowIfError(_leader.Call(words));
 
-    private string ThrowIfError(RespReply reply) => reply.IsError
-        ? throw new NodeRefusalException($"group {group.Id[..8]} ({_leader.Address})", reply.Text
-            + (reply.Text == Refusal.NoSharding.Text ? ": set raft.sharding to yes on all nodes" : ""))
-        : reply.Text;
+    private string ThrowIfError(RespReply reply)
+    {
+        if (!reply.IsError)
+            return reply.Text;
+        string source = $"group {BackupName.ShortId(group.Id)} ({_leader.Address})";
+        string advice = reply.Text == Refusal.NoSharding.Text ? ": set raft.sharding to yes on all nodes" : "";
+        throw new NodeRefusalException(source, reply.Text + advice);
+    }
 }

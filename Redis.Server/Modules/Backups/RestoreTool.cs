@@ -65,8 +65,12 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             throw new IOException($"{exception.Message}. The backup before it is {before}: see --name", exception);
         }
 
-        context.Report(!_dryRun.Value ? $"restored in {Platform.ElapsedSince(start).TotalSeconds:0.0} s"
-            : $"{(replay is null ? $"{name} is whole" : "this moment can be restored")}; nothing was restored");
+        if (!_dryRun.Value)
+            context.Report($"restored in {Platform.ElapsedSince(start).TotalSeconds:0.0} s");
+        else if (replay is null)
+            context.Report($"{name} is whole; nothing was restored");
+        else
+            context.Report("this moment can be restored; nothing was restored");
         if (replay is null)
             ReportNewerLog(store, name, startedAt, _dryRun.Value ? [] : preflight.GroupIds, context.Report);
     }

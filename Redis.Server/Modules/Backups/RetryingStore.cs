@@ -91,6 +91,7 @@ internal sealed class RetryingStore(
                     throw;
                 }
 
+                // The first retry is immediate. The pause then doubles from one second.
                 int seconds = failures == 0 ? 0 : Math.Min(1 << Math.Min(failures - 1, 5), MaxPauseSeconds);
                 wait(exception.Message, TimeSpan.FromSeconds(seconds));
             }

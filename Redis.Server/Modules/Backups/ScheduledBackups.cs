@@ -157,12 +157,14 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     }
 
     /// <summary>Acquires or renews the backup lease. Returns false if the leader does not grant it.</summary>
-    private bool TryAcquireLease(LeaderLink leader) => leader.Call("RAFT.BACKUP", "BEGIN",
-        node.Group.Members.NameOf(node.Group.Self.NodeId), ((long)Interval.TotalMilliseconds).ToString()) switch
+    private bool TryAcquireLease(LeaderLink leader)
     {
-        { IsError: true } refusal => throw new IOException(refusal.Text),
-        var reply => reply.Text == "1",
-    };
+        string holder = node.Group.Members.NameOf(node.Group.Self.NodeId);
+        RespReply reply = leader.Call("RAFT.BACKUP", "BEGIN", holder, ((long)Interval.TotalMilliseconds).ToString());
+        if (reply.IsError)
+            throw new IOException(reply.Text);
+        return reply.Text == "1";
+    }
 
     /// <summary>Renews the lease, so that no other node starts a backup.</summary>
     private void Renew(LeaderLink leader)

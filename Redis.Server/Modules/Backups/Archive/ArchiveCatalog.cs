@@ -81,7 +81,8 @@ internal static class ArchiveCatalog
             {
                 // A group in the oldest backup no longer needs the files that this backup covers. The files of a
                 // removed group become obsolete only when all of them are older than the backup.
-                if (isInBackup ? file.Last <= point.Index && file.To <= point.Time && file.Last < newest : hasEnded)
+                bool isCovered = isInBackup && file.Last <= point.Index && file.To <= point.Time;
+                if (hasEnded || (isCovered && file.Last < newest))
                     yield return file;
             }
         }

@@ -39,9 +39,12 @@ internal static class ArchiveEviction
         long needed = backup.Size + (OverheadBytes * backup.Groups.Count);
         long freed = 0;
         List<ArchiveName> evicted = [];
-        foreach (ArchiveName file in SortedSequences.Merge(superseded, OldestFirst)
-            .Concat(SortedSequences.Merge(recent, NewestFirst)).TakeWhile(_ => freed < needed))
+        IEnumerable<ArchiveName> candidates =
+            SortedSequences.Merge(superseded, OldestFirst).Concat(SortedSequences.Merge(recent, NewestFirst));
+        foreach (ArchiveName file in candidates)
         {
+            if (freed >= needed)
+                break;
             try
             {
                 freed += store.SizeOf($"{file}");

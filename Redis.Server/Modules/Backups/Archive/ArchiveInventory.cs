@@ -140,9 +140,11 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         if (ranges is [.., var last] && last.Last >= verified && (last.First == 1 || HasBackupAfter(last.From)))
             return (last.Last, last.To);
 
-        (long index, long time) = NewestStart() is { } start ? (start.Index, start.Time) : (0, 0);
-        return ranges.Find(range => range.First <= index + 1 && range.Last > index) is { } reached
-            ? (reached.Last, reached.To) : (index, time);
+        ArchiveStart? start = NewestStart();
+        long index = start?.Index ?? 0;
+        if (ranges.Find(range => range.First <= index + 1 && range.Last > index) is { } reached)
+            return (reached.Last, reached.To);
+        return (index, start?.Time ?? 0);
     }
 
     private bool HasBackupAfter(long time) =>

@@ -25,9 +25,13 @@ internal sealed class ArchiveListing : IEnumerable<ArchiveName>
     public static ArchiveListing Empty { get; } = new([]);
 
     public static Comparer<ArchiveName> Order { get; } = Comparer<ArchiveName>.Create(static (a, b) =>
-        string.CompareOrdinal(a.Group, b.Group) is not 0 and int byGroup ? byGroup
-        : (a.First, a.Last, a.From, a.To, a.Term, a.IsBase)
-            .CompareTo((b.First, b.Last, b.From, b.To, b.Term, b.IsBase)));
+    {
+        int byGroup = string.CompareOrdinal(a.Group, b.Group);
+        if (byGroup != 0)
+            return byGroup;
+        return (a.First, a.Last, a.From, a.To, a.Term, a.IsBase)
+            .CompareTo((b.First, b.Last, b.From, b.To, b.Term, b.IsBase));
+    });
 
     public bool IsEmpty => _blocks.Count == 0;
 
@@ -59,8 +63,10 @@ internal sealed class ArchiveListing : IEnumerable<ArchiveName>
         List<Block> blocks = [];
         List<SizedFile> pending = [];
         ArchiveName? previous = null;
-        foreach (SizedFile file in files.Where(file => file.Name != previous))
+        foreach (SizedFile file in files)
         {
+            if (file.Name == previous)
+                continue;
             if (pending.Count == FilesPerBlock || (previous is not null && previous.Group != file.Name.Group))
             {
                 blocks.Add(Encode(pending));
@@ -120,7 +126,10 @@ internal sealed class ArchiveListing : IEnumerable<ArchiveName>
             Write(file.From - to);
             Write(file.To - file.From);
             Write(file.Term - term);
-            writer.Write7BitEncodedInt64((2 * (size + 1 ?? 0)) + (file.IsBase ? 1 : 0));
+
+            // The lowest bit is IsBase. The others hold the size plus one, or 0 if the size is unknown.
+            long sizeCode = (size + 1) ?? 0;
+            writer.Write7BitEncodedInt64((2 * sizeCode) + (file.IsBase ? 1 : 0));
             last = file.Last;
             to = file.To;
             term = file.Term;
@@ -145,9 +154,9 @@ internal sealed class ArchiveListing : IEnumerable<ArchiveName>
             long from = to + Read();
             to = from + Read();
             term += Read();
-            (long size, long isBase) = Math.DivRem(reader.Read7BitEncodedInt64(), 2);
-            yield return new SizedFile(
-                new ArchiveName(block.Group, first, last, from, to, term, isBase == 1), size == 0 ? null : size - 1);
+            (long sizeCode, long isBase) = Math.DivRem(reader.Read7BitEncodedInt64(), 2);
+            long? size = sizeCode == 0 ? null : sizeCode - 1;
+            yield return new SizedFile(new ArchiveName(block.Group, first, last, from, to, term, isBase == 1), size);
         }
 
         long Read()

@@ -156,7 +156,8 @@ internal sealed class ArchiveTerm : IDisposable
         if (!(_isBudgetDue || _bytesUntilBudgetCheck < 0) || !_isCurrent())
             return;
 
-        long budget = _node.Options.Backups.ArchiveMaxSize is > 0 and long size ? size : long.MaxValue;
+        long maxSize = _node.Options.Backups.ArchiveMaxSize;
+        long budget = maxSize > 0 ? maxSize : long.MaxValue;
         if (budget == long.MaxValue && _store.FreeBytes is null)
             return;
 
@@ -304,10 +305,15 @@ internal sealed class ArchiveTerm : IDisposable
     /// Whether so much is unarchived that an upload should not wait for the interval. The bytes are estimated as the
     /// number of unarchived entries times the average size of an entry.
     /// </summary>
-    private bool HasLargeBacklog() => _node.Group.Status is { } status
-        && (double)(status.Cursors.Committed - _writer.Position.Index) * _node.Group.Statistics.LogBytes
-            / (status.LastEntry.Index - status.LogBase.Index + 1)
-            > Math.Min(MaxBacklogBytes, _node.Options.Raft.LogMaxFileSize / 16);
+    private bool HasLargeBacklog()
+    {
+        if (_node.Group.Status is not { } status)
+            return false;
+        long unarchivedEntries = status.Cursors.Committed - _writer.Position.Index;
+        long logEntries = status.LastEntry.Index - status.LogBase.Index + 1;
+        double unarchivedBytes = (double)unarchivedEntries * _node.Group.Statistics.LogBytes / logEntries;
+        return unarchivedBytes > Math.Min(MaxBacklogBytes, _node.Options.Raft.LogMaxFileSize / 16);
+    }
 
     /// <summary>
     /// Adds committed entries to the writer until its archive file is full or <paramref name="through"/> is reached.

@@ -100,8 +100,9 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     public void WriteInfo(StringBuilder text)
     {
-        if (IsEnabled && _state.Current is var state)
+        if (IsEnabled)
         {
+            ArchiveCheckpoint state = _state.Current;
             InfoText.Fields(text, ("raft_archived_index", state.Last.Index), ("raft_archived_time", state.Last.Time),
                 ("raft_archive_gaps", state.Gaps));
         }
@@ -148,7 +149,8 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         string destination = Destination;
         IBackupStore store = node.Options.Backups.OpenStore(
             node.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
-        using ArchiveTerm term = _term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);
+        using ArchiveTerm term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);
+        _term = term;
         _activity.End(""); // the attempts below are timed one by one
         try
         {

@@ -114,8 +114,11 @@ internal sealed class ClusterReplay(
         // A cluster's latest state may be a backup: it may have no archive, or one that has stopped.
         foreach (ClusterFacts backedUp in target.IsLatest ? history.BackedUpClusters : [])
         {
-            if (backedUp.Groups.Any(group => BackupName.Matches(group, cluster)) && !groups.Exists(group =>
-                backedUp.Groups.Contains(group.Id) && (group.Ended >= backedUp.Ended || cluster.Length > 0)))
+            if (!backedUp.Groups.Any(group => BackupName.Matches(group, cluster)))
+                continue;
+            bool usesArchive = groups.Exists(group =>
+                backedUp.Groups.Contains(group.Id) && (group.Ended >= backedUp.Ended || cluster.Length > 0));
+            if (!usesArchive)
             {
                 groups.RemoveAll(group => group.Id == backedUp.Id);
                 groups.Add(backedUp);
@@ -195,8 +198,9 @@ internal sealed class ClusterReplay(
     {
         if (TryReplay(group.Id, MomentOf(group.Id)) is not { } first)
         {
-            return (BackupsOf(group.Id) is { } backups
-                ? group with { Groups = backups.Groups, Origins = backups.Origins } : group, false);
+            if (BackupsOf(group.Id) is { } backups)
+                return (group with { Groups = backups.Groups, Origins = backups.Origins }, HasSlots: false);
+            return (group, HasSlots: false);
         }
 
         HashSet<string> ids = [group.Id];
@@ -230,7 +234,9 @@ internal sealed class ClusterReplay(
         if (AgreeOnSlots(groups))
             return groups;
 
-        return (target.IsLatest ? CutMigration(groups, common) : null) ?? throw new IOException(
+        if (target.IsLatest && CutMigration(groups, common) is { } cut)
+            return cut;
+        throw new IOException(
             $"slots were migrating between groups at {LogPoint.Format(common)}: choose a time before or after that, "
             + "or restore a backup, without --until");
     }

@@ -30,9 +30,12 @@ internal sealed class DirectoryHistory : IHistorySource
             // Open the snapshot before copying the log. In the opposite order, a running node could replace the
             // snapshot in between with one that is newer than the copied log.
             string snapshot = Path.Combine(path, DirectoryCheck.FindSnapshot(path));
-            _snapshot = File.Exists(snapshot)
-                ? new FileStream(
-                    snapshot, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete) : null;
+            if (File.Exists(snapshot))
+            {
+                _snapshot = new FileStream(
+                    snapshot, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+            }
+
             string logName = DirectoryCheck.CopyLog(path, scratch);
             _copy = DataDirectory.Open(scratch, new PosixDisk());
             using MetadataFile metadata = MetadataFile.Open(_copy);

@@ -62,8 +62,8 @@ internal sealed class GroupReplay(
         IEnumerable<LogRange> files = history.Plan(group, start.Index, target);
         LogPoint last = start;
         long reportedAt = Platform.Timestamp;
-        bool hasMore;
-        while ((hasMore = entries.MoveNext()) && target.Includes(entries.Current.Index, entries.Current.Time))
+        bool hasMore = entries.MoveNext();
+        while (hasMore && target.Includes(entries.Current.Index, entries.Current.Time))
         {
             node.Append(entries.Current);
             last = LogPoint.Of(entries.Current);
@@ -74,6 +74,8 @@ internal sealed class GroupReplay(
                 context.Report($"  {group}: at {last}{(count > 0 ? $", file {begun} of {count}" : "")}");
                 reportedAt = Platform.Timestamp;
             }
+
+            hasMore = entries.MoveNext();
         }
 
         // If the target is an index, the state lasted until just before the next entry, if there is one.
@@ -116,7 +118,8 @@ internal sealed class GroupReplay(
             if (entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.ScriptAnswer, ..] }
                 && ScriptAnswerPayload.Read(entry.Payload.Span).Entry <= last.Index)
             {
-                node.Append(entry with { Id = new EntryId(last.Id.Term, ++index), Time = last.Time });
+                index++;
+                node.Append(entry with { Id = new EntryId(last.Id.Term, index), Time = last.Time });
                 deadline = entry.Time + AnswerWindowMilliseconds;
             }
         }
@@ -132,8 +135,10 @@ internal sealed class GroupReplay(
         foreach (ReplayBase found in history.FindBases(group, target))
         {
             LogRange? end = history.FindEnd(group, found.Index);
-            if (!IsComplete(end?.Last ?? found.Index, end?.To ?? found.Time, end))
-                throw Unreachable(end?.Last ?? found.Index, end?.To ?? found.Time, []);
+            long endIndex = end?.Last ?? found.Index;
+            long endTime = end?.To ?? found.Time;
+            if (!IsComplete(endIndex, endTime, end))
+                throw Unreachable(endIndex, endTime, []);
 
             // There is no file to copy if the replay starts from the empty state before the first entry.
             if (found.CopyTo is null)

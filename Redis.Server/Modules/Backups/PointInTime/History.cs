@@ -48,9 +48,10 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <exception cref="IOException">There is such a file.</exception>
     public void RequireDownloadsFrom(string group, long time)
     {
-        if (_failed.Values.Concat(sources.SelectMany(source => source.FailedBackups))
-            .Where(file => (file.Group ?? group) == group && file.Time >= time)
-            .MinBy(file => file.Time) is { } failed)
+        FailedDownload? failed = _failed.Values.Concat(sources.SelectMany(source => source.FailedBackups))
+            .Where(file => (file.Group is null || file.Group == group) && file.Time >= time)
+            .MinBy(file => file.Time);
+        if (failed is not null)
         {
             throw new IOException($"{failed.Name} could not be fetched: {failed.Reason}. The store lists it, so "
                 + "nothing is known to be lost: run the same command again. If the file cannot be recovered, take it "
@@ -171,6 +172,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         }
     }
 
+    /// <summary>Prefers an archived range to a node's log, and then the range that reaches furthest.</summary>
     private static LogRange? Best(IEnumerable<LogRange> ranges) =>
         ranges.MaxBy(range => (!range.IsNodeLog, range.Last));
 

@@ -94,7 +94,9 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
 
         _upcoming.RemoveAt(0);
         LogExcerpt excerpt = _downloads.Dequeue().Wait();
-        _window = (int)Math.Clamp(MaxBytes / Math.Max(excerpt.Size, 1), 1, Math.Min(2 * _window, slots.Count));
+        long fittingFiles = MaxBytes / Math.Max(excerpt.Size, 1);
+        int maxWindow = Math.Min(2 * _window, slots.Count);
+        _window = (int)Math.Clamp(fittingFiles, 1, maxWindow);
         return excerpt;
     }
 

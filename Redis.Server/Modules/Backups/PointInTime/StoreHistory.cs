@@ -20,7 +20,11 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
         .Where(backup => !backup.IsDamaged)
         .Select(backup => new FailedDownload(backup.Name, backup.NamedGroup, backup.Time, backup.Failure!.Message));
 
-    public RangeListing ListRanges() => new Segments(store, (_listing = StoreListing.Read(store)).Archive);
+    public RangeListing ListRanges()
+    {
+        _listing = StoreListing.Read(store);
+        return new Segments(store, _listing.Archive);
+    }
 
     /// <summary>
     /// Finds a shard group's snapshots and backups that are not later than the target. It uses the file list that
