@@ -58,7 +58,9 @@ internal sealed class ArrivalOrder
             if (place.IsQueued)
                 CoverInput(place, received);
 
-            if ((First() is not { } first || (first.Place == place && end <= first.Through)) && !WaitsForChanges(place))
+            Ticket? first = First();
+            bool isNext = first is null || (first.Place == place && end <= first.Through);
+            if (isNext && !WaitsForChanges(place))
                 return true;
 
             CoverInput(place, received);
@@ -76,7 +78,10 @@ internal sealed class ArrivalOrder
         {
             CoverInput(place, received);
             SetParked(place, isParked);
-            place.HeldSince = isParked ? null : place.HeldSince ?? Platform.TickCount;
+            if (isParked)
+                place.HeldSince = null;
+            else
+                place.HeldSince ??= Platform.TickCount;
             ResumeSoon();
         }
     }
@@ -108,7 +113,8 @@ internal sealed class ArrivalOrder
     {
         lock (_lock)
         {
-            Task turn = (place.Turn = new TaskCompletionSource()).Task;
+            place.Turn = new TaskCompletionSource();
+            Task turn = place.Turn.Task;
             ResumeSoon();
             return turn;
         }
@@ -172,6 +178,7 @@ internal sealed class ArrivalOrder
     private bool WaitsForChanges(Place place) =>
         (place.Ordering & Ordering.Write) != 0 && _changing.Count > 0 && HasLeader();
 
+    /// <summary>The ticket that is next. During a pause, those of parked connections are skipped.</summary>
     private Ticket? First()
     {
         if (_parked == 0 || !IsAnyPauseActive())
@@ -184,6 +191,7 @@ internal sealed class ArrivalOrder
     private Place? NextToResume() =>
         First()?.Place is { Turn: not null } first && !WaitsForChanges(first) ? first : null;
 
+    /// <summary>Extends the connection's last ticket to the received input, or queues a new ticket for it.</summary>
     private void CoverInput(Place place, long received)
     {
         if (place.Last is { } last && (last.Next is null || place.Tickets.Count == MaxTicketsOfPlace))
@@ -192,8 +200,10 @@ internal sealed class ArrivalOrder
         }
         else if (place.Last?.Value.Through != received)
         {
-            _places += place.IsQueued ? 0 : 1;
-            place.Tickets.Enqueue(place.Last = _queue.AddLast(new Ticket(place) { Through = received }));
+            if (!place.IsQueued)
+                _places++;
+            place.Last = _queue.AddLast(new Ticket(place) { Through = received });
+            place.Tickets.Enqueue(place.Last);
         }
 
         _isBusy = true;
@@ -202,7 +212,8 @@ internal sealed class ArrivalOrder
     private void Dequeue(Place place)
     {
         SetParked(place, false);
-        _places -= place.IsQueued ? 1 : 0;
+        if (place.IsQueued)
+            _places--;
         while (place.Tickets.TryDequeue(out LinkedListNode<Ticket>? ticket))
             _queue.Remove(ticket);
 
@@ -214,7 +225,8 @@ internal sealed class ArrivalOrder
 
     private void SetParked(Place place, bool isParked)
     {
-        _parked += (isParked ? 1 : 0) - (place.IsParked ? 1 : 0);
+        if (isParked != place.IsParked)
+            _parked += isParked ? 1 : -1;
         place.IsParked = isParked;
     }
 

@@ -192,7 +192,10 @@ internal sealed class ClientConnection
     /// </summary>
     public long SampleIdleTime(long now)
     {
-        _exemptUntil = MayTimeOut ? _exemptUntil ?? now : null;
+        if (MayTimeOut)
+            _exemptUntil ??= now;
+        else
+            _exemptUntil = null;
         return now - Math.Max(_exemptUntil ?? now, Session.LastActiveAt);
     }
 
@@ -219,7 +222,8 @@ internal sealed class ClientConnection
         if (Place.LastChange != 0 && Place.LastChange <= Requests.LastAnswered)
             EndChangesSoon(Requests.LastAnswered);
 
-        if (Volatile.Read(ref _timedRequest) is > 0 and long timed && Requests.LastAnswered >= timed)
+        long timed = Volatile.Read(ref _timedRequest);
+        if (timed > 0 && Requests.LastAnswered >= timed)
         {
             _node.Meter.ReplyLatency.End(_timedSince);
             Volatile.Write(ref _timedRequest, 0);

@@ -92,8 +92,11 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
             return userHeader;
 
         byte[] last = _resp3Header;
-        return last.AsSpan() is [.. var user, _] && user.SequenceEqual(userHeader)
-            ? last : _resp3Header = [.. userHeader ?? [], EntryPayload.Resp3];
+        if (last.AsSpan() is [.. var user, _] && user.SequenceEqual(userHeader))
+            return last;
+        byte[] header = [.. userHeader ?? [], EntryPayload.Resp3];
+        _resp3Header = header;
+        return header;
     }
 
     public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;

@@ -53,7 +53,8 @@ internal sealed class DeferredWrites(CommandContext context)
             _last = default;
         }
 
-        if (_deferred.RemoveAll(static write => Platform.TickCount - write.RetriedAt > RetryTimeout) > 0)
+        int abandoned = _deferred.RemoveAll(static write => Platform.TickCount - write.RetriedAt > RetryTimeout);
+        if (abandoned > 0)
             UpdateTarget();
     }
 
@@ -90,7 +91,10 @@ internal sealed class DeferredWrites(CommandContext context)
     /// <summary>Notes that a queued write has nothing to wait for any more.</summary>
     public void Forget(ReadOnlySpan<byte> queued)
     {
-        if (_deferred.Count > 0 && PositionOf(IdOf(queued)) is >= 0 and int position)
+        if (_deferred.Count == 0)
+            return;
+        int position = PositionOf(IdOf(queued));
+        if (position >= 0)
         {
             _deferred.RemoveAt(position);
             UpdateTarget();
@@ -109,6 +113,7 @@ internal sealed class DeferredWrites(CommandContext context)
         return position;
     }
 
+    /// <summary>Decides whether a write waits, and adds, renews or removes its record accordingly.</summary>
     private bool MustWait(bool fits, bool isPaced, long maxUsed, ReadOnlySpan<byte> queued)
     {
         long now = Platform.TickCount;
@@ -121,6 +126,7 @@ internal sealed class DeferredWrites(CommandContext context)
         }
         else if (fits)
         {
+            // It may overtake the oldest deferred write, unless that one has waited too long.
             waits = position != 0 && now - Math.Max(_deferred[0].Since, _releasedAt) > MaxOvertakingTime;
         }
         else
@@ -155,7 +161,8 @@ internal sealed class DeferredWrites(CommandContext context)
             target = Math.Min(target, write.MaxUsed);
 
         _isDeferring = _deferred.Count > 0;
-        if (Interlocked.Exchange(ref _target, target) > target)
+        long previousTarget = Interlocked.Exchange(ref _target, target);
+        if (target < previousTarget)
             TargetLowered?.Invoke();
     }
 

@@ -40,7 +40,8 @@ internal sealed class ElectionPause(RaftSection options)
     {
         lock (_lock)
         {
-            if (--_catchUps == 0 && _knowsLeader)
+            _catchUps--;
+            if (_catchUps == 0 && _knowsLeader)
                 End();
         }
     }

@@ -121,7 +121,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         client.Session.LastCommand = command.FullName;
         ClientRequest staged = pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
         staged.KeepArguments(args);
-        if (OutageRules.PolicyOf(command, args) is not OutagePolicy.Plain and var policy)
+        OutagePolicy policy = OutageRules.PolicyOf(command, args);
+        if (policy != OutagePolicy.Plain)
             staged.Classify(policy);
 
         return true;
@@ -198,8 +199,12 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         if (client.Transaction is { IsOpen: true } queue)
         {
-            return !TransactionControl.IsExec(command) ? Ordering.None
-                : (queue.IsHeldByWritePause ? Ordering.Write : 0) | (queue.ChangesObserver ? Ordering.Observer : 0);
+            if (!TransactionControl.IsExec(command))
+                return Ordering.None;
+            Ordering ordering = queue.IsHeldByWritePause ? Ordering.Write : Ordering.None;
+            if (queue.ChangesObserver)
+                ordering |= Ordering.Observer;
+            return ordering;
         }
 
         if (command is LocalCommand local)
@@ -550,7 +555,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // Of the other node-local commands, only the WAIT commands need a leader, and only if this node does not
         // forward requests. A data command needs a leader unless it is a read after READONLY.
-        return command is LocalCommand local ? local.Role == LocalRole.Wait && !node.Group.ForwardsRequests
-            : command.EntersLog || !client.Requests.AllowsFollowerReads;
+        if (command is LocalCommand local)
+            return local.Role == LocalRole.Wait && !node.Group.ForwardsRequests;
+        return command.EntersLog || !client.Requests.AllowsFollowerReads;
     }
 }

@@ -38,7 +38,12 @@ internal sealed class Lookahead(ClientConnection client)
                 continue;
 
             bool commits = TransactionControl.IsExec(command) && (found > 0 || client.Transaction.ChangesObserver);
-            if (command is LocalCommand local ? local.ChangesObserver : commits || (includesWrites && command.MayWrite))
+            bool keepsPlace;
+            if (command is LocalCommand local)
+                keepsPlace = local.ChangesObserver;
+            else
+                keepsPlace = commits || (includesWrites && command.MayWrite);
+            if (keepsPlace)
                 found = end;
 
             if (!IsPrompt(command, args))

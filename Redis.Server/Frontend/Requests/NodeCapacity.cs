@@ -38,8 +38,14 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <summary>
     /// The data at which writes are refused, or 0. While keys can be evicted, it is the hard limit. Thread-safe.
     /// </summary>
-    public long WriteLimit =>
-        (CanEvict ? context.Budget.HardLimit : MaxMemory) is < MemoryBudget.Unlimited and long limit ? limit : 0;
+    public long WriteLimit
+    {
+        get
+        {
+            long limit = CanEvict ? context.Budget.HardLimit : MaxMemory;
+            return limit < MemoryBudget.Unlimited ? limit : 0;
+        }
+    }
 
     /// <summary>Whether the data exceeds <see cref="MaxMemory"/>, and no key can be evicted. Thread-safe.</summary>
     public bool IsOutOfMemory => UsedMemory > MaxMemory && !CanEvict;
@@ -105,9 +111,13 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// Whether data from a Redis, a backup or another group fits beside the present data and a copy that is being
     /// loaded. The limit is that of the heap, by default this node's. Thread-safe.
     /// </summary>
-    public bool HasMemoryFor(long bytes, IncomingCopy? copy = null, long? limit = null) =>
-        copy is not { IsTooLarge: true }
-        && bytes <= (limit ?? HeapBudget.DataCapacity(HeapForCopies)) - UsedMemory - (copy?.UsedMemory ?? 0);
+    public bool HasMemoryFor(long bytes, IncomingCopy? copy = null, long? limit = null)
+    {
+        if (copy is { IsTooLarge: true })
+            return false;
+        long capacity = limit ?? HeapBudget.DataCapacity(HeapForCopies);
+        return bytes <= capacity - UsedMemory - (copy?.UsedMemory ?? 0);
+    }
 
     /// <summary>Whether the members' disks have space for such data. Thread-safe.</summary>
     public bool HasDiskSpaceFor(int bytes) => replica().Read(_ => replica().Disk.HasSpaceForData(bytes), true);
@@ -131,9 +141,11 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         && MayAddData(one.Command!) == MayAddData(other.Command!);
 
     /// <summary>The error reply; null if the writes may enter the log.</summary>
-    public byte[]? RefusalOf(in WriteRun run) =>
-        Check(run.First.Payload.Span, run.Length) is not ProposalRefusal.None and var reason
-            ? ReplyTo(run.First.Command, reason) : null;
+    public byte[]? RefusalOf(in WriteRun run)
+    {
+        ProposalRefusal reason = Check(run.First.Payload.Span, run.Length);
+        return reason == ProposalRefusal.None ? null : ReplyTo(run.First.Command, reason);
+    }
 
     /// <summary>Why a payload may not enter the log, or <see cref="ProposalRefusal.None"/>.</summary>
     public ProposalRefusal Check(ReadOnlySpan<byte> payload)

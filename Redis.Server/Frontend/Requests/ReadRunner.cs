@@ -89,8 +89,10 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         }
 
         // The reply was discarded. Either it was too long for a network thread, or the read needs a log entry first.
-        return _context.Reply.ExceedsInlineLimit ? DeferToApplyThread(queue)
-            : !TryWaitForEntry(queue, read, _context.Request.NeedsWriteBack ? read.Payload.ToArray() : null);
+        if (_context.Reply.ExceedsInlineLimit)
+            return DeferToApplyThread(queue);
+        byte[]? writeBack = _context.Request.NeedsWriteBack ? read.Payload.ToArray() : null;
+        return !TryWaitForEntry(queue, read, writeBack);
     }
 
     /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>
@@ -213,7 +215,8 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     private bool TryTick((RequestQueue, long)[] reads)
     {
         bool isProposed = proposer.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
-        _ticksInFlight += isProposed ? 1 : 0;
+        if (isProposed)
+            _ticksInFlight++;
         return isProposed;
     }
 

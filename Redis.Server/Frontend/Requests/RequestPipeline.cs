@@ -251,8 +251,12 @@ internal sealed class RequestPipeline
             return false;
 
         _lookahead ??= new Lookahead(_client);
-        if (_keepsPlaceThrough == 0 && _lookahead.Measure(includesWrites: !_hasUsedData) is > 0 and int end)
-            _keepsPlaceThrough = _bytesParsed + end;
+        if (_keepsPlaceThrough == 0)
+        {
+            int end = _lookahead.Measure(includesWrites: !_hasUsedData);
+            if (end > 0)
+                _keepsPlaceThrough = _bytesParsed + end;
+        }
 
         if (_keepsPlaceThrough > 0)
             _node.Clients.Order.Hold(_client.Place, Received, isParked: false);
@@ -391,18 +395,18 @@ internal sealed class RequestPipeline
 
     private WaitReason ReasonToWait(Command? command, CommandArgs args)
     {
-        if ((_lastSubscription > _requests.LastAnswered && command is not LocalCommand { Subscription: not null })
-            || _route?.TryEnter(args, _requests.IsEmpty) == false)
-        {
+        if (_lastSubscription > _requests.LastAnswered && command is not LocalCommand { Subscription: not null })
             return WaitReason.Replies;
-        }
+        if (_route?.TryEnter(args, _requests.IsEmpty) == false)
+            return WaitReason.Replies;
 
         if (IsAnyPauseActive && _gate.MustWaitForPause(args))
             return WaitReason.Pause;
 
-        return _writesWaitFor > _requests.LastAnswered
-            && !RequestClassifier.IsRead(_client, Scripts.Of(_node.Engine), command, args)
-            ? WaitReason.Replies : WaitReason.None;
+        bool holdsBackWrites = _writesWaitFor > _requests.LastAnswered;
+        if (holdsBackWrites && !RequestClassifier.IsRead(_client, Scripts.Of(_node.Engine), command, args))
+            return WaitReason.Replies;
+        return WaitReason.None;
     }
 
     /// <summary>

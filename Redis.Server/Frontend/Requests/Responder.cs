@@ -151,12 +151,9 @@ internal sealed class Responder
     public void Finish(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
-        if ((request.MayBlock || request.State == RequestState.Blocked)
-            && (queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsProxied))
-            && reply.Head.SequenceEqual(queue.NullReply))
-        {
+        bool isBlocking = request.MayBlock || request.State == RequestState.Blocked;
+        if (isBlocking && IsWithdrawn(queue) && reply.Head.SequenceEqual(queue.NullReply))
             ReplaceWithdrawnReply(queue, reply);
-        }
 
         // A reply that grew too long was dropped. Disconnect the client.
         if (reply.IsDropped)
@@ -267,6 +264,9 @@ internal sealed class Responder
         queue.ReplyMode = ReplyMode.Off; // a later reply would be taken for this one
         queue.Lifecycle.CloseIfGone();
     }
+
+    private static bool IsWithdrawn(RequestQueue queue) =>
+        queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsProxied);
 
     /// <summary>Answers the request at the head; false if it has to wait.</summary>
     private bool TryAnswer(RequestQueue queue, ClientRequest request, bool isInline)

@@ -36,8 +36,10 @@ internal sealed class SnapshotBackpressure(long windowBytes)
         lock (_gate)
         {
             long now = Platform.TickCount;
-            if (IsLagging && (_heldSince ??= now) is var since)
+            if (IsLagging)
             {
+                _heldSince ??= now;
+                long since = _heldSince.Value;
                 if (now - since <= MaxHoldTime && now - Math.Max(since, _writtenAt) <= MaxStallTime)
                     return true;
 

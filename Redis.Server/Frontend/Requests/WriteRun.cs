@@ -20,9 +20,12 @@ internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First
         long limit = Math.Min(queue.LastStaged - first.Number + 1, PipelinePayload.MaxRequests);
         if (limit > 1 && groupVersion >= GroupVersion.Pipelines && MayShareEntry(first.Command))
         {
-            while (count < limit && queue[first.Number + count] is var next && MayJoin(first, next)
-                && next.Length <= PipelinePayload.MaxLength - PipelinePayload.PrefixSize - length)
+            while (count < limit)
             {
+                ClientRequest next = queue[first.Number + count];
+                int freeBytes = PipelinePayload.MaxLength - PipelinePayload.PrefixSize - length;
+                if (!MayJoin(first, next) || next.Length > freeBytes)
+                    break;
                 length += PipelinePayload.PrefixSize + next.Length;
                 count++;
             }

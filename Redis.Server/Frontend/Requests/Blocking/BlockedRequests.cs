@@ -102,7 +102,8 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (_heldReplies.Count > 0)
             Reconciler.ClaimSoon();
 
-        if ((reason == UnblockReason.Disconnected ? queue.Blocking.Entry : queue.UnblockableEntry) is not { } entry)
+        EntryPosition? known = reason == UnblockReason.Disconnected ? queue.Blocking.Entry : queue.UnblockableEntry;
+        if (known is not { } entry)
         {
             // The command is on its way to a leader. Add removes its waiter if it blocks.
             if (reason == UnblockReason.Disconnected
@@ -136,8 +137,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     public ClientPresence PresenceOf(EntryPosition waiter)
     {
         // The reply is missing if the reservation came in a snapshot. The command is then repeated after its release.
-        if (!_queues.TryGetValue(waiter,
-            out RequestQueue? queue) || queue.Lifecycle.IsGone || queue.Blocking.IsWithdrawn
+        if (!_queues.TryGetValue(waiter, out RequestQueue? queue)
+            || queue.Lifecycle.IsGone || queue.Blocking.IsWithdrawn
             || !_heldReplies.ContainsKey(waiter))
         {
             return ClientPresence.Gone;
@@ -200,7 +201,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     public RespWriter Begin(EntryPosition waiter)
     {
         Affinity.Require(ThreadRole.Apply);
-        RequestQueue? queue = _served = _queues.GetValueOrDefault(waiter);
+        RequestQueue? queue = _queues.GetValueOrDefault(waiter);
+        _served = queue;
         _responder.Invalidations.WokenClient = queue?.Client.Subscriber;
         _reply.Clear();
         _reply.IsMuted = queue is null || queue.WantsNoReply;

@@ -141,6 +141,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 
         while (!reader.IsAtEnd)
         {
+            // Each source has its id, its time, and two generations of records with their lengths.
             Source kept = _sources[reader.Long()] = new Source { Time = reader.Long() };
             kept.Older.Write(reader.Take(reader.Int()));
             kept.Newer.Write(reader.Take(reader.Int()));

@@ -55,12 +55,11 @@ internal static class UnblockEntry
         for (int i = 0; i < queue.Frames.Count; i++)
         {
             (Command command, byte[] frame) = queue.Frames[i];
-            if (command is LocalCommand { Role: LocalRole.Unblock }
-                && RequestParser.ArgsOf(frame) is var args && args.Is(0, "client"u8)
-                && Rewrite(clients, group, args) is { } entry)
-            {
+            if (command is not LocalCommand { Role: LocalRole.Unblock })
+                continue;
+            CommandArgs args = RequestParser.ArgsOf(frame);
+            if (args.Is(0, "client"u8) && Rewrite(clients, group, args) is { } entry)
                 queue.Replace(i, RowIn(table), entry);
-            }
         }
     }
 

@@ -120,7 +120,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         _hasSuspendedOrphans = false;
         foreach (BlockedClient waiter in Blocked.InArrivalOrder)
         {
-            if (waiter.IncarnationId != session && (waiter.IncarnationId != 0 || waiter.Id.Term != ownTerm))
+            bool isOwn = waiter.IncarnationId == session || (waiter.IncarnationId == 0 && waiter.Id.Term == ownTerm);
+            if (!isOwn)
             {
                 // The waiter is not from this session. If it is from an earlier run of this node, the confirmation
                 // removes it.
@@ -152,11 +153,11 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         foreach (Reservation reservation in Blocked.Reservations.NewestFirst())
         {
             EntryPosition id = reservation.Waiter.Id;
-            if (reservation.Waiter.IncarnationId == proposer.Session && !_beingClaimed.Contains(id)
-                && Requests.PresenceOf(id) is not ClientPresence.Pending and var presence)
-            {
+            if (reservation.Waiter.IncarnationId != proposer.Session || _beingClaimed.Contains(id))
+                continue;
+            ClientPresence presence = Requests.PresenceOf(id);
+            if (presence != ClientPresence.Pending)
                 items.Add((id, presence == ClientPresence.Present));
-            }
         }
 
         // Clients are answered in the order in which they were served, whereas releases must stay newest first.

@@ -81,7 +81,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     public Answer Await(long entry, int number, byte[] reply)
     {
         Waiting?.Invoke();
-        number += entry == _skipped.Entry ? _skipped.Offset : 0;
+        if (entry == _skipped.Entry)
+            number += _skipped.Offset;
         long proposedAt = long.MinValue / 2; // long ago, so that the first proposal is made at once
         long proposedInTerm = 0;
         bool wasRefused = false;
@@ -92,7 +93,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         {
             long now = Platform.TickCount;
             long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
-            if (now - proposedAt >= (wasRefused ? WaitInterval : ProposeInterval) || ledTerm > proposedInTerm)
+            int retryInterval = wasRefused ? WaitInterval : ProposeInterval;
+            if (now - proposedAt >= retryInterval || ledTerm > proposedInTerm)
             {
                 proposedAt = now;
                 proposedInTerm = ledTerm;

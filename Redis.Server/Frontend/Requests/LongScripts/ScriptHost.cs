@@ -111,10 +111,10 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
             case RequestState.Ready when request.Kind == RequestKind.Read:
                 RunRead(request, queue.Watches);
                 return true;
-            case RequestState.Ready when queue.Client.ExecuteLocal(request, _reply) == LocalResult.Replied:
-                return true;
-            // ExecuteLocal has started the command, and its reply follows later.
             case RequestState.Ready:
+                LocalResult result = queue.Client.ExecuteLocal(request, _reply);
+                if (result == LocalResult.Replied)
+                    return true;
                 request.MarkDeferred();
                 return false;
             default:

@@ -57,7 +57,9 @@ internal sealed class UserHeaders(IGroupView group, ServerApplyLoop applyLoop, N
         // a full header, isShared marks the user as replicated through the log. A user that this node does not know is
         // also marked as replicated. When the entry is applied, that user is missing from the replicated users, and so
         // counts as deleted.
-        return own is null or [EntryPayload.DefaultUser] ? own : UserPayload.Header(user, revision: -1,
-            isShared: users.Replicated.TryFind(user, out _) || users.Find(user) is null);
+        if (own is null or [EntryPayload.DefaultUser])
+            return own;
+        bool isShared = users.Replicated.TryFind(user, out _) || users.Find(user) is null;
+        return UserPayload.Header(user, revision: -1, isShared);
     }
 }

@@ -74,7 +74,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else
         {
-            (client.Requests.Watches ??= new WatchSet()).OnWatchSent();
+            WatchSet watches = client.Requests.Watches ??= new WatchSet();
+            watches.OnWatchSent();
             pipeline.Stage(RequestKind.Read, command, frame);
             pipeline.DrainAfterThis(); // later requests wait, because a pipelined EXEC depends on the WATCH
         }
