@@ -26,15 +26,15 @@ internal sealed class MemoryCommands(Databases databases, Scripts scripts, Memor
     /// <summary>USAGE key [SAMPLES count]. Values track their own size, so SAMPLES is ignored.</summary>
     private static void Usage(CommandContext context, CommandArgs args)
     {
-        for (int i = 3; i < args.Count; i++)
+        for (int i = 3; i < args.Count; i += 2)
         {
-            if (!args.Is(i, "samples"u8) || ++i == args.Count)
+            if (!args.Is(i, "samples"u8) || i + 1 == args.Count)
             {
                 context.Reply.Error(Errors.Syntax);
                 return;
             }
 
-            if (!context.TryInteger(args[i], out long samples))
+            if (!context.TryInteger(args[i + 1], out long samples))
                 return;
 
             if (samples < 0)

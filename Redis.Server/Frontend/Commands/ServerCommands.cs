@@ -96,16 +96,18 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         bool saves = false, skipsSave = false, isNow = false, isForced = false, aborts = false;
         for (int i = 1; i < args.Count; i++)
         {
-            saves |= args.Is(i, "save"u8);
-            skipsSave |= args.Is(i, "nosave"u8);
-            isNow |= args.Is(i, "now"u8);
-            isForced |= args.Is(i, "force"u8);
-            aborts |= args.Is(i, "abort"u8);
-            if (!(args.Is(i, "save"u8) || args.Is(i, "nosave"u8) || args.Is(i, "now"u8) || args.Is(i, "force"u8)
-                || args.Is(i, "abort"u8)))
-            {
+            if (args.Is(i, "save"u8))
+                saves = true;
+            else if (args.Is(i, "nosave"u8))
+                skipsSave = true;
+            else if (args.Is(i, "now"u8))
+                isNow = true;
+            else if (args.Is(i, "force"u8))
+                isForced = true;
+            else if (args.Is(i, "abort"u8))
+                aborts = true;
+            else
                 return reply.Fail(Errors.Syntax);
-            }
         }
 
         bool hasStopOption = saves || skipsSave || isNow || isForced;
@@ -128,13 +130,14 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
     /// </summary>
     private async Task ShutdownAsync(ClientConnection client, bool saves, bool isNow, bool isForced)
     {
-        if (saves && group.IsStarted
-            && await control.Snapshots.TakeAsync(keepsTail: true, waits: true)
-                .ConfigureAwait(false) is not null
-            && !isForced)
+        if (saves && group.IsStarted)
         {
-            client.Complete(reply => reply.Error("ERR Errors trying to SHUTDOWN. Check logs."u8));
-            return;
+            string? failure = await control.Snapshots.TakeAsync(keepsTail: true, waits: true).ConfigureAwait(false);
+            if (failure is not null && !isForced)
+            {
+                client.Complete(reply => reply.Error("ERR Errors trying to SHUTDOWN. Check logs."u8));
+                return;
+            }
         }
 
         requestShutdown(isNow);

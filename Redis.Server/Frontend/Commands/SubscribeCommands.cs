@@ -81,6 +81,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             return LocalResult.Replied;
         }
 
+        // The first call only queues the request at the barrier, which calls this method again once it has passed.
         SubscriptionChange? passed = barrier.PassedFor(client);
         if (passed is null && TryDefer(client, writer => Begin(client, names, writer, kind)))
             return LocalResult.Deferred;
@@ -114,8 +115,12 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
 
             parser.Parse(request.Payload.Span, out _);
             byte[][] names = NamesIn(parser.Args(request.Payload.Span));
-            if (adds && (capacity -= names.Sum(static name => name.LongLength + SubscribersPayload.TopicOverhead)) < 0)
-                break;
+            if (adds)
+            {
+                capacity -= names.Sum(static name => name.LongLength + SubscribersPayload.TopicOverhead);
+                if (capacity < 0)
+                    break;
+            }
 
             AddIntents(change, names, kind, adds);
             change.Through = number;

@@ -52,13 +52,18 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         else if (!clients.IsForeign(redirect))
         {
             Enable(client, modes, redirect, prefixes);
-            clients.Find(redirect)?.FetchInvalidationsAsync ??= static () => Task.CompletedTask; // a barrier suffices
+
+            // A target on this node has nothing to fetch from another, so its read barrier suffices.
+            clients.Find(redirect)?.FetchInvalidationsAsync ??= static () => Task.CompletedTask;
             reply.Ok();
+        }
+        else if (call == ClientCall.InTransaction)
+        {
+            return GroupClients.RefuseInTransaction(reply);
         }
         else
         {
-            return call == ClientCall.InTransaction
-                ? GroupClients.RefuseInTransaction(reply) : EnableAcrossNodes(client, modes, redirect, prefixes);
+            return EnableAcrossNodes(client, modes, redirect, prefixes);
         }
 
         return LocalResult.Replied;

@@ -74,7 +74,8 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         }
 
         hooks.ExternalReplication?.RequestAcknowledgements();
-        _ = WaitAsync(client, wanted, client.Requests.Blocking.Wait ??= new TaskCompletionSource<UnblockReason>());
+        TaskCompletionSource<UnblockReason> unblocked = client.Requests.Blocking.Wait ??= new();
+        _ = WaitAsync(client, wanted, unblocked);
         return LocalResult.Deferred;
     }
 
@@ -92,7 +93,8 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         client.Requests.Blocking.Wait = null;
         // TrySetCanceled fails if CLIENT UNBLOCK has already ended the wait. If that CLIENT UNBLOCK had the ERROR
         // option, the WAIT replies with an error.
-        bool fails = !unblocked.TrySetCanceled() && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
+        bool wasUnblocked = !unblocked.TrySetCanceled();
+        bool fails = wasUnblocked && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
         bool hasEnded = wanted.IsMetBy(has) || Platform.TickCount >= wanted.Deadline || !unblocked.Task.IsCanceled;
         client.Complete(reply =>
         {

@@ -21,17 +21,25 @@ internal sealed class ConfiguredValues(OptionTable table, Func<OptionTable> relo
     public void OnSet(IEnumerable<Option> options) => _setHere.UnionWith(options);
 
     /// <summary>The options that were edited in the file, and whose lines a rewrite must keep.</summary>
-    public HashSet<Option> FindEdits() => TryReload() is not { } now ? []
-        : [.. table.All.Where(option => !_setHere.Contains(option)
-            && now.GetValueOrDefault(option.Name) != _known.GetValueOrDefault(option.Name))];
+    public HashSet<Option> FindEdits()
+    {
+        if (TryReload() is not { } current)
+            return [];
+        return [.. table.All.Where(option => !_setHere.Contains(option) && IsEdited(option.Name))];
+
+        bool IsEdited(string name) => current.GetValueOrDefault(name) != _known.GetValueOrDefault(name);
+    }
 
     /// <param name="edits">The result of <see cref="FindEdits"/> before the file was written.</param>
     public void OnRewritten(HashSet<Option> edits)
     {
         _setHere.Clear();
         HashSet<string> names = [.. edits.Select(option => option.Name)];
-        Rewritten = _known =
-            (TryReload() ?? _known).RemoveRange(names).AddRange(_known.Where(pair => names.Contains(pair.Key)));
+        OptionValues current = TryReload() ?? _known;
+
+        // The edited options keep their old values here, so that the next rewrite still finds the edits.
+        _known = current.RemoveRange(names).AddRange(_known.Where(pair => names.Contains(pair.Key)));
+        Rewritten = _known;
     }
 
     private static OptionValues ValuesOf(OptionTable table) => OptionValues.Empty.WithComparers(StringComparer.Ordinal)

@@ -12,8 +12,8 @@ internal static class NameSuggestion
 
         // A name that lacks only its "raft." prefix counts as an exact match.
         (string? name, int distance) = names
-            .Select(name => (name, name == Prefix + wanted ? 0 : EditDistance(wanted, name)))
-            .MinBy(guess => guess.Item2);
+            .Select(name => (Name: name, Distance: name == Prefix + wanted ? 0 : EditDistance(wanted, name)))
+            .MinBy(guess => guess.Distance);
 
         // Allow one edit per three characters, and two edits at most.
         return distance <= Math.Min(2, typed.Length / 3) ? name : null;

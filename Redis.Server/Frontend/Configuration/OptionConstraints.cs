@@ -11,8 +11,12 @@ internal static class OptionConstraints
 
     /// <summary>Two ports that must differ, unless they are 0.</summary>
     public static OptionConstraint DistinctPorts(OptionTable table, string one, string other) =>
-        new(one, other, () => table.Find(one)!.Text is var port && port != "0" && port == table.Find(other)!.Text
-            ? $"{one} and {other} cannot both be {port}" : null);
+        new(one, other, () =>
+        {
+            string port = table.Find(one)!.Text;
+            bool isShared = port != "0" && port == table.Find(other)!.Text;
+            return isShared ? $"{one} and {other} cannot both be {port}" : null;
+        });
 
     public static IEnumerable<OptionConstraint> Create(ServerOptions options)
     {

@@ -65,8 +65,8 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
             address = $"{socket.RemoteEndPoint}";
             int pending = Interlocked.Increment(ref _pendingHandshakes);
             bool hasMemory = memory?.MayShakeHands(pending) != false;
-            if (node.Clients.Count + pending > node.Options.MaxClients + OverflowConnections.MaxPending
-                || (!hasMemory && pending > OverflowConnections.MaxPending))
+            bool isOverLimit = node.Clients.Count + pending > node.Options.MaxClients + OverflowConnections.MaxPending;
+            if (isOverLimit || (!hasMemory && pending > OverflowConnections.MaxPending))
             {
                 node.Clients.CountRejected();
                 socket.Dispose();
@@ -105,8 +105,11 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
     {
         long maxClients = node.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
         bool isProtected = _protectedMode.Rejects(transport.Remote);
-        if (node.Clients.Count >= maxClients || (transport.IsEncrypted && memory is { IsExhausted: true }))
-            _ = isProtected ? RejectAsync(transport, TooManyClients) : AcceptOverLimitAsync(transport, isTcp);
+        bool isFull = node.Clients.Count >= maxClients || (transport.IsEncrypted && memory is { IsExhausted: true });
+        if (isFull && isProtected)
+            _ = RejectAsync(transport, TooManyClients);
+        else if (isFull)
+            _ = AcceptOverLimitAsync(transport, isTcp);
         else if (isProtected)
             _ = RejectAsync(transport, ProtectedModeError);
         else

@@ -98,14 +98,19 @@ internal sealed class Evictor
         long target = Target;
 
         // Connections cannot use the gaps that evicted records leave.
-        if (mayPropose && _context.Budget.UsedBytes - LimitForConnections is > 0 and long excess)
+        long excess = mayPropose ? _context.Budget.UsedBytes - LimitForConnections : 0;
+        if (excess > 0)
             _context.Databases.ReleaseSpare(excess);
 
         // The writes that wait in the log come before this entry, so it names victims for them too. It deletes only as
         // many as are needed then.
-        IReadOnlyList<Victim> victims = !mayPropose ? [] : _sampler.Choose(
-            _context.Budget.MeasureBytesToEvict(target) + _group.Statistics.UncommittedBytes,
-            _context.Options.Eviction, _options.Order, _options.Samples);
+        IReadOnlyList<Victim> victims = [];
+        if (mayPropose)
+        {
+            long bytes = _context.Budget.MeasureBytesToEvict(target) + _group.Statistics.UncommittedBytes;
+            victims = _sampler.Choose(bytes, _context.Options.Eviction, _options.Order, _options.Samples);
+        }
+
         _isBusy = victims.Count > 0
             && _proposer.Append(EvictionPayload.Build(victims, target), OnResolved) == ProposeResult.Accepted;
         _waitsForTick = !_isBusy && IsDue;

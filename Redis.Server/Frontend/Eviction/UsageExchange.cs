@@ -63,7 +63,8 @@ internal sealed class UsageExchange
         bool shares =
             _options.Data.Evicts != EvictionScope.None && options.Order is EvictionOrder.Lru or EvictionOrder.Lfu;
         bool tracks = shares || options.Order is EvictionOrder.Lfu or EvictionOrder.Lrm;
-        if (databases.Usage?.Order != (tracks ? options.Order : null))
+        EvictionOrder? trackedOrder = tracks ? options.Order : null;
+        if (databases.Usage?.Order != trackedOrder)
             databases.Track(tracks ? new KeyUsage(databases, options.Order) : null);
 
         if (databases.Usage is { } usage)
@@ -90,14 +91,19 @@ internal sealed class UsageExchange
     {
         _isSendPosted = false;
         byte[] report = _context.Databases.Usage?.TakeReport() ?? [];
-        Member[] peers = _context.Databases.Usage?.Reported is null || _context.Version < GroupVersion.Eviction ? []
-            : [.. _group.Peers];
+        bool shares = _context.Databases.Usage?.Reported is not null && _context.Version >= GroupVersion.Eviction;
+        Member[] peers = shares ? [.. _group.Peers] : [];
         foreach (Feed gone in _feeds.Values.Where(feed => !feed.IsSending && !peers.Contains(feed.Member)).ToArray())
             End(gone);
 
         foreach (Member peer in peers)
         {
-            Feed feed = _feeds.GetValueOrDefault(peer.Id) ?? (_feeds[peer.Id] = new Feed(peer));
+            if (!_feeds.TryGetValue(peer.Id, out Feed? feed))
+            {
+                feed = new Feed(peer);
+                _feeds[peer.Id] = feed;
+            }
+
             if (feed.Queued.Count < MaxQueuedBytes)
                 feed.Queued.AddRange(report);
             if (!feed.IsSending && feed.Queued.Count > 0)

@@ -109,8 +109,11 @@ internal sealed class ServerInfo
 
     /// <summary>System, release and machine, as uname prints them.</summary>
     private static string OperatingSystemName { get; } = OperatingSystem.IsLinux()
-        ? $"Linux {File.ReadAllText("/proc/sys/kernel/osrelease").Trim()} {(RuntimeInformation.ProcessArchitecture == Architecture.X64 ? "x86_64" : "aarch64")}"
+        ? $"Linux {File.ReadAllText("/proc/sys/kernel/osrelease").Trim()} {MachineName}"
         : RuntimeInformation.OSDescription;
+
+    private static string MachineName =>
+        RuntimeInformation.ProcessArchitecture == Architecture.X64 ? "x86_64" : "aarch64";
 
     private void WriteServer(StringBuilder text, string mode, int port)
     {

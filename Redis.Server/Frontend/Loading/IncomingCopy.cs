@@ -99,8 +99,9 @@ internal sealed class IncomingCopy : IDisposable
     public string? Complete()
     {
         _ = TryFinish();
-        return _failure is null or RdbFormatException ? Refusal
-            : throw new InvalidOperationException("The copy could not be loaded", _failure);
+        if (_failure is not (null or RdbFormatException))
+            throw new InvalidOperationException("The copy could not be loaded", _failure);
+        return Refusal;
     }
 
     /// <summary>Abandons the file and stops the thread.</summary>
@@ -113,7 +114,8 @@ internal sealed class IncomingCopy : IDisposable
     private void Load()
     {
         // Allocated first, because there may be no memory when they are needed.
-        (RdbReader, Databases) empty = (new RdbReader(Stream.Null, new DataOptions()), new Databases());
+        RdbReader emptyReader = new(Stream.Null, new DataOptions());
+        Databases emptyDatabases = new();
         try
         {
             _reader.Load(Databases, _stop.Token);
@@ -121,7 +123,10 @@ internal sealed class IncomingCopy : IDisposable
         catch (Exception exception)
         {
             _failure = exception; // reported by Complete
-            (_reader, Databases) = empty; // frees the keys
+
+            // Frees the keys.
+            _reader = emptyReader;
+            Databases = emptyDatabases;
         }
         finally
         {

@@ -110,8 +110,11 @@ internal static class HeapBudget
     /// The most data that a process accepts from a backup, an upstream Redis or another group: at least all that a node
     /// of its size may hold. The rest of its memory is for the program, garbage, and chunks in transit.
     /// </summary>
-    public static long DataCapacity(long heap) => Math.Max(MemoryRules.Of(GroupVersion.Newest).HardLimit(heap),
-        heap - Math.Max(heap / WorkingDivisor, Math.Min(heap / 2, WorkingBytes)));
+    public static long DataCapacity(long heap)
+    {
+        long working = Math.Max(heap / WorkingDivisor, Math.Min(heap / 2, WorkingBytes));
+        return Math.Max(MemoryRules.Of(GroupVersion.Newest).HardLimit(heap), heap - working);
+    }
 
     /// <summary>The smallest limit of a container, in steps of 16 MB, whose maxmemory exceeds this much data.</summary>
     public static long ContainerMegabytesFor(long dataBytes)

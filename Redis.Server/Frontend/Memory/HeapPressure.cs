@@ -32,10 +32,13 @@ internal sealed class HeapPressure
     // Without a heap limit, the system needs a part of the machine's memory too.
     private const int MachineHeadroomDivisor = 8;
 
-    // DataLimit stays this part of the heap below a full one. It is measured when the data has grown by the second
-    // part, and never falls below the third: then something else has filled the heap, and evicting would not help.
+    // DataLimit stays 1/32 of the heap below a full one.
     private const int MarginDivisor = 32;
+
+    // DataLimit is measured again when the data has grown by 1/128 of the heap.
     private const int MeasuredGrowthDivisor = 128;
+
+    // DataLimit is at least 1/16 of the heap. Below that, something else fills the heap, and evicting would not help.
     private const int LeastDataDivisor = 16;
 
     // A snapshot is hurried once the data is this many times the free heap, and by at most the second factor.
@@ -132,13 +135,15 @@ internal sealed class HeapPressure
     public void Measure(long data, long groupMemory)
     {
         long memory = Math.Max(HeapBytes, groupMemory);
-        long full = FullAt(memory), nearlyFull = full - (memory / MarginDivisor);
+        long full = FullAt(memory);
+        long nearlyFull = full - (memory / MarginDivisor);
         long start = Platform.TickCount;
         _measuredData = Math.Min(_measuredData, data);
         if (data - _measuredData < memory / MeasuredGrowthDivisor && start < _nextMeasurement)
             return;
 
-        long minData = memory / LeastDataDivisor, live = data < minData ? 0 : ProcessUsage.ObjectBytes;
+        long minData = memory / LeastDataDivisor;
+        long live = data < minData ? 0 : ProcessUsage.ObjectBytes;
 
         // A large heap is not stopped for what may be only garbage.
         if (live > full && memory > MaxSmallHeap && MeasureSurvivors() < nearlyFull)
@@ -160,8 +165,10 @@ internal sealed class HeapPressure
             live = ProcessUsage.ObjectBytes;
         }
 
-        Volatile.Write(ref _dataLimit, live <= full ? MemoryBudget.Unlimited
-            : Math.Max(minData, (long)((double)data * nearlyFull / live)));
+        long dataLimit = MemoryBudget.Unlimited;
+        if (live > full)
+            dataLimit = Math.Max(minData, (long)((double)data * nearlyFull / live));
+        Volatile.Write(ref _dataLimit, dataLimit);
         _measuredData = data;
         _nextMeasurement = start + Math.Max(MinMeasurementInterval, MeasurementSpacing * (Platform.TickCount - start));
     }
@@ -180,8 +187,13 @@ internal sealed class HeapPressure
         }
     }
 
-    private static long FullAt(long memory) => memory - Math.Clamp(
-        Math.Clamp(memory / CollectorDivisor, MinCollectorBytes, MaxCollectorBytes), memory / FullDivisor, memory / 4);
+    /// <summary>The bytes of objects at which a heap of this size counts as full.</summary>
+    private static long FullAt(long memory)
+    {
+        long collectorBytes = Math.Clamp(memory / CollectorDivisor, MinCollectorBytes, MaxCollectorBytes);
+        long reserved = Math.Clamp(collectorBytes, memory / FullDivisor, memory / 4);
+        return memory - reserved;
+    }
 
     private static bool IsFull() => ProcessUsage.ObjectBytes > FullAt(HeapBytes);
 
@@ -194,8 +206,10 @@ internal sealed class HeapPressure
 
     private static long MeasureSurvivors()
     {
-        GCMemoryInfo background = GC.GetGCMemoryInfo(GCKind.Background), full = GC.GetGCMemoryInfo(GCKind.FullBlocking);
-        return (background.Index > full.Index ? background : full).PromotedBytes;
+        GCMemoryInfo background = GC.GetGCMemoryInfo(GCKind.Background);
+        GCMemoryInfo blocking = GC.GetGCMemoryInfo(GCKind.FullBlocking);
+        GCMemoryInfo latest = background.Index > blocking.Index ? background : blocking;
+        return latest.PromotedBytes;
     }
 
     private static bool IsBelowLimit(long bytes) =>

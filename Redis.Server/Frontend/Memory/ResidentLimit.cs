@@ -65,15 +65,21 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     {
         lock (_gate)
         {
-            if (bytes is > 0 and < CheckIntervalBytes && (_unchecked += bytes) < CheckIntervalBytes)
-                return true;
+            if (bytes is > 0 and < CheckIntervalBytes)
+            {
+                _unchecked += bytes;
+                if (_unchecked < CheckIntervalBytes)
+                    return true;
+            }
 
             long resident = measure();
             _unchecked = 0;
             _next = Math.Min(_next, NextAfter(resident));
             _resident = resident;
             _floor = Math.Min(_floor, resident);
-            return bytes <= Math.Max(_next, CheckThreshold) - resident || ReleaseFor(bytes);
+            if (bytes <= Math.Max(_next, CheckThreshold) - resident)
+                return true;
+            return ReleaseFor(bytes);
         }
     }
 
@@ -127,9 +133,14 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
         // The runtime maps compiled code as shared memory.
         return BytesOf(text, "RssAnon:"u8) + BytesOf(text, "RssShmem:"u8);
 
-        static long BytesOf(ReadOnlySpan<byte> text, ReadOnlySpan<byte> field) => text.IndexOf(field) is >= 0 and int at
-            && Utf8Parser.TryParse(text[(at + field.Length)..].TrimStart(" \t"u8), out long kilobytes, out _)
-                ? kilobytes << 10 : 0;
+        static long BytesOf(ReadOnlySpan<byte> text, ReadOnlySpan<byte> field)
+        {
+            int at = text.IndexOf(field);
+            if (at < 0)
+                return 0;
+            ReadOnlySpan<byte> value = text[(at + field.Length)..].TrimStart(" \t"u8);
+            return Utf8Parser.TryParse(value, out long kilobytes, out _) ? kilobytes << 10 : 0;
+        }
     }
 
     private static unsafe void Release()

@@ -31,11 +31,13 @@ internal sealed class TlsMemory(
     // Even a full node has space for connections of this part of its container.
     private const int AllowanceDivisor = 16;
 
-    // Measuring stops the process for a collection. Checks between two: at least, and while a limit applies.
+    // Measuring stops the process for a collection, so this many checks normally pass between two measurements.
     private const int MinChecks = 5;
+
+    // While a limit applies, the memory is measured again after this many checks.
     private const int MaxChecks = 300;
 
-    // The same while the clients that are left may not be closed.
+    // If the remaining clients were exempt from closing, the next attempt waits for this many checks.
     private const int ExemptChecks = 100;
 
     // A change by this part of the allowance is worth a measurement.
@@ -67,8 +69,9 @@ internal sealed class TlsMemory(
     public bool MayShakeHands(int pending)
     {
         resident.MakeSpaceFor(HandshakeBytes);
-        return !IsExhausted && (pending <= _allowance || resident.IsOutgrown
-            || (long)pending * HandshakeBytes <= resident.UnusedBytes);
+        if (IsExhausted)
+            return false;
+        return pending <= _allowance || resident.IsOutgrown || (long)pending * HandshakeBytes <= resident.UnusedBytes;
     }
 
     /// <summary>
@@ -86,7 +89,8 @@ internal sealed class TlsMemory(
     /// <param name="maxData">The limit of a cache that this node leads; null if it cannot evict keys.</param>
     public void Check(long data, long? maxData)
     {
-        int clients = countClients(), excess = clients - _allowance;
+        int clients = countClients();
+        int excess = clients - _allowance;
         _checks = Math.Min(_checks + 1, MaxChecks);
         if (excess < 0 || resident.IsOutgrown)
         {
@@ -108,12 +112,21 @@ internal sealed class TlsMemory(
             _checks = 0;
             _measuredClients = clients;
             _fittingData = data + free - _wantedFree;
-            int tooMany = (int)Math.Clamp(((_minFree * 3 / 4) - free) / ConnectionBytes, 0, excess);
-            _areClientsExempt = MustClose(clients) && closeClients(tooMany) < tooMany;
+
+            // Close enough clients to get back to three quarters of the minimum of free memory.
+            long missingBytes = (_minFree * 3 / 4) - free;
+            int tooMany = (int)Math.Clamp(missingBytes / ConnectionBytes, 0, excess);
+            _areClientsExempt = false;
+            if (MustClose(clients))
+            {
+                int closed = closeClients(tooMany);
+                _areClientsExempt = closed < tooMany;
+            }
         }
 
         Volatile.Write(ref _dataLimit, Math.Max(_fittingData, leastData));
-        WarnOnce(clients, IsExhausted || DataLimit < Math.Min(data, maxData ?? 0), isLimited);
+        bool refusesOrEvicts = IsExhausted || DataLimit < Math.Min(data, maxData ?? 0);
+        WarnOnce(clients, refusesOrEvicts, isLimited);
     }
 
     // This stays well below the free bytes at which clients are refused, so that accepting one does not end another.
@@ -124,7 +137,8 @@ internal sealed class TlsMemory(
 
     private bool IsWorthMeasuring(int clients, bool isLimited, long data, long leastData)
     {
-        int step = Math.Max(_allowance / StepDivisor, 1), added = clients - _measuredClients;
+        int step = Math.Max(_allowance / StepDivisor, 1);
+        int added = clients - _measuredClients;
         long stepBytes = (long)step * ConnectionBytes;
 
         // A lower limit is of no use until the data has come down to the last one. Keys may be exempt from eviction.

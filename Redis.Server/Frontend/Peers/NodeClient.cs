@@ -90,9 +90,9 @@ internal sealed class NodeClient(ServerOptions options, TransportDialer dial)
     private async Task<RespReply?> LogInAsync(RespClient client, (string User, string Password)? login,
         CancellationToken cancellation)
     {
-        RespReply? reply = login is var (user, password)
-            ? await client.CallAsync(["AUTH", user, password], cancellation).ConfigureAwait(false)
-            : null;
+        if (login is not var (user, password))
+            return null;
+        RespReply reply = await client.CallAsync(["AUTH", user, password], cancellation).ConfigureAwait(false);
         if (reply is { IsError: true } && login == options.PeerCredentials && options.FallbackCredentials is { } other)
             reply = await client.CallAsync(["AUTH", other.User, other.Password], cancellation).ConfigureAwait(false);
 

@@ -109,8 +109,9 @@ internal static class PeerHandshake
         int replies = login.Length > 0 ? 2 : 1;
         string[] words = [CommandName, Text(GroupVersion.Newest), identity.ClusterId, Text(identity.NodeId), Text(to),
             identity.Address];
-        byte[] request = RespClient.Request(
-            purpose == PeerPurpose.Raft ? words : [.. words, purpose == PeerPurpose.Proxy ? ProxyWord : LaneWord]);
+        if (purpose != PeerPurpose.Raft)
+            words = [.. words, purpose == PeerPurpose.Proxy ? ProxyWord : LaneWord];
+        byte[] request = RespClient.Request(words);
         await transport.SendAsync((byte[])[.. login, .. request]).ConfigureAwait(false);
 
         string reply = "";
@@ -173,8 +174,8 @@ internal static class PeerHandshake
     private static int ReadVersion(string answer, int groupVersion)
     {
         int minimum = Math.Max(groupVersion, GroupVersion.OldestPeer);
-        if (!int.TryParse(answer.AsSpan("+OK".Length), NumberStyles.AllowLeadingWhite, CultureInfo.InvariantCulture,
-            out int version)
+        ReadOnlySpan<char> digits = answer.AsSpan("+OK".Length);
+        if (!int.TryParse(digits, NumberStyles.AllowLeadingWhite, CultureInfo.InvariantCulture, out int version)
             || version < minimum || version > GroupVersion.Newest)
         {
             throw new IOException($"the other side answered '{answer}', and this node needs peer protocols {minimum} to {GroupVersion.Newest}: {Advice(version)}");

@@ -74,8 +74,8 @@ internal sealed class PeerRefusalLog(ServerOptions options, Func<long> ticks, IL
             }
         }
 
-        return _loggedAt.TryGetValue(peer, out long loggedAt)
-            ? now - loggedAt >= IntervalMilliseconds && _loggedAt.TryUpdate(peer, now, loggedAt)
-            : _loggedAt.Count < MaxTrackedPeers && _loggedAt.TryAdd(peer, now);
+        if (_loggedAt.TryGetValue(peer, out long loggedAt))
+            return now - loggedAt >= IntervalMilliseconds && _loggedAt.TryUpdate(peer, now, loggedAt);
+        return _loggedAt.Count < MaxTrackedPeers && _loggedAt.TryAdd(peer, now);
     }
 }

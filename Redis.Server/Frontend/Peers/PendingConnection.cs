@@ -48,7 +48,8 @@ internal sealed class PendingConnection(Task<Transport> connecting) : ISendTarge
     {
         // Share returns the same task, except in the test simulator, which must intercept every awaiter.
         Transport transport = await Platform.Share(connecting).ConfigureAwait(false);
-        ObjectDisposedException.ThrowIf(Interlocked.CompareExchange(ref _state, Sent, NothingSent) == Abandoned, this);
+        int previousState = Interlocked.CompareExchange(ref _state, Sent, NothingSent);
+        ObjectDisposedException.ThrowIf(previousState == Abandoned, this);
         await transport.SendAsync(bytes).ConfigureAwait(false);
     }
 

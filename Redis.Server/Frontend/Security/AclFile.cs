@@ -30,7 +30,8 @@ internal static class AclFile
         int number = 0;
         foreach (string line in TextFile.Lines(text))
         {
-            ParseLine(path, ++number, line.Trim(' ', '\t'), rules, users, errors);
+            number++;
+            ParseLine(path, number, line.Trim(' ', '\t'), rules, users, errors);
             if (ByteText.HasEscapedBytes(line))
                 notUtf8.Add($"{path}, line {number}");
         }
@@ -109,8 +110,13 @@ internal static class AclFile
 
         // A value can begin at the start of the word, after a one-character prefix such as '>', or after any of the
         // characters '~', '&', '|' and '('.
-        static bool BeginsQuotedValue(string word) => word.AsSpan().IndexOfAny('"', '\'') is >= 0 and int quote
-            && (quote <= 1 || word[quote - 1] is '~' or '&' or '|' or '(');
+        static bool BeginsQuotedValue(string word)
+        {
+            int quote = word.AsSpan().IndexOfAny('"', '\'');
+            if (quote < 0)
+                return false;
+            return quote <= 1 || word[quote - 1] is '~' or '&' or '|' or '(';
+        }
     }
 
     /// <summary>

@@ -53,10 +53,7 @@ internal sealed class AclLog(Func<long> maxLength)
         {
             _refusals[(int)entry.Reason]++;
 
-            // Search the newest MaxMergeCandidates entries for one that this denial repeats.
-            LinkedListNode<AclLogEntry>? repeated = _entries.First;
-            for (int i = 0; repeated is not null && !repeated.Value.IsRepeatedBy(entry); i++)
-                repeated = i + 1 < MaxMergeCandidates ? repeated.Next : null;
+            LinkedListNode<AclLogEntry>? repeated = FindRepeated(entry);
 
             if (repeated is not null)
             {
@@ -93,6 +90,20 @@ internal sealed class AclLog(Func<long> maxLength)
     {
         lock (_entries)
             _entries.Clear();
+    }
+
+    /// <summary>Searches the newest entries for one that this denial repeats. The caller holds the lock.</summary>
+    private LinkedListNode<AclLogEntry>? FindRepeated(AclLogEntry entry)
+    {
+        LinkedListNode<AclLogEntry>? candidate = _entries.First;
+        for (int i = 0; i < MaxMergeCandidates && candidate is not null; i++)
+        {
+            if (candidate.Value.IsRepeatedBy(entry))
+                return candidate;
+            candidate = candidate.Next;
+        }
+
+        return null;
     }
 
     private static string Cut(string text) => text.Length <= MaxTextLength ? text : $"{text[..MaxTextLength]}...";

@@ -59,8 +59,10 @@ internal sealed record CertificateExpiry(
             .MaxBy(candidate => candidate.NotAfter);
 
         // With a public certificate, the authorities are those of the clients. None connects after the last expiry.
-        authority ??= verifiesClients ? trusted.MaxBy(candidate => candidate.NotAfter) : null;
-        foreach ((int index, X509Certificate2 one) in (authority is null ? chain : [.. chain, authority]).Index())
+        if (authority is null && verifiesClients)
+            authority = trusted.MaxBy(candidate => candidate.NotAfter);
+        X509Certificate2[] certificates = authority is null ? chain : [.. chain, authority];
+        foreach ((int index, X509Certificate2 one) in certificates.Index())
         {
             // Automatic renewals come after two thirds of the lifetime, so the last quarter means that one has failed.
             // An issuer that expires well before the node's certificate is overdue whatever its lifetime.

@@ -124,9 +124,8 @@ internal static class ConfiguredUsers
     {
         string name = directive.Arguments[0];
         bool isSafeToShow = word is ['+' or '-' or '~' or '%' or '&' or '(', ..] || word == AclText.FromOption(name);
-        return (directive
-            with
-        { Text = $"user {name} (hidden)" })
-        .ToException($"Error in user declaration '{(isSafeToShow ? word : "(hidden)")}': {reason}");
+        string shownWord = isSafeToShow ? word : "(hidden)";
+        Directive redacted = directive with { Text = $"user {name} (hidden)" };
+        return redacted.ToException($"Error in user declaration '{shownWord}': {reason}");
     }
 }

@@ -48,10 +48,7 @@ internal sealed class TlsSettings
         _authorities = new TrustedAuthorities(options);
         _trust = TrustPolicy(_authorities);
         _identity = previous?._identity ?? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
-        _clientIdentity = previous?._clientIdentity ?? (tls.ClientCertFile.Length == 0
-            ? _identity
-            : LoadIdentity(options, tls.ClientCertFile,
-                tls.ClientKeyFile.Length > 0 ? tls.ClientKeyFile : tls.ClientCertFile, tls.ClientKeyFilePass, _trust));
+        _clientIdentity = previous?._clientIdentity ?? LoadClientIdentity(options, _trust) ?? _identity;
         _expiries = ComputeExpiries();
     }
 
@@ -209,11 +206,14 @@ internal sealed class TlsSettings
             AllowTlsResume = clients == TlsClientAuthentication.No,
 
             // A client may omit its certificate unless tls-auth-clients is yes. One that it does present must be valid.
-            RemoteCertificateValidationCallback = (stream, certificate, chain, errors) => certificate is null
-                ? clients != TlsClientAuthentication.Yes
-                    || Reject(stream, "it showed no certificate, which tls-auth-clients asks for")
-                : errors == SslPolicyErrors.None
-                    || Reject(stream, CertificateCheck.DescribeError(certificate, chain, errors)),
+            RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
+            {
+                if (certificate is null && clients == TlsClientAuthentication.Yes)
+                    return Reject(stream, "it showed no certificate, which tls-auth-clients asks for");
+                if (certificate is not null && errors != SslPolicyErrors.None)
+                    return Reject(stream, CertificateCheck.DescribeError(certificate, chain, errors));
+                return true;
+            },
         };
 
     private SslClientAuthenticationOptions Client(string host, SslStreamCertificateContext? pair, bool verifies) =>
@@ -229,8 +229,12 @@ internal sealed class TlsSettings
 
             // As in Redis, peers are verified by their CA and not by host name, because members' addresses change.
             RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
-                !verifies || IsTrusted(certificate, errors) || Reject(stream, CertificateCheck.DescribeError(
-                    certificate, chain, errors & ~SslPolicyErrors.RemoteCertificateNameMismatch)),
+            {
+                if (!verifies || IsTrusted(certificate, errors))
+                    return true;
+                SslPolicyErrors relevant = errors & ~SslPolicyErrors.RemoteCertificateNameMismatch;
+                return Reject(stream, CertificateCheck.DescribeError(certificate, chain, relevant));
+            },
         };
 
     private static bool IsTrusted(X509Certificate? certificate, SslPolicyErrors errors) =>
@@ -275,6 +279,16 @@ internal sealed class TlsSettings
         policy.CustomTrustStore.AddRange(authorities.Certificates);
         policy.ExtraStore.AddRange(authorities.Certificates);
         return policy;
+    }
+
+    /// <summary>Returns null if tls-client-cert-file is not set.</summary>
+    private static RenewableCertificate? LoadClientIdentity(ServerOptions options, X509ChainPolicy trust)
+    {
+        TlsSection tls = options.Tls;
+        if (tls.ClientCertFile.Length == 0)
+            return null;
+        string keyFile = tls.ClientKeyFile.Length > 0 ? tls.ClientKeyFile : tls.ClientCertFile;
+        return LoadIdentity(options, tls.ClientCertFile, keyFile, tls.ClientKeyFilePass, trust);
     }
 
     private static RenewableCertificate LoadIdentity(ServerOptions options, string certFile, string keyFile,

@@ -16,7 +16,9 @@ internal sealed class TrustedAuthorities
         if (tls.CaCertFile.Length > 0)
             Add(Read("tls-ca-cert", options.ResolvePath(tls.CaCertFile)), "tls-ca-cert-file", tls.CaCertFile);
 
-        foreach (string file in tls.CaCertDir.Length > 0 ? ListAuthorities(options.ResolvePath(tls.CaCertDir)) : [])
+        if (tls.CaCertDir.Length == 0)
+            return;
+        foreach (string file in ListAuthorities(options.ResolvePath(tls.CaCertDir)))
             AddOrSkip(file, Path.Combine(tls.CaCertDir, Path.GetFileName(file)));
     }
 

@@ -105,9 +105,12 @@ internal sealed class UserDirectory
     }
 
     /// <summary>The user, if it exists and is enabled and the password is right.</summary>
-    public AclUser? Authenticate(ReadOnlySpan<byte> name, ReadOnlySpan<byte> password) =>
-        Find(name) is { Rights: { IsEnabled: true } rights } user
-            && (rights.NeedsNoPassword || AclPassword.Matches(rights, password)) ? user : null;
+    public AclUser? Authenticate(ReadOnlySpan<byte> name, ReadOnlySpan<byte> password)
+    {
+        if (Find(name) is not { Rights: { IsEnabled: true } rights } user)
+            return null;
+        return rights.NeedsNoPassword || AclPassword.Matches(rights, password) ? user : null;
+    }
 
     /// <summary>Whether the user may run CONFIG SET. CONFIG GET shows passwords only to such users.</summary>
     public bool MaySetOptions(AclUser user) =>

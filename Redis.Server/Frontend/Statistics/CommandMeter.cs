@@ -93,7 +93,8 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
             HotKeys.OnExecuted(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);
         long microseconds = nanoseconds / 1000;
         LogIfSlow(command, args, microseconds, client);
-        if (_options.LatencyMonitorThreshold is > 0 and long threshold && microseconds / 1000 >= threshold)
+        long threshold = _options.LatencyMonitorThreshold;
+        if (threshold > 0 && microseconds / 1000 >= threshold)
             Latency.Add(command.Has(CommandFlags.Fast) ? "fast-command" : "command", microseconds / 1000);
     }
 

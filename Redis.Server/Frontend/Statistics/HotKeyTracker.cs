@@ -86,7 +86,8 @@ internal sealed class HotKeyTracker
         bool isActive = IsActive;
         Environment.ProcessCpuUsage used = isActive ? ProcessUsage.Cpu : _cpuAtStop;
         TimeSpan duration = isActive ? Platform.ElapsedSince(_startTimestamp) : _duration;
-        bool hasSlots = _options.Slots is not null, isSampled = hasSlots && _options.SampleRatio > 1;
+        bool hasSlots = _options.Slots is not null;
+        bool isSampled = hasSlots && _options.SampleRatio > 1;
         reply.ArrayHeader(1);
         int header = reply.BeginDeferred();
         int fields = 0;

@@ -80,13 +80,13 @@ internal sealed class MonitorFeed(SecretArguments secrets) : IScriptCallObserver
                 case (byte)'\t':
                     Line.Raw("\\t"u8);
                     break;
-                case 7:
+                case (byte)'\a':
                     Line.Raw("\\a"u8);
                     break;
-                case 8:
+                case (byte)'\b':
                     Line.Raw("\\b"u8);
                     break;
-                case >= 32 and < 127:
+                case >= (byte)' ' and <= (byte)'~':
                     Line.Raw(argument.Slice(i, 1));
                     break;
                 default:

@@ -28,17 +28,22 @@ internal static class LoadModuleDirective
             string[] parts = directive.Words[i].Split('=', 2);
             if (Find(parts[0].TrimStart('-'), options.Table) is not { } option)
                 options.UnknownModuleArguments.Add(parts[0]);
-            else if (parts.Length == 2 || i + 1 < directive.Words.Count)
-                yield return Set(directive, option, parts.Length == 2 ? parts[1] : directive.Words[++i]);
+            else if (parts.Length == 2)
+                yield return Set(directive, option, parts[1]);
+            else if (i + 1 < directive.Words.Count)
+                yield return Set(directive, option, directive.Words[++i]);
             else
                 throw directive.Redacted.ToException($"{option.Name} has no value");
         }
     }
 
     /// <summary>Finds the option raft.NAME, given NAME, raft.NAME or raft-NAME.</summary>
-    private static Option? Find(string name, OptionTable table) =>
-        table.Find(name.StartsWith("raft", StringComparison.OrdinalIgnoreCase) && name.Length > Prefix.Length
-            ? Prefix + name[Prefix.Length..] : Prefix + name);
+    private static Option? Find(string name, OptionTable table)
+    {
+        bool hasPrefix = name.StartsWith("raft", StringComparison.OrdinalIgnoreCase) && name.Length > Prefix.Length;
+        string bareName = hasPrefix ? name[Prefix.Length..] : name;
+        return table.Find(Prefix + bareName);
+    }
 
     private static Directive Set(Directive line, Option option, string value) =>
         new(line.Source, line.Line, $"{option.Name} {ConfigTokenizer.Quote(value)}", [option.Name, value]);

@@ -29,11 +29,10 @@ internal static class MemorySize
         };
         if (digits == 0 || unit == 0)
             return false;
-        Int128 size = Int128.TryParse(text[..digits], CultureInfo.InvariantCulture, out Int128 count)
-            && count < long.MaxValue
-            ? count * unit
-            : Int128.MaxValue;
-        bytes = size > long.MaxValue ? long.MaxValue : (long)size;
+        if (Int128.TryParse(text[..digits], CultureInfo.InvariantCulture, out Int128 count) && count < long.MaxValue)
+            bytes = (long)Int128.Min(count * unit, long.MaxValue);
+        else
+            bytes = long.MaxValue;
         return true;
     }
 

@@ -64,8 +64,11 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
     public abstract void Restore(object? captured);
 
     /// <summary>The configuration file lines that set the current value.</summary>
-    public virtual IEnumerable<string> FileLines =>
-        [$"{Name} {(Has(OptionFlags.MultiWord) ? string.Join(' ', Text.Split(' ').Select(ConfigTokenizer.Quote)) : ConfigTokenizer.Quote(Text))}"];
+    public virtual IEnumerable<string> FileLines => [$"{Name} {QuotedText}"];
+
+    private string QuotedText => Has(OptionFlags.MultiWord)
+        ? string.Join(' ', Text.Split(' ').Select(ConfigTokenizer.Quote))
+        : ConfigTokenizer.Quote(Text);
 }
 
 /// <summary>An option whose value has the type <typeparamref name="T"/>.</summary>
