@@ -98,10 +98,14 @@ internal static class FunctionCommands
     /// others. Cluster clients also load it into every shard themselves, and those loads must not fail with "already
     /// exists". Returns the library if this load is such a repeat, otherwise null.
     /// </summary>
-    private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code) =>
-        Scripts.Of(context).Libraries.Find(code) is { } same
-            && context.State.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name) == true
-                ? same : null;
+    private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code)
+    {
+        if (Scripts.Of(context).Libraries.Find(code) is not { } same)
+            return null;
+
+        bool? isRepeat = context.State.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name);
+        return isRepeat == true ? same : null;
+    }
 
     /// <summary>Reports changed libraries, so that they are propagated to the other shards.</summary>
     private static void NotifyChanged(CommandContext context, params IEnumerable<string> libraries)
@@ -157,7 +161,8 @@ internal static class FunctionCommands
 
     private static void Restore(CommandContext context, CommandArgs args)
     {
-        bool flushes = args.Count > 3 && args.Is(3, "flush"u8), replaces = args.Count > 3 && args.Is(3, "replace"u8);
+        bool flushes = args.Count > 3 && args.Is(3, "flush"u8);
+        bool replaces = args.Count > 3 && args.Is(3, "replace"u8);
         if (args.Count > 4)
         {
             WrongArguments(context, args);
@@ -171,13 +176,17 @@ internal static class FunctionCommands
         }
 
         string[] before = flushes ? LibraryNames(context) : [];
-        bool isReadable = FunctionPayload.TryRead(args[2], context, out List<byte[]> codes, out string error);
-        if (isReadable)
-            ChargeCompilation(context, codes.Sum(code => (long)code.Length));
-        if (isReadable && !flushes && !replaces)
+        if (!FunctionPayload.TryRead(args[2], context, out List<byte[]> codes, out string error))
+        {
+            context.Reply.Error(error);
+            return;
+        }
+
+        ChargeCompilation(context, codes.Sum(code => (long)code.Length));
+        if (!flushes && !replaces)
             codes.RemoveAll(code => FindPropagatedLibrary(context, code) is not null);
 
-        if (!isReadable || !Scripts.Of(context).Libraries.TryRestore(codes, flushes, replaces, out error))
+        if (!Scripts.Of(context).Libraries.TryRestore(codes, flushes, replaces, out error))
         {
             context.Reply.Error(error);
             return;
@@ -188,7 +197,7 @@ internal static class FunctionCommands
             codes.Select(code => Scripts.Of(context).Libraries.Find(code)?.Name).OfType<string>()));
     }
 
-    // Finding a function's part of a library also keeps all tokens.
+    // Twice the charge of a script, because finding a function's part of a library also keeps all Lua tokens.
     private static void ChargeCompilation(CommandContext context, long length) =>
         context.Budget.ChargeTemporary(2 * length * ScriptEngine.MemoryPerSourceByte);
 

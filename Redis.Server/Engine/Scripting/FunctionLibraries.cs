@@ -80,8 +80,8 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
             return part;
 
         part = whole;
-        if (LibraryPart.Extract(Encoding.Latin1.GetString(library.Code.AsSpan(library.CodeStart)), function)
-            is { } code)
+        string source = Encoding.Latin1.GetString(library.Code.AsSpan(library.CodeStart));
+        if (LibraryPart.Extract(source, function) is { } code)
         {
             if (library.PartBytes > Math.Max(MinPartCacheBytes, PartCacheSizeFactor * (long)library.Code.Length))
                 ReleaseParts(library);
@@ -142,9 +142,8 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
 
         if (Build(name, code, codeStart, isRequested, out error) is not { } library)
             return null;
-        if (library.Functions.FirstOrDefault(
-            function => _functions.TryGetValue(function.Name, out (FunctionLibrary Library, RegisteredFunction) other)
-                && other.Library != old) is { } taken)
+        RegisteredFunction? taken = library.Functions.FirstOrDefault(function => IsInOtherLibrary(function.Name, old));
+        if (taken is not null)
         {
             error = $"ERR Function {taken.Name} already exists";
             conflictingLibrary = _functions[taken.Name].Library.Name;
@@ -215,6 +214,10 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
                 throw new FormatException(error);
         }
     }
+
+    private bool IsInOtherLibrary(string function, FunctionLibrary? replaced) =>
+        _functions.TryGetValue(function, out (FunctionLibrary Library, RegisteredFunction) found)
+            && found.Library != replaced;
 
     private void Release(FunctionLibrary library)
     {

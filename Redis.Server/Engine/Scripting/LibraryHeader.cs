@@ -35,7 +35,7 @@ internal static class LibraryHeader
             }
 
             isNamed = true;
-            name = word[5..];
+            name = word["name=".Length..];
         }
 
         if (!isNamed)

@@ -132,7 +132,8 @@ internal static class ScriptCommands
             return;
         }
 
-        if (script is null && (script = CompileNew(context, ScriptCache.ComputeDigest(args[1]), args[1])) is null)
+        script ??= CompileNew(context, ScriptCache.ComputeDigest(args[1]), args[1]);
+        if (script is null)
             return;
 
         // Older releases never evict scripts, so eviction starts only once all members support it.
@@ -205,7 +206,8 @@ internal static class ScriptCommands
     private static void Load(CommandContext context, CommandArgs args)
     {
         string sha = ScriptCache.ComputeDigest(args[2]);
-        if ((Scripts.Of(context).Cache.Find(sha) ?? CompileNew(context, sha, args[2])) is not { } script)
+        CachedScript? script = Scripts.Of(context).Cache.Find(sha) ?? CompileNew(context, sha, args[2]);
+        if (script is null)
             return;
 
         Scripts.Of(context).Cache.Pin(script);

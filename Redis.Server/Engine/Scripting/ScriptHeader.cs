@@ -46,16 +46,15 @@ internal readonly record struct ScriptHeader(bool HasHeader, ScriptFlags Flags, 
             if (!words[i].StartsWith("flags=", StringComparison.Ordinal))
             {
                 error = $"ERR Unknown lua shebang option: {words[i]}";
+                break;
             }
-            else if (ParseFlags(words[i].Length == 6 ? [] : words[i][6..].Split(','), out ScriptFlags parsed)
-                is { } unknown)
-            {
+
+            string list = words[i]["flags=".Length..];
+            string[] names = list.Length == 0 ? [] : list.Split(',');
+            if (ParseFlags(names, out ScriptFlags parsed) is { } unknown)
                 error = $"ERR Unexpected flag in script shebang: {unknown}";
-            }
             else
-            {
                 flags |= parsed;
-            }
         }
 
         header = new ScriptHeader(true, flags, end);

@@ -95,7 +95,8 @@ internal sealed class ScriptMonitor(CommandContext context)
         _isReplicated = context.Step.IsApplying && Host is not null;
         _isKilled = false;
         LastVerdict = ScriptVerdict.Continue;
-        _startedAt = _servedAt = Milliseconds;
+        _startedAt = Milliseconds;
+        _servedAt = _startedAt;
         _entryIndex = context.Step.Entry.Index;
         if (_entriesBegun != context.Step.EntriesBegun)
         {
@@ -130,7 +131,11 @@ internal sealed class ScriptMonitor(CommandContext context)
     {
         if (_name is null)
             return true;
-        LastVerdict = _isReplicated ? Host!.WaitForVerdict(_entryIndex, ++_decisionCount) : LocalVerdict;
+        if (_isReplicated)
+            LastVerdict = Host!.WaitForVerdict(_entryIndex, ++_decisionCount);
+        else
+            LastVerdict = LocalVerdict;
+
         context.Step.IsAbandoned |= LastVerdict == ScriptVerdict.Abandoned;
         return LastVerdict == ScriptVerdict.Continue;
     }

@@ -33,12 +33,13 @@ internal sealed class CommandCost(CommandContext context)
 
         context.Request.Work = command.Name switch
         {
-            "bitop" or "digest" => Sum(command, args, 0) * 2,
-            "delex" when args.Count > 3 && (args.Is(2, "ifdeq"u8) || args.Is(2, "ifdne"u8)) => Sum(command, args, 0),
-            "set" when args.Count > 4 && (args.Is(3, "ifdeq"u8) || args.Is(3, "ifdne"u8)) => Sum(command, args, 0),
+            "bitop" or "digest" => OfStrings(command, args) * 2,
+            "delex" when args.Count > 3 && (args.Is(2, "ifdeq"u8) || args.Is(2, "ifdne"u8)) =>
+                OfStrings(command, args),
+            "set" when args.Count > 4 && (args.Is(3, "ifdeq"u8) || args.Is(3, "ifdne"u8)) => OfStrings(command, args),
             "keys" => context.Keyspace.Count * (4L + args[1].Length / 4),
-            "scan" => Scan(args, 2, context.Keyspace.Count),
-            "hscan" or "sscan" or "zscan" => Scan(args, 3, CountOf(context.Keyspace.Peek(args[1]))),
+            "scan" => Scan(args, firstOption: 2, context.Keyspace.Count),
+            "hscan" or "sscan" or "zscan" => Scan(args, firstOption: 3, CountOf(context.Keyspace.Peek(args[1]))),
             "lindex" or "lset" or "lrange" => Seek(args),
             "pfadd" or "incrbyfloat" or "hincrbyfloat" => 200,
             "pfdebug" => (args.Count - 1L) * Registers,
@@ -66,8 +67,8 @@ internal sealed class CommandCost(CommandContext context)
     /// <summary>What old log entries paid for the commands that can end early.</summary>
     private long? WorstCase(Command command, CommandArgs args) => command.Name switch
     {
-        "sunion" or "sunionstore" => Sum(command, args, SetElement),
-        "zunion" or "zunionstore" => Sum(command, args, SortedElement),
+        "sunion" or "sunionstore" => OfSources(command, args, SetElement),
+        "zunion" or "zunionstore" => OfSources(command, args, SortedElement),
         "sinter" or "sinterstore" or "sintercard" => Filter(command, args, SetElement, isOfFirst: false),
         "zinter" or "zinterstore" or "zintercard" => Filter(command, args, SortedElement, isOfFirst: false),
         "sdiff" or "sdiffstore" => Filter(command, args, SetElement, isOfFirst: true),
@@ -77,13 +78,14 @@ internal sealed class CommandCost(CommandContext context)
         "restore" or "restore-asking" => args[3].Length * 4L,
         "lcs" => Math.Min(BytesOf(context.Keyspace.Peek(args[1])) * BytesOf(context.Keyspace.Peek(args[2])),
             int.MaxValue) / 2,
-        "delex" when args.Count > 3 => Sum(command, args, 0),
+        "delex" when args.Count > 3 => OfStrings(command, args),
         "pfcount" or "pfmerge" => (args.Count - 1L) * Registers,
         _ => null,
     };
 
     /// <summary>
-    /// Such a difference ends at once if both lookups yield one object. For a small value, that depends on the node.
+    /// Whether a difference names its first source again. It then ends at once if both lookups yield one object. For a
+    /// small value that depends on the node, so the work that the handler reports must not count.
     /// </summary>
     private bool SubtractsItself(Command command, CommandArgs args)
     {
@@ -106,7 +108,10 @@ internal sealed class CommandCost(CommandContext context)
         _keys.RemoveAll(static key => key.Flags.HasFlag(KeyFlags.Overwrite));
     }
 
-    private long Sum(Command command, CommandArgs args, int perElement)
+    private long OfStrings(Command command, CommandArgs args) => OfSources(command, args, perElement: 0);
+
+    /// <summary>The cost of reading the whole value of each key that the command does not overwrite.</summary>
+    private long OfSources(Command command, CommandArgs args, int perElement)
     {
         FindSources(command, args);
         long sum = 0;

@@ -24,7 +24,7 @@ internal static class FloatFormat
     public static int ToText(LuaMachine machine, double value, Span<byte> destination)
     {
         machine.Spend(TextCost);
-        if (TryFormatPlain(value, 14, destination, out int length))
+        if (TryFormatPlain(value, digits: 14, destination, out int length))
             return length;
         machine.Spend(CostOf(value));
         return Encoding.ASCII.GetBytes(Format("%.14g", value), destination);
@@ -52,6 +52,7 @@ internal static class FloatFormat
 
         if (magnitude < Decades[0])
             return false;
+        // In the first decade, three zeros precede the digits. Each higher decade needs one decimal place less.
         int decimals = digits + 3;
         for (int i = 1; magnitude >= Decades[i]; i++)
             decimals--;
@@ -139,7 +140,10 @@ internal static class FloatFormat
         exponent = value == 0 ? 0 : (int)Math.Floor(Math.ILogB(value) * Log10Of2);
         string digits = Digits(value, count - 1 - exponent);
         while (digits.Length > count)
-            digits = Digits(value, count - 1 - ++exponent);
+        {
+            exponent++;
+            digits = Digits(value, count - 1 - exponent);
+        }
 
         return digits;
     }
@@ -154,6 +158,8 @@ internal static class FloatFormat
         BigInteger denominator = BigInteger.Pow(10, Math.Max(-decimals, 0)) << Math.Max(-exponent, 0);
         (BigInteger whole, BigInteger rest) = BigInteger.DivRem(numerator << Math.Max(exponent, 0), denominator);
         int half = (rest << 1).CompareTo(denominator);
-        return (half > 0 || (half == 0 && !whole.IsEven) ? whole + 1 : whole).ToString(CultureInfo.InvariantCulture);
+        bool roundsUp = half > 0 || (half == 0 && !whole.IsEven);
+        BigInteger rounded = roundsUp ? whole + 1 : whole;
+        return rounded.ToString(CultureInfo.InvariantCulture);
     }
 }

@@ -11,6 +11,11 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
 {
+    // The bytes that count as one instruction: when searched for NUL, when parsed, and for both in old log entries.
+    private const int SearchedBytes = 256;
+    private const int ParsedBytes = 5;
+    private const int LegacyBytes = 4;
+
     private static readonly SearchValues<byte> NumberCharacters =
         SearchValues.Create("+-.0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"u8);
 
@@ -24,7 +29,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         if (json is [0, _, ..] or [_, 0, ..])
             throw new LuaErrorException("JSON parser does not support UTF-16 or UTF-32");
 
-        machine.Charge(lua, json.Length / (machine.ChargesActualWork ? 256 : 4));
+        machine.Charge(lua, json.Length / (machine.ChargesActualWork ? SearchedBytes : LegacyBytes));
         Parser parser = new(LuaToReply.TruncateAtNul(json), machine, lua, options, _text);
         try
         {
@@ -34,7 +39,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         {
             // With the search for NUL above, a whole document costs no more than in old entries.
             if (machine.ChargesActualWork)
-                machine.Charge(lua, parser.Position / 5);
+                machine.Charge(lua, parser.Position / ParsedBytes);
         }
 
         return 1;
@@ -68,8 +73,10 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                 lua.Push(first == 't');
             else if (TrySkip("null"u8))
                 lua.PushPointer(0); // cjson.null is a light userdata with a null pointer
+            else if (PunctuationName(first) is null)
+                lua.Push(ReadNumber("value"));
             else
-                lua.Push(PunctuationName(first) is null ? ReadNumber("value") : throw Unexpected("value"));
+                throw Unexpected("value");
         }
 
         private void PushTable(bool isArray, int depth)
@@ -95,7 +102,10 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                     continue;
                 }
 
-                lua.Push(Peek() == '"' ? ReadString("object key string") : throw Unexpected("object key string"));
+                if (Peek() != '"')
+                    throw Unexpected("object key string");
+
+                lua.Push(ReadString("object key string"));
                 Skip(':', "colon");
                 PushValue(depth + 1);
                 machine.SetEntry(lua);
@@ -134,14 +144,25 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
 
             if (!_rest.StartsWith("\\u"u8))
                 throw Error(expected, "invalid escape code", start);
-            if (ReadCodeUnit() is not { } first
-                || !(Rune.TryCreate(first, out Rune rune) || Rune.TryCreate(first, ReadCodeUnit() ?? '\0', out rune)))
-            {
+            if (!TryReadRune(out Rune rune))
                 throw Error(expected, "invalid unicode escape code", start);
-            }
 
             Span<byte> utf8 = stackalloc byte[4];
             text.Write(utf8[..rune.EncodeToUtf8(utf8)]);
+        }
+
+        /// <summary>Reads one Unicode escape, or two that form a surrogate pair.</summary>
+        private bool TryReadRune(out Rune rune)
+        {
+            rune = default;
+            if (ReadCodeUnit() is not { } first)
+                return false;
+
+            if (Rune.TryCreate(first, out rune))
+                return true;
+
+            char second = ReadCodeUnit() ?? '\0';
+            return Rune.TryCreate(first, second, out rune);
         }
 
         private char? ReadCodeUnit()
@@ -159,8 +180,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         /// <summary>Reads the longest prefix that is a number, as C's strtod does.</summary>
         private double ReadNumber(string expected)
         {
-            ReadOnlySpan<byte> word =
-                _rest.IndexOfAnyExcept(NumberCharacters) is >= 0 and int end ? _rest[..end] : _rest;
+            int end = _rest.IndexOfAnyExcept(NumberCharacters);
+            ReadOnlySpan<byte> word = end >= 0 ? _rest[..end] : _rest;
             ReadOnlySpan<byte> magnitude = word.StartsWith((byte)'-') ? word[1..] : word;
             bool beginsAsJson = word is [(byte)'-' or (>= (byte)'0' and <= (byte)'9'), ..];
             bool hasLeadingZero = magnitude is [(byte)'0', >= (byte)'0' and <= (byte)'9', ..];
@@ -194,7 +215,9 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         private bool TrySkip(ReadOnlySpan<byte> word)
         {
             bool isNext = _rest.StartsWith(word);
-            _rest = _rest[(isNext ? word.Length : 0)..];
+            if (isNext)
+                _rest = _rest[word.Length..];
+
             return isNext;
         }
 

@@ -7,6 +7,12 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <summary>Implements cjson.encode, compatible with Redis's lua-cjson 2.1.0.</summary>
 internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 {
+    // The instructions that a script is charged for a number that is not plain, and for an escaped character.
+    private const int UnusualNumberCost = 50;
+    private const int ControlCharacterCost = 12;
+    private const int EscapeCost = 2;
+    private const int CopiedBytesPerInstruction = 32;
+
     private static readonly SearchValues<byte> Escaped =
         SearchValues.Create([.. Enumerable.Range(0, 32).Select(control => (byte)control), .. "\"\\/\x7f"u8]);
 
@@ -188,7 +194,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             return;
         }
 
-        machine.Spend(50);
+        machine.Spend(UnusualNumberCost);
         if (!double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.Refused)
             throw Unsupported("number", "must not be NaN or Inf");
         string text = !double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.AsNull ? "null"
@@ -199,11 +205,11 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 
     private void AppendString(ReadOnlySpan<byte> text)
     {
-        machine.Spend(text.Length / 32);
+        machine.Spend(text.Length / CopiedBytesPerInstruction);
         _output.Write("\""u8);
         while (text.IndexOfAny(Escaped) is >= 0 and int plain)
         {
-            machine.Spend(text[plain] < ' ' ? 12 : 2);
+            machine.Spend(text[plain] < ' ' ? ControlCharacterCost : EscapeCost);
             _output.Write(text[..plain]);
             _output.Write(text[plain] switch
             {

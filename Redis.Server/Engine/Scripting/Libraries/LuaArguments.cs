@@ -55,11 +55,10 @@ internal static class LuaNumbers
             return value > 0 ? "inf" : "-inf";
         // The fast path: an integer that fits in the given digits. Negative zero is excluded, because it keeps its
         // sign.
-        if (value == Math.Floor(value) && Math.Abs(value) < Numbers.PowersOfTen[Math.Min(digits, 14)]
-            && (value != 0 || !double.IsNegative(value)))
-        {
+        bool fitsDigits = value == Math.Floor(value) && Math.Abs(value) < Numbers.PowersOfTen[Math.Min(digits, 14)];
+        bool isNegativeZero = value == 0 && double.IsNegative(value);
+        if (fitsDigits && !isNegativeZero)
             return ((long)value).ToString(System.Globalization.CultureInfo.InvariantCulture);
-        }
 
         return value.ToString($"G{digits}", System.Globalization.CultureInfo.InvariantCulture).Replace('E', 'e');
     }

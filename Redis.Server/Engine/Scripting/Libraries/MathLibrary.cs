@@ -13,6 +13,13 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     // The instructions that an exponential or trigonometric function counts as.
     private const int FunctionCost = 10;
 
+    // The parameters of POSIX's srand48 and lrand48, which returns the upper 31 of its 48 bits.
+    private const long Rand48LowSeed = 0x330E;
+    private const long Rand48Multiplier = 0x5DEECE66D;
+    private const long Rand48Increment = 0xB;
+    private const long Rand48Mask = (1L << 48) - 1;
+    private const int Rand48DroppedBits = 17;
+
     private readonly DeterministicRandom _seededRandom = new();
 
     // The seeded generator after a script has called math.randomseed; otherwise null.
@@ -125,7 +132,8 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     private int Power(LuaThread lua)
     {
         double x = lua.Number(1), y = lua.Number(2);
-        machine.Spend(y == 2 || (x == 2 && double.IsInteger(y)) ? 0 : FunctionCost); // these need no logarithm
+        bool needsNoLogarithm = y == 2 || (x == 2 && double.IsInteger(y));
+        machine.Spend(needsNoLogarithm ? 0 : FunctionCost);
         lua.Push(PortableExponentials.Pow(x, y));
         return 1;
     }
@@ -144,7 +152,7 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         return 1;
     }
 
-    /// <summary>Reducing a large angle takes big integers.</summary>
+    /// <summary>A trigonometric function. A large angle costs more, because reducing it takes big integers.</summary>
     private (string, LuaFunction) Periodic(string name, Func<double, double> function) => Unary(name, angle =>
     {
         machine.Spend(Math.Abs(angle) < 1e6 ? 0 : FloatFormat.CostOf(angle));
@@ -188,7 +196,7 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     {
         if (machine.IsMetered)
         {
-            _rand48 = (long)unchecked((uint)LuaNumbers.Truncate(lua.Number(1))) << 16 | 0x330E;
+            _rand48 = (long)unchecked((uint)LuaNumbers.Truncate(lua.Number(1))) << 16 | Rand48LowSeed;
             return 0;
         }
 
@@ -201,8 +209,9 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     {
         if (_rand48 is not { } state)
             return (_random ?? entryRandom()).NextDouble();
-        _rand48 = state = unchecked(state * 0x5DEECE66D + 0xB) & ((1L << 48) - 1);
-        return (double)((state >> 17) % int.MaxValue) / int.MaxValue;
+        state = unchecked(state * Rand48Multiplier + Rand48Increment) & Rand48Mask;
+        _rand48 = state;
+        return (double)((state >> Rand48DroppedBits) % int.MaxValue) / int.MaxValue;
     }
 
     /// <summary>Reads a bound of math.random. Redis truncates it, which matters once the sequence is Redis's.</summary>

@@ -11,6 +11,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxNesting = 16;
+    private const int MaxUnpackDepth = 1000;
 
     private readonly ResultBuffer _output = new(machine);
 
@@ -171,8 +172,10 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     {
         if (count <= 15)
             Byte(0x90 | count);
+        else if (count <= 0xFFFF)
+            WriteHeader(0xDC, count, 2);
         else
-            WriteHeader(count <= 0xFFFF ? 0xDC : 0xDD, count, count <= 0xFFFF ? 2 : 4);
+            WriteHeader(0xDD, count, 4);
         for (int i = 1; i <= count; i++)
         {
             lua.GetRaw(-1, i);
@@ -185,8 +188,10 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     {
         if (count <= 15)
             Byte(0x80 | count);
+        else if (count <= 0xFFFF)
+            WriteHeader(0xDE, count, 2);
         else
-            WriteHeader(count <= 0xFFFF ? 0xDE : 0xDF, count, count <= 0xFFFF ? 2 : 4);
+            WriteHeader(0xDF, count, 4);
         lua.PushNil();
         while (lua.Next(-2))
         {
@@ -206,8 +211,8 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private int UnpackLimit(LuaThread lua)
     {
-        long limit = LuaNumbers.Truncate(LuaArguments.Number(lua, 2, "unpack_limit")),
-            offset = LuaArguments.Integer(lua, 3, "unpack_limit", 0);
+        long limit = LuaNumbers.Truncate(LuaArguments.Number(lua, 2, "unpack_limit"));
+        long offset = LuaArguments.Integer(lua, 3, "unpack_limit", 0);
         return Unpack(lua, "unpack_limit", limit, offset, isAll: limit == 0 && offset == 0);
     }
 
@@ -322,7 +327,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private static void BeginNestedTable(LuaThread lua, int depth)
     {
-        if (depth > 1000 || !lua.TryReserve(4))
+        if (depth > MaxUnpackDepth || !lua.TryReserve(4))
             throw new LuaErrorException("Bad data format in input.");
         lua.NewTable();
     }

@@ -18,6 +18,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     private const int MaxCaptures = 32;
     private const int MaxComplexity = 199;
     private const int StepsPerCharge = 256;
+    private const int ScannedBytesPerInstruction = 64;
 
     // The length of the capture "()".
     private const int NoText = -1;
@@ -85,7 +86,8 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
             case PatternItemKind.Optional:
                 return RunLength(item, rest, max: 1) == 0 || TryChoose(item, ref choices, first: 1, last: 0);
             case PatternItemKind.ZeroOrMore or PatternItemKind.OneOrMore:
-                int min = item.Kind == PatternItemKind.OneOrMore ? 1 : 0, run = RunLength(item, rest, rest.Length);
+                int min = item.Kind == PatternItemKind.OneOrMore ? 1 : 0;
+                int run = RunLength(item, rest, rest.Length);
                 _unchargedSteps += (run - min) / 16;
                 return run >= min && TryChargeStep() && TryChoose(item, ref choices, first: run, last: min);
             case PatternItemKind.Lazy:
@@ -125,10 +127,12 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
             if (_state.Text == limit || (isLazy && !PatternItem.Parse(_pattern[item..]).Contains(_text[_state.Text])))
                 continue;
 
-            choices[_choiceCount - 1].After.Text = _state.Text += isLazy ? 1 : -1;
+            _state.Text += isLazy ? 1 : -1; // a lazy repetition grows, and the others shrink
+            choices[_choiceCount - 1].After.Text = _state.Text;
             if (kind != PatternItemKind.Optional)
                 return TryChargeStep();
 
+            // An optional item has no third length to try.
             _choiceCount--;
             _state.Complexity--;
             return true;
@@ -141,16 +145,28 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     {
         if (kind == PatternItemKind.Close)
         {
-            int innermost = _state.OpenCaptures != 0
-                ? BitOperations.Log2(_state.OpenCaptures) : throw new LuaErrorException("invalid pattern capture");
+            if (_state.OpenCaptures == 0)
+                throw new LuaErrorException("invalid pattern capture");
+
+            int innermost = BitOperations.Log2(_state.OpenCaptures);
             _state.OpenCaptures ^= 1u << innermost;
             _captures[innermost].Length = _state.Text - _captures[innermost].Start;
         }
         else
         {
-            int index = Count < MaxCaptures ? _state.Captures++ : throw new LuaErrorException("too many captures");
-            _state.OpenCaptures |= kind == PatternItemKind.Open ? 1u << index : 0;
-            _captures[index] = kind == PatternItemKind.Open ? (_state.Text, 0) : (_state.Text + 1, NoText);
+            if (Count >= MaxCaptures)
+                throw new LuaErrorException("too many captures");
+
+            int index = _state.Captures++;
+            if (kind == PatternItemKind.Open)
+            {
+                _state.OpenCaptures |= 1u << index;
+                _captures[index] = (Start: _state.Text, Length: 0);
+            }
+            else
+            {
+                _captures[index] = (Start: _state.Text + 1, Length: NoText);
+            }
         }
 
         AddComplexity();
@@ -158,7 +174,8 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
 
     private void AddComplexity()
     {
-        if (++_state.Complexity > MaxComplexity)
+        _state.Complexity++;
+        if (_state.Complexity > MaxComplexity)
             throw new LuaErrorException("pattern too complex");
     }
 
@@ -178,8 +195,12 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
             return true;
         }
 
-        if (IsAborted || ++_unchargedSteps < StepsPerCharge)
-            return !IsAborted;
+        if (IsAborted)
+            return false;
+
+        _unchargedSteps++;
+        if (_unchargedSteps < StepsPerCharge)
+            return true;
         _unchargedSteps = 0;
         IsAborted = !machine.Charge(lua, StepsPerCharge);
         return !IsAborted;
@@ -195,13 +216,13 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
             throw new LuaErrorException("invalid capture index");
         (int start, int length) = _captures[capture];
         int common = length == NoText ? 0 : rest.CommonPrefixLength(_text.Slice(start, length));
-        machine.Spend((machine.ChargesActualWork ? common : length) / 64);
+        machine.Spend((machine.ChargesActualWork ? common : length) / ScannedBytesPerInstruction);
         return common == length ? length : -1;
     }
 
     private static ReadOnlySpan<byte> BeforeZero(LuaMachine machine, ReadOnlySpan<byte> pattern)
     {
-        machine.Spend(pattern.Length / 64);
+        machine.Spend(pattern.Length / ScannedBytesPerInstruction);
         return LuaToReply.TruncateAtNul(pattern);
     }
 
@@ -222,10 +243,10 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         {
             length += skipped + 1;
             unclosed += rest[length - 1] == close ? -1 : 1;
-            machine.Spend(1 + skipped / 64);
+            machine.Spend(1 + skipped / ScannedBytesPerInstruction);
         }
 
-        machine.Spend(unclosed == 0 ? 0 : (rest.Length - length) / 64);
+        machine.Spend(unclosed == 0 ? 0 : (rest.Length - length) / ScannedBytesPerInstruction);
         return unclosed == 0 ? length : -1;
     }
 

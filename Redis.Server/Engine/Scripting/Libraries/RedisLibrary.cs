@@ -52,8 +52,11 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         Version = 2;
         // A script that runs as a read is allowed to fail if this node runs out of memory. A script in a log entry must
         // not fail for that reason, because replicas would diverge.
-        _frame.CanBeDropped = _reply.CanBeDropped = !context.Step.IsApplying;
-        _frame.MayGrowTo = _reply.MayGrowTo ??= length => context.Budget.MayBuffer(length - SpareBytes, _maxLength);
+        bool isRead = !context.Step.IsApplying;
+        _reply.CanBeDropped = isRead;
+        _frame.CanBeDropped = isRead;
+        _reply.MayGrowTo ??= length => context.Budget.MayBuffer(length - SpareBytes, _maxLength);
+        _frame.MayGrowTo = _reply.MayGrowTo;
     }
 
     public void Dispose()

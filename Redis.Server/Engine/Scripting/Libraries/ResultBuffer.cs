@@ -14,7 +14,8 @@ internal sealed class ResultBuffer(LuaMachine machine)
 
     private byte[] _buffer = [];
 
-    // The buffer's size depends on earlier scripts, so a metered one never gets more of it than the limit.
+    // The usable part of the buffer. The buffer's size depends on earlier scripts, so a metered script may use it only
+    // up to its limit.
     private int _capacity;
 
     public int Length { get; private set; }
@@ -55,9 +56,9 @@ internal sealed class ResultBuffer(LuaMachine machine)
     private void Grow(long length)
     {
         machine.CheckResult(length);
-        byte[] larger =
-            BufferPool.Rent(
-                (int)Math.Min(Math.Max(Math.Max(length, _buffer.Length * 2L), InitialSize), Array.MaxLength));
+        long doubled = Math.Max(_buffer.Length * 2L, InitialSize);
+        long wanted = Math.Max(length, doubled);
+        byte[] larger = BufferPool.Rent((int)Math.Min(wanted, Array.MaxLength));
         Written.CopyTo(larger);
         if (_buffer.Length > 0)
             BufferPool.Return(_buffer);

@@ -78,8 +78,11 @@ internal sealed class Shortcuts(LuaMachine machine)
     {
         bool isNumber = lua.TypeOf(index) == LuaType.Number;
         value = isNumber ? lua.Number(index) : 0;
-        return (isNumber || Numbers.TryParseShortDecimal(lua.Bytes(index), out value))
-            && (value == 0 ? !double.IsNegative(value) : !double.IsNaN(value));
+        if (!isNumber && !Numbers.TryParseShortDecimal(lua.Bytes(index), out value))
+            return false;
+
+        bool isNegativeZero = value == 0 && double.IsNegative(value);
+        return !isNegativeZero && !double.IsNaN(value);
     }
 
     /// <summary>Whether the first argument is a table without a metatable, which excludes read-only tables.</summary>
@@ -123,14 +126,14 @@ internal sealed class Shortcuts(LuaMachine machine)
     private static int Byte(LuaThread lua)
     {
         double at = 1;
-        bool isOne = lua.Top switch
+        bool isSingleByte = lua.Top switch
         {
             1 => true,
             2 => TryNumber(lua, 2, out at),
             3 => TryNumber(lua, 2, out at) && TryNumber(lua, 3, out double last) && last == at,
             _ => false,
         };
-        return isOne && at >= 1 && at <= lua.Bytes(1).Length ? Return(lua, lua.Bytes(1)[(int)at - 1]) : 0;
+        return isSingleByte && at >= 1 && at <= lua.Bytes(1).Length ? Return(lua, lua.Bytes(1)[(int)at - 1]) : 0;
     }
 
     private int Character(LuaThread lua)
@@ -147,7 +150,11 @@ internal sealed class Shortcuts(LuaMachine machine)
 
     private static int RemoveLast(LuaThread lua)
     {
-        if (lua.Top != 1 || !HasPlainTable(lua) || lua.RawLength(1) is not (> 0 and long last))
+        if (lua.Top != 1 || !HasPlainTable(lua))
+            return 0;
+
+        long last = lua.RawLength(1);
+        if (last <= 0)
             return 0;
         lua.GetRaw(1, last);
         if (!lua.IsTrue(-1))
@@ -247,7 +254,10 @@ internal sealed class Shortcuts(LuaMachine machine)
     {
         bool hasZeros = format is [_, (byte)'0', ..];
         length = hasZeros ? 2 : 1;
-        int width = format[length..] is [>= (byte)'1' and <= (byte)'9', ..] ? format[length++] - '0' : 0;
+        int width = 0;
+        if (format[length..] is [>= (byte)'1' and <= (byte)'9', ..])
+            width = format[length++] - '0';
+
         if (!TryNumber(lua, index, out double value))
             return false;
         Span<byte> text = stackalloc byte[Numbers.MaxDoubleLength];
@@ -266,8 +276,8 @@ internal sealed class Shortcuts(LuaMachine machine)
                 return false;
         }
 
-        return TryWrite((hasZeros ? "000000000"u8 : "         "u8)[..Math.Max(width - written, 0)])
-            && TryWrite(text[..written]);
+        ReadOnlySpan<byte> padding = hasZeros ? "000000000"u8 : "         "u8;
+        return TryWrite(padding[..Math.Max(width - written, 0)]) && TryWrite(text[..written]);
     }
 
     private bool TryWriteValue(LuaThread lua, int index) => lua.TypeOf(index) switch
@@ -279,7 +289,11 @@ internal sealed class Shortcuts(LuaMachine machine)
 
     private bool TryWrite(ReadOnlySpan<byte> text) => text.TryCopyTo(_text.AsSpan(_length)) && TryAdvance(text.Length);
 
-    private bool TryAdvance(int written) => (_length += written) <= MaxLength;
+    private bool TryAdvance(int written)
+    {
+        _length += written;
+        return _length <= MaxLength;
+    }
 
     private int ReturnText(LuaThread lua)
     {

@@ -15,6 +15,9 @@ internal sealed class StringLibrary(LuaMachine machine)
     // The default of proto-max-bulk-len, which also limits the strings that commands produce.
     private const long MaxStringLength = 512L << 20;
 
+    // The instructions that a script is charged for each capture that it receives.
+    private const int CaptureCost = 5;
+
     private readonly ResultBuffer _result = new(machine);
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
@@ -83,7 +86,9 @@ internal sealed class StringLibrary(LuaMachine machine)
         for (int at = 0; at <= text.Length - wanted.Length; at++)
         {
             int skipped = text[at..].IndexOf(prefix);
-            machine.Spend((skipped < 0 ? text.Length - at : skipped) / (prefix.Length > 1 ? 16 : 128));
+            int searched = skipped < 0 ? text.Length - at : skipped;
+            int bytesPerInstruction = prefix.Length > 1 ? 16 : 128;
+            machine.Spend(searched / bytesPerInstruction);
             if (skipped < 0)
                 break;
             at += skipped;
@@ -244,7 +249,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         {
             (int from, int length) = match.Capture(i, start, end);
             machine.Reserve(length);
-            machine.Spend(5);
+            machine.Spend(CaptureCost);
             if (length < 0)
                 lua.Push((double)from);
             else

@@ -124,8 +124,8 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
             {
                 case 'b' or 'B' or 'h' or 'H' or 'l' or 'L' or 'T' or 'i' or 'I':
                     double number = LuaArguments.Number(lua, argument++, "pack");
-                    WriteInteger(number < 0 ? (ulong)LuaNumbers.Truncate(number) : Unsigned(number), format.Size,
-                        format.IsBigEndian);
+                    ulong bits = number < 0 ? (ulong)LuaNumbers.Truncate(number) : Unsigned(number);
+                    WriteInteger(bits, format.Size, format.IsBigEndian);
                     break;
                 case 'x':
                     Zero();
@@ -172,7 +172,10 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     {
         Span<byte> bytes = stackalloc byte[size];
         for (int i = 0; i < size; i++)
-            bytes[isBigEndian ? size - 1 - i : i] = i < 8 ? (byte)(value >> (8 * i)) : (byte)0;
+        {
+            int position = isBigEndian ? size - 1 - i : i;
+            bytes[position] = i < sizeof(ulong) ? (byte)(value >> (8 * i)) : (byte)0;
+        }
         _output.Write(bytes);
     }
 

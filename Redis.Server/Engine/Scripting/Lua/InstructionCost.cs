@@ -12,9 +12,17 @@ namespace Redis.Server.Engine.Scripting.Lua;
 internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlot, bool> isOwnString)
 {
     private const int MaxChain = 2000; // MAXTAGLOOP
+
+    // An instruction has the opcode (7 bits), the operand A (8), the flag k (1), and the operands B and C (8 each).
+    private const int OpcodeMask = 127;
+    private const int ConstantOperandFlag = 1 << 15;
+
+    // These three are the amounts that count as one instruction.
     private const int ComparedBytes = 64;
     private const int HashedBytes = 6;
     private const int ScannedSlots = 6;
+
+    private const int MetatableCost = 4;
     private const int IterationCost = 4;
 
     // A lookup in a table with more nodes usually misses the processor's caches.
@@ -55,12 +63,12 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
 
         // Values above the registers come from '...' or a call, and are about to be copied again.
         _cost = Math.Max(thread->Free - registers - closure->Prototype->Registers, 0) / 2;
-        switch ((Operation)(code & 127))
+        switch ((Operation)(code & OpcodeMask))
         {
             case Operation.GetUpvalueField:
                 Access(LuaClosure.Upvalue(closure, b), constants[c], isWrite: false);
                 break;
-            case Operation.Get or Operation.GetMethod when (code & (1 << 15)) == 0:
+            case Operation.Get or Operation.GetMethod when (code & ConstantOperandFlag) == 0:
                 Access(registers[b], registers[c], isWrite: false);
                 break;
             case Operation.GetItem:
@@ -123,7 +131,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
 
     private void Access(LuaSlot target, LuaSlot key, bool isWrite)
     {
-        for (int i = 0; i < MaxChain && target.Type == LuaType.Table; i++, _cost += 4)
+        for (int i = 0; i < MaxChain && target.Type == LuaType.Table; i++, _cost += MetatableCost)
         {
             LuaTable* table = target.Table;
             LuaSlot* found = Find(table, key);
@@ -145,7 +153,8 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
             return;
         for (LuaNode* node = table->LastFree; node > table->Nodes;)
         {
-            if ((--node)->KeyTag == 0)
+            node--;
+            if (node->KeyTag == 0)
                 return;
         }
 
@@ -211,11 +220,15 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         _cost += table->NodeCount > CachedNodes ? CacheMiss : 0;
         LuaNode* node = MainNode(table, key);
         long links = 0;
-        bool isFound;
-        for (; !(isFound = AreEqual(node->Key, key)) && node->Next != 0; links++)
+        bool isFound = AreEqual(node->Key, key);
+        while (!isFound && node->Next != 0)
+        {
             node += node->Next;
+            links++;
+            isFound = AreEqual(node->Key, key);
+        }
 
-        // Usual chains are free.
+        // Rounding down makes the usual chains, of fewer than four links, free.
         _cost += links / 4 * 4;
         return isFound ? (LuaSlot*)node : null;
     }
@@ -261,6 +274,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         return hash <= int.MaxValue ? hash : ~hash;
     }
 
+    /// <summary>Compares two values, and adds the cost of comparing long strings.</summary>
     private bool AreEqual(LuaSlot left, LuaSlot right)
     {
         if (left.Tag != right.Tag)

@@ -39,7 +39,7 @@ internal static unsafe class LuaActivation
         Layout* layout = (Layout*)activation;
         string source = Marshal.PtrToStringUTF8((nint)layout->Source, (int)layout->SourceLength);
         return new LuaLocation(source, Marshal.PtrToStringUTF8((nint)(&layout->ShortSource)) ?? "", layout->CurrentLine,
-            false, null);
+            IsMethodCall: false, CalledName: null);
     }
 
     /// <summary>

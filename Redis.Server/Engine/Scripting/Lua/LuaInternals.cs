@@ -28,8 +28,9 @@ internal sealed unsafe class LuaInternals
         NewIndexName = Push("__newindex"u8);
         CallName = Push("__call"u8);
         long* fields = (long*)lua.State->Global;
-        _names = fields + new ReadOnlySpan<long>(fields, SearchedFields).IndexOf([IndexName.Bits, NewIndexName.Bits]);
-        if (_names < fields || _names[Mode] != Push("__mode"u8).Bits || _names[Call] != CallName.Bits)
+        int namesAt = new ReadOnlySpan<long>(fields, SearchedFields).IndexOf([IndexName.Bits, NewIndexName.Bits]);
+        _names = fields + namesAt;
+        if (namesAt < 0 || _names[Mode] != Push("__mode"u8).Bits || _names[Call] != CallName.Bits)
             throw HashSeed.Unexpected();
 
         // Names are compared by address with the short strings among the keys, so a long one matches none.
@@ -93,6 +94,7 @@ internal sealed unsafe class LuaInternals
     {
         LuaSlot* function = thread->Call->Function;
         LuaStack* resumed = CoroutineOf(function->NativeCode == _resume ? function[1] : *function);
-        return resumed != null && resumed->Status == LuaApi.Ok && resumed->Call != &resumed->FirstCall ? resumed : null;
+        bool isRunning = resumed != null && resumed->Status == LuaApi.Ok && resumed->Call != &resumed->FirstCall;
+        return isRunning ? resumed : null;
     }
 }

@@ -21,6 +21,7 @@ internal static unsafe class LuaObjects
         return matches;
     }
 
+    /// <summary>Compares the four results of the script above with the literals in its source.</summary>
     private static bool Match(LuaSlot* values)
     {
         LuaTable* table = values[0].Table;
@@ -128,8 +129,12 @@ internal readonly unsafe struct LuaClosure
     public readonly LuaSlot NativeUpvalue;
 
     /// <summary>An upvalue of a Lua function. The closure points to UpVal objects, which point to the values.</summary>
-    public static LuaSlot Upvalue(LuaClosure* closure, int index) =>
-        **(LuaSlot**)(((byte**)&closure->NativeUpvalue)[index] + 16);
+    public static LuaSlot Upvalue(LuaClosure* closure, int index)
+    {
+        const int ValuePointerOffset = 16;
+        byte** upvalues = (byte**)&closure->NativeUpvalue;
+        return **(LuaSlot**)(upvalues[index] + ValuePointerOffset);
+    }
 }
 
 /// <summary>A compiled function (Proto).</summary>

@@ -56,14 +56,19 @@ internal unsafe struct LuaStack
 
     /// <summary>The slot of an index, which must not be a pseudo-index. Null if it lies above the top.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public readonly LuaSlot* At(int index) =>
-        index < 0 ? Free + index
-        : Call->Function + index < Free ? Call->Function + index
-        : null;
+    public readonly LuaSlot* At(int index)
+    {
+        if (index < 0)
+            return Free + index;
+
+        LuaSlot* slot = Call->Function + index;
+        return slot < Free ? slot : null;
+    }
 
     /// <summary>Pushes values with the C API, and checks that they are found where this type expects them.</summary>
     public static bool MatchesLibrary(LuaThread lua)
     {
+        const int AnyCount = 77;
         ReadOnlySpan<byte> text = "longer than the forty bytes of an interned string"u8;
         int top = LuaApi.lua_gettop(lua.Handle);
         LuaApi.lua_pushnumber(lua.Handle, 1.5);
@@ -72,8 +77,8 @@ internal unsafe struct LuaStack
         bool matches = lua.Top == top + 3 && *((LuaStack*)lua.Handle)->At(top + 1) is { IsFloat: true, Float: 1.5 }
             && lua.Bytes(-2).SequenceEqual(text) && lua.Bytes(-1).SequenceEqual(text[..6]);
         LuaApi.lua_settop(lua.Handle, top);
-        LuaApi.lua_sethook(lua.Handle, null, 0, 77);
-        return matches && *lua.State is { AllowsHook: 1, HookInterval: 77, HookCountdown: 77 }
+        LuaApi.lua_sethook(lua.Handle, null, 0, AnyCount);
+        return matches && *lua.State is { AllowsHook: 1, HookInterval: AnyCount, HookCountdown: AnyCount }
             && lua.State->Call == &lua.State->FirstCall && lua.State->Call->Function == lua.State->Bottom;
     }
 }

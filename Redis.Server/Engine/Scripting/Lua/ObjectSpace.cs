@@ -107,7 +107,8 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         // Return an empty chunk's memory, unless the current script still allocates from that chunk. Chunk 0 is kept,
         // because every script starts there.
         bool isFilled = number != _current || (chunk + 1) * ChunkSize <= window.Next;
-        if (--window.Chunks[chunk] == 0 && isFilled && chunk > 0)
+        int objectsInChunk = --window.Chunks[chunk];
+        if (objectsInChunk == 0 && isFilled && chunk > 0)
             Decommit(number, chunk);
         return true;
     }

@@ -157,7 +157,9 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     public void Start(long instructions, long memory)
     {
-        _owner = _owner == OfState ? OfState : ++_scripts;
+        if (_owner != OfState)
+            _owner = ++_scripts;
+
         Used = 0;
         _limit = instructions;
         _nextCheck = CheckInterval;
@@ -165,7 +167,8 @@ internal sealed unsafe class WorkMeter : IDisposable
         _heldBlocks = 0;
         _memoryLimit = Math.Min(memory, long.MaxValue / 2);
         _refusedSize = 0;
-        _pauseInterval = _nextPause = Math.Min(MaxPauseInterval, memory / 50);
+        _pauseInterval = Math.Min(MaxPauseInterval, memory / 50);
+        _nextPause = _pauseInterval;
         _random = 0;
         _interval = SampleInterval;
         _closeFor = 0;
@@ -216,7 +219,11 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     /// <summary>Charges work, and collects or pauses if that is due. Returns false if the script must stop.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public bool TrySpend(long instructions) => (Used += instructions) < _nextCheck || Check();
+    public bool TrySpend(long instructions)
+    {
+        Used += instructions;
+        return Used < _nextCheck || Check();
+    }
 
     /// <summary>
     /// Makes sure that a managed function may allocate, which the allocator cannot refuse. Returns false if the script
@@ -245,7 +252,8 @@ internal sealed unsafe class WorkMeter : IDisposable
         long cost = IsStopping ? 0 : _costs.OfNext(thread);
         long function = thread->Call->Function->Bits;
         int charged = function == Operators.Modulo || function == Operators.Power ? executed / 3 : executed;
-        if (!TrySpend(charged + HookCost + Math.Min(cost * executed, Math.Max(cost, MaxEstimate))))
+        long estimate = Math.Min(cost * executed, Math.Max(cost, MaxEstimate));
+        if (!TrySpend(charged + HookCost + estimate))
             return false;
 
         _closeFor -= executed;
@@ -257,7 +265,8 @@ internal sealed unsafe class WorkMeter : IDisposable
             _closeFor = Math.Max(_closeFor, Math.Max(cost / 2, 64 * wanted));
         }
 
-        thread->HookInterval = thread->HookCountdown = Draw(2 * CurrentInterval - 1);
+        thread->HookInterval = Draw(2 * CurrentInterval - 1); // CurrentInterval on average
+        thread->HookCountdown = thread->HookInterval;
         return true;
     }
 
@@ -265,8 +274,11 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// Each coroutine counts its own instructions, and most end before a hook. So the first hook comes early at random
     /// and stands for a whole interval, which is right on average.
     /// </summary>
-    public void OnNewCoroutine(LuaStack* thread) =>
-        thread->HookCountdown = Draw(thread->HookInterval = CurrentInterval);
+    public void OnNewCoroutine(LuaStack* thread)
+    {
+        thread->HookInterval = CurrentInterval;
+        thread->HookCountdown = Draw(thread->HookInterval);
+    }
 
     /// <inheritdoc cref="InstructionCost.OfLookup"/>
     public long CostOfLookup(LuaTable* table, LuaSlot key) => _costs.OfLookup(table, key);
@@ -276,7 +288,11 @@ internal sealed unsafe class WorkMeter : IDisposable
     private int CurrentInterval => _closeFor > 0 ? Math.Min(_closeInterval, _interval) : _interval;
 
     /// <summary>A number from 1 to <paramref name="max"/>. Every script gets the same sequence.</summary>
-    private int Draw(int max) => 1 + (int)((ulong)(_random = _random * 1664525 + 1013904223) * (uint)max >> 32);
+    private int Draw(int max)
+    {
+        _random = _random * 1664525 + 1013904223; // a linear congruential generator
+        return 1 + (int)((ulong)_random * (uint)max >> 32);
+    }
 
     [MethodImpl(MethodImplOptions.NoInlining)]
     private bool Check()
@@ -373,9 +389,9 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     private nint New(nuint kind, nuint size)
     {
-        bool isShared = kind == LuaHeap.String
-            ? size <= LuaHeap.MaxShortStringSize : kind == 0 && size == (nuint)sizeof(LuaCall);
-        long owner = isShared || IsCompiling ? Uncounted : _owner;
+        bool isShortString = kind == LuaHeap.String && size <= LuaHeap.MaxShortStringSize;
+        bool isCallInfo = kind == 0 && size == (nuint)sizeof(LuaCall);
+        long owner = isShortString || isCallInfo || IsCompiling ? Uncounted : _owner;
         if (owner > 0 && !TryCount(0, size, (long)size))
             return 0;
         if (owner > 0 && kind == LuaHeap.String && (long)size > BytesPerSample / SampleInterval)
@@ -394,7 +410,8 @@ internal sealed unsafe class WorkMeter : IDisposable
             : _owner;
         if (_owner > 0 && newSize > oldSize)
             OnGrowing(block, newSize);
-        if (owner > 0 && !TryCount(block, newSize, (long)newSize - (before == owner ? (long)oldSize : 0)))
+        long alreadyCounted = before == owner ? (long)oldSize : 0;
+        if (owner > 0 && !TryCount(block, newSize, growth: (long)newSize - alreadyCounted))
             return 0;
         Release(before, oldSize);
         block = _heap.Resize(block, oldSize + sizeof(long), newSize + sizeof(long));
@@ -447,7 +464,8 @@ internal sealed unsafe class WorkMeter : IDisposable
         Used += (long)size / 4; // stands for the frames too
 
         // While a stack moves, Lua keeps offsets in place of the pointers into it.
-        LuaSlot* slot = (LuaSlot*)(block + (nint)thread->Call->Function), top = (LuaSlot*)(block + (nint)thread->Free);
+        LuaSlot* slot = (LuaSlot*)(block + (nint)thread->Call->Function);
+        LuaSlot* top = (LuaSlot*)(block + (nint)thread->Free);
         long links = 0;
         for (; slot + 1 < top; slot++)
         {
