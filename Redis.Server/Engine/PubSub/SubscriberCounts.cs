@@ -39,16 +39,21 @@ internal sealed class SubscriberCounts : ISnapshotPart
     public int SubscribersOf(SubscriptionKind kind, ReadOnlySpan<byte> name, int exceptNode = 0)
     {
         int total = CountIn(_totals[(int)kind], name);
-        return total > 0 && _nodes.TryGetValue(exceptNode, out NodeCounts? excepted)
-            ? total - CountIn(excepted.Tables[(int)kind], name) : total;
+        if (total > 0 && _nodes.TryGetValue(exceptNode, out NodeCounts? excepted))
+            return total - CountIn(excepted.Tables[(int)kind], name);
+
+        return total;
     }
 
     /// <summary>Like <see cref="SubscribersOf"/> for a channel, but includes the patterns that match it.</summary>
     public int ReceiversOf(SubscriptionKind kind, ReadOnlySpan<byte> channel, int exceptNode = 0)
     {
         int receivers = SubscribersOf(kind, channel, exceptNode);
+        if (kind != SubscriptionKind.Channel)
+            return receivers;
+
         Dict<int> patterns = _totals[(int)SubscriptionKind.Pattern];
-        for (int i = 0; kind == SubscriptionKind.Channel && i < patterns.Count; i++)
+        for (int i = 0; i < patterns.Count; i++)
         {
             if (Glob.Matches(patterns.KeyAt(i), channel))
                 receivers += SubscribersOf(SubscriptionKind.Pattern, patterns.KeyAt(i), exceptNode);
@@ -83,7 +88,10 @@ internal sealed class SubscriberCounts : ISnapshotPart
         if (kind == ReportKind.Dropped)
             return;
 
-        NodeCounts counts = kind == ReportKind.Complete ? _nodes[id.Node] = new NodeCounts() : _nodes[id.Node];
+        if (kind == ReportKind.Complete)
+            _nodes[id.Node] = new NodeCounts();
+
+        NodeCounts counts = _nodes[id.Node];
         counts.Last = id;
         while (!reader.IsAtEnd)
         {
@@ -117,13 +125,21 @@ internal sealed class SubscriberCounts : ISnapshotPart
             Apply(reader.Take(reader.Int()));
     }
 
-    private static int CountIn(Dict<int> table, ReadOnlySpan<byte> name) =>
-        table.Count > 0 && table.IndexOf(name) is >= 0 and int index ? table.ValueAt(index) : 0;
+    private static int CountIn(Dict<int> table, ReadOnlySpan<byte> name)
+    {
+        if (table.Count == 0)
+            return 0;
+
+        int index = table.IndexOf(name);
+        return index >= 0 ? table.ValueAt(index) : 0;
+    }
 
     private static void Add(Dict<int> table, ReadOnlySpan<byte> name, int change)
     {
         int index = table.GetOrAddIndex(name, out _);
-        if ((table.ValueAt(index) += change) == 0)
+        ref int count = ref table.ValueAt(index);
+        count += change;
+        if (count == 0)
             table.RemoveAt(index);
     }
 

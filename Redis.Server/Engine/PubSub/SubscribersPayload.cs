@@ -53,7 +53,7 @@ internal static class SubscribersPayload
 
     public static (ReportKind Kind, ReportId Id) ReadHeader(ref ByteReader reader) =>
         (ReportKind)reader.Byte() is <= ReportKind.Dropped and var kind
-            ? (kind, new ReportId(reader.Int(), reader.Long(), reader.Long()))
+            ? (kind, new ReportId(Node: reader.Int(), Session: reader.Long(), Number: reader.Long()))
             : throw new FormatException("A report of subscribers has an unknown kind.");
 
     /// <summary>Reads the next topic's <see cref="SubscriptionKind"/> and count, and returns its name.</summary>

@@ -44,10 +44,14 @@ internal sealed class Subscriptions
     /// <summary>Adds a subscription. Returns false if it already exists.</summary>
     public bool Add(SubscriptionKind kind, ReadOnlySpan<byte> name)
     {
-        (_names[(int)kind] ??= new Dict<bool>()).GetOrAdd(name, out bool existed);
-        _total += existed ? 0 : 1;
-        Bytes += existed ? 0 : BytesOf(name);
-        return !existed;
+        Dict<bool> names = _names[(int)kind] ??= new Dict<bool>();
+        names.GetOrAdd(name, out bool existed);
+        if (existed)
+            return false;
+
+        _total++;
+        Bytes += BytesOf(name);
+        return true;
     }
 
     /// <summary>Removes a subscription. Returns false if it does not exist.</summary>

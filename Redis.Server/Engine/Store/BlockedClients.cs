@@ -155,9 +155,13 @@ internal sealed class BlockedClients
     public BlockedClient? Find(EntryPosition id) => _byId.GetValueOrDefault(id);
 
     /// <summary>The waiter whose request has this idempotency token, or null.</summary>
-    public BlockedClient? Find(ReadOnlySpan<byte> token) =>
-        _byToken.Count > 0 && _byToken.TryGetValue(SipHash.Hash(token), out BlockedClient? client)
-            && token.SequenceEqual(client.Once!.Token) ? client : null;
+    public BlockedClient? Find(ReadOnlySpan<byte> token)
+    {
+        if (_byToken.Count == 0 || !_byToken.TryGetValue(SipHash.Hash(token), out BlockedClient? client))
+            return null;
+
+        return token.SequenceEqual(client.Once!.Token) ? client : null;
+    }
 
     /// <summary>Associates a waiter with the idempotency token of its request.</summary>
     public void AttachToken(EntryPosition id, OnceWaiter once)
@@ -175,7 +179,10 @@ internal sealed class BlockedClients
         if (client.MayClaim)
             _byWake.Add((client.WakeAt, client.Id));
         if (!_byKey.TryGetValue(client.Database, out Dict<List<BlockedClient>>? byKey))
-            _byKey.Add(client.Database, byKey = new Dict<List<BlockedClient>>());
+        {
+            byKey = new Dict<List<BlockedClient>>();
+            _byKey.Add(client.Database, byKey);
+        }
         foreach (byte[] key in client.Keys)
         {
             ref List<BlockedClient> waiting = ref byKey.GetOrAdd(key, out bool existed);
@@ -208,7 +215,8 @@ internal sealed class BlockedClients
         foreach (byte[] key in client.Keys)
         {
             int index = byKey.IndexOf(key);
-            if (index >= 0 && byKey.ValueAt(index).Remove(client) && byKey.ValueAt(index).Count == 0)
+            bool wasWaiting = index >= 0 && byKey.ValueAt(index).Remove(client);
+            if (wasWaiting && byKey.ValueAt(index).Count == 0)
                 byKey.RemoveAt(index);
         }
 
@@ -288,7 +296,10 @@ internal sealed class BlockedClients
         Reservations.OnFlushing(database);
         foreach (BlockedClient client in _byId.Values)
         {
-            foreach (byte[] key in client.IsGroupRead && client.Database == database ? client.Keys : [])
+            if (!client.IsGroupRead || client.Database != database)
+                continue;
+
+            foreach (byte[] key in client.Keys)
                 MakeReady(database, key);
         }
     }
@@ -301,7 +312,10 @@ internal sealed class BlockedClients
     {
         foreach (BlockedClient client in _byId.Values)
         {
-            foreach (byte[] key in client.Database == database ? client.Keys : [])
+            if (client.Database != database)
+                continue;
+
+            foreach (byte[] key in client.Keys)
             {
                 if (!after.Peek(key).IsNone || (client.IsGroupRead && before.Peek(key).Type == RedisType.Stream))
                     MakeReady(database, key);
@@ -314,11 +328,11 @@ internal sealed class BlockedClients
     {
         waiting = [];
         key = null!;
-        if (!_ready.TryDequeue(out (int, byte[]) ready))
+        if (!_ready.TryDequeue(out (int Database, byte[] Key) ready))
             return false;
 
-        (int database, key) = ready;
-        if (_byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
+        key = ready.Key;
+        if (_byKey.TryGetValue(ready.Database, out Dict<List<BlockedClient>>? byKey)
             && byKey.IndexOf(key) is >= 0 and int index)
         {
             waiting = [.. byKey.ValueAt(index)];

@@ -57,9 +57,12 @@ internal sealed class Databases
     }
 
     /// <summary>Returns a database, unless it has never been used.</summary>
-    public Keyspace? Find(int number) =>
-        IndexOf(number) is int index && index < _keyspaces.Length && _keyspaces[index].Number == number
-            ? _keyspaces[index] : null;
+    public Keyspace? Find(int number)
+    {
+        int index = IndexOf(number);
+        bool exists = index < _keyspaces.Length && _keyspaces[index].Number == number;
+        return exists ? _keyspaces[index] : null;
+    }
 
     /// <summary>Whether a database contains any keys. Callable from any thread.</summary>
     public bool HasKeysIn(long number) => Array.Exists(_keyspaces, used => used.Number == number && used.Count > 0);
@@ -231,7 +234,8 @@ internal sealed class Databases
     /// <summary>CONFIG RESETSTAT.</summary>
     public void ResetStatistics()
     {
-        LazilyFreed = EvictedKeys = 0;
+        EvictedKeys = 0;
+        LazilyFreed = 0;
         foreach (Keyspace keyspace in _keyspaces)
             keyspace.ResetStatistics();
     }
@@ -326,7 +330,12 @@ internal sealed class Databases
 
         _modifiedKeyspaces.Clear();
         while (_bytesToDefragment > 0)
-            _bytesToDefragment = TryDefragment(isMemoryShort: true) ? _bytesToDefragment - DefragmentStepBytes : 0;
+        {
+            if (TryDefragment(isMemoryShort: true))
+                _bytesToDefragment -= DefragmentStepBytes;
+            else
+                _bytesToDefragment = 0;
+        }
     }
 
     /// <summary>The free space between records, which counts towards no limit.</summary>
@@ -355,8 +364,10 @@ internal sealed class Databases
 
     private bool TryDefragment(bool isMemoryShort)
     {
-        Keyspace? fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented)
-            ?? (isMemoryShort ? Array.Find(_keyspaces, static keyspace => keyspace.IsLoose) : null);
+        Keyspace? fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented);
+        if (fragmented is null && isMemoryShort)
+            fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsLoose);
+
         fragmented?.Defragment(DefragmentStepBytes);
         return fragmented is not null;
     }
@@ -379,7 +390,7 @@ internal sealed class Databases
     public void ReplaceWith(Databases loaded)
     {
         foreach (Keyspace keyspace in loaded._keyspaces)
-            _ = this[keyspace.Number];
+            _ = this[keyspace.Number]; // creates the database if it is missing
         foreach (Keyspace keyspace in _keyspaces)
         {
             keyspace.ReplaceWith(loaded[keyspace.Number]);
@@ -395,7 +406,9 @@ internal sealed class Databases
     /// <summary>Removes all of a client's watches.</summary>
     public void Unwatch(WatchSet watches)
     {
-        Watchers -= watches.Count > 0 && watches.IsLocal ? 1 : 0;
+        if (watches.Count > 0 && watches.IsLocal)
+            Watchers--;
+
         foreach (WatchedKeys keys in watches.Databases)
             this[keys.Database].Unwatch(keys, watches);
         watches.Clear();
@@ -414,7 +427,9 @@ internal sealed class Databases
     /// <summary>Watches a key, so that later modifications mark <paramref name="watches"/> dirty.</summary>
     public void Watch(Keyspace keyspace, ReadOnlySpan<byte> key, WatchSet watches)
     {
-        Watchers += watches.Count == 0 ? 1 : 0;
+        if (watches.Count == 0)
+            Watchers++;
+
         keyspace.Watch(key, watches);
     }
 

@@ -164,8 +164,12 @@ internal sealed class DigestView
     {
         while (blocks.TryDequeue(out ReadOnlyMemory<byte> records))
         {
-            for (int length; !records.IsEmpty; records = records[length..])
-                yield return length = AddStoredReply(records.Span);
+            while (!records.IsEmpty)
+            {
+                int length = AddStoredReply(records.Span);
+                yield return length;
+                records = records[length..];
+            }
         }
     }
 
@@ -239,7 +243,8 @@ internal sealed class DigestSection(DigestView view, int database, KeyTable keys
             return 0;
 
         _isAdded[index] = true;
-        long expiry = keys.EntryAt(index).ExpirySlot is > 0 and int slot ? expiries.TimeOf(slot) : -1;
+        int slot = keys.EntryAt(index).ExpirySlot;
+        long expiry = slot > 0 ? expiries.TimeOf(slot) : -1;
         return view.AddKey(database, keys, index, expiry);
     }
 }

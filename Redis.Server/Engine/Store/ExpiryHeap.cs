@@ -10,6 +10,7 @@ namespace Redis.Server.Engine.Store;
 internal sealed class ExpiryHeap
 {
     private const int Arity = 4;
+    private const int MinCapacity = 16;
 
     // The items are stored in chunks, so that growing never copies more than one. Only the first chunk starts small.
     private const int ChunkBits = 13;
@@ -60,7 +61,7 @@ internal sealed class ExpiryHeap
         if (slot < 0)
         {
             if (Count == _capacity)
-                Resize(_capacity + Math.Clamp(_capacity, 16, ChunkSize));
+                Resize(_capacity + Math.Clamp(_capacity, MinCapacity, ChunkSize));
             slot = Count++;
         }
 
@@ -78,7 +79,9 @@ internal sealed class ExpiryHeap
         Count--;
         if (slot != Count)
             Sift(slot, ItemAt(Count));
-        if (_capacity > 16 && Count < Math.Max(_capacity / 4, _capacity - (2 * ChunkSize)))
+        // Shrink once three quarters of the capacity, or two whole chunks, are unused.
+        int shrinkBelow = Math.Max(_capacity / 4, _capacity - (2 * ChunkSize));
+        if (_capacity > MinCapacity && Count < shrinkBelow)
             Resize(_capacity - Math.Min(_capacity / 2, ChunkSize));
         return true;
     }

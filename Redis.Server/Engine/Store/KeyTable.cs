@@ -292,10 +292,11 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public long BytesOf(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
-        return BytesPerEntry +
-            (entry.IsOutOfLine || _records.HeaderAt(entry.Record).IsLong
-                ? NominalBytesOf(in entry)
-                : _records.HeaderAt(entry.Record).Units * RecordArena.Unit);
+        if (entry.IsOutOfLine || _records.HeaderAt(entry.Record).IsLong)
+            return BytesPerEntry + NominalBytesOf(in entry);
+
+        long recordBytes = _records.HeaderAt(entry.Record).Units * RecordArena.Unit;
+        return BytesPerEntry + recordBytes;
     }
 
     /// <summary>Prefetches the records or out-of-line slots of the keys with these hashes.</summary>
@@ -398,7 +399,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (packed.FitsRecord && TrySetRecord(ref entry, packed))
             return;
         RedisValue old = ValueAt(index);
-        if (old.CanHold(packed, _shrinks ? 8 : 4))
+        int slackDivisor = _shrinks ? 8 : 4; // an eighth or a quarter of a reused buffer may stay unused
+        if (old.CanHold(packed, slackDivisor))
         {
             RedisValue value = old.Overwrite(packed);
             if (entry.IsOutOfLine)
@@ -490,6 +492,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void MarkModified(int slot)
     {
+        // A slot that is already last in the list is added again only if it has been measured since.
         if (_modified.Count == _measured || _modified[^1] != slot)
             _modified.Add(slot);
     }

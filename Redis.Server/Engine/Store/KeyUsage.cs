@@ -20,6 +20,9 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
 {
     public const int RecordLength = 9;
 
+    private const int HashAt = 4;
+    private const int CountAt = 8;
+
     // A new key starts above 0, so that it has time to be read.
     private const int InitialCount = 5;
 
@@ -53,7 +56,8 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
     public int CountOf(int usage)
     {
         int minutes = (Minute - (usage >> 8)) & ushort.MaxValue;
-        long decay = DecayMinutes == 0 || minutes > ushort.MaxValue - MaxSkewMinutes ? 0 : minutes / DecayMinutes;
+        bool isStampAhead = minutes > ushort.MaxValue - MaxSkewMinutes;
+        long decay = DecayMinutes == 0 || isStampAhead ? 0 : minutes / DecayMinutes;
         return (int)Math.Max(0, (usage & byte.MaxValue) - decay);
     }
 
@@ -72,9 +76,12 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
         }
 
         int count = CountOf(usage);
-        bool counts = count < byte.MaxValue && _random.Next((Math.Max(0, count - InitialCount) * LogFactor) + 1) == 0;
-        count += counts ? 1 : 0;
-        if (counts || _random.Next(RepeatEvery) == 0)
+        long accessesPerIncrement = (Math.Max(0, count - InitialCount) * LogFactor) + 1; // on average
+        bool increments = count < byte.MaxValue && _random.Next(accessesPerIncrement) == 0;
+        if (increments)
+            count++;
+
+        if (increments || _random.Next(RepeatEvery) == 0)
             Report(database, hash, count);
         return WithCount(count);
     }
@@ -92,12 +99,16 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
     {
         for (; report.Length >= RecordLength; report = report[RecordLength..])
         {
-            uint hash = BinaryPrimitives.ReadUInt32LittleEndian(report[4..]);
+            uint hash = BinaryPrimitives.ReadUInt32LittleEndian(report[HashAt..]);
             Keyspace? keyspace = databases.Find(BinaryPrimitives.ReadInt32LittleEndian(report));
-            if (keyspace?.IndexOfHash(hash) is not (>= 0 and int index))
+            if (keyspace is null)
+                continue;
+
+            int index = keyspace.IndexOfHash(hash);
+            if (index < 0)
                 continue;
             if (order == EvictionOrder.Lfu)
-                keyspace.SetUsageAt(index, WithCount(Math.Max(CountOf(keyspace.UsageAt(index)), report[8])));
+                keyspace.SetUsageAt(index, WithCount(Math.Max(CountOf(keyspace.UsageAt(index)), report[CountAt])));
             else if (order == EvictionOrder.Lru)
                 keyspace.SetUsageAt(index, databases.AccessSeconds);
         }
@@ -110,8 +121,8 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
             return;
         Span<byte> record = _report.GetSpan(RecordLength);
         BinaryPrimitives.WriteInt32LittleEndian(record, database);
-        BinaryPrimitives.WriteUInt32LittleEndian(record[4..], hash);
-        record[8] = (byte)count;
+        BinaryPrimitives.WriteUInt32LittleEndian(record[HashAt..], hash);
+        record[CountAt] = (byte)count;
         _report.Advance(RecordLength);
         Reported(_report.WrittenCount);
     }

@@ -327,7 +327,13 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     /// <summary>Enables or disables the <see cref="Slots"/> index.</summary>
-    public void IndexSlots(bool isEnabled) => Slots = isEnabled ? Slots ?? new SlotIndex(_keys) : null;
+    public void IndexSlots(bool isEnabled)
+    {
+        if (isEnabled)
+            Slots ??= new SlotIndex(_keys);
+        else
+            Slots = null;
+    }
 
     /// <summary>Presizes an empty keyspace for a number of keys.</summary>
     public void Reserve(int keys) => _keys.Reserve(keys);
@@ -639,7 +645,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public void BeginSnapshot(SnapshotSection section)
     {
-        if (++SnapshotEpoch == 0)
+        SnapshotEpoch++;
+        if (SnapshotEpoch == 0)
         {
             // The epoch wrapped around. Reset the marks: if snapshots were aborted before they reached a key, that
             // key's old mark could equal a new epoch, and the key would wrongly count as saved.
@@ -694,7 +701,11 @@ internal sealed class Keyspace : IFieldExpiryObserver
         RebuildSlotIndex();
     }
 
-    private void RebuildSlotIndex() => Slots = Slots == null ? null : new SlotIndex(_keys);
+    private void RebuildSlotIndex()
+    {
+        if (Slots is not null)
+            Slots = new SlotIndex(_keys);
+    }
 
     /// <summary>
     /// Finds or adds a key that is about to be overwritten, and returns its index. <paramref name="length"/> is the
@@ -733,8 +744,13 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void Touch(ref KeyEntry entry, int index, bool isWrite) => entry.Usage = _databases.Usage is { } usage
-        ? usage.OnAccess(entry.Usage, Number, _keys.HashAt(index), isWrite) : _databases.AccessSeconds;
+    private void Touch(ref KeyEntry entry, int index, bool isWrite)
+    {
+        if (_databases.Usage is { } usage)
+            entry.Usage = usage.OnAccess(entry.Usage, Number, _keys.HashAt(index), isWrite);
+        else
+            entry.Usage = _databases.AccessSeconds;
+    }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private void RecordChange(ReadOnlySpan<byte> key)

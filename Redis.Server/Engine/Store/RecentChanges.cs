@@ -131,7 +131,10 @@ internal sealed class RecentChanges : ISnapshotPart
                 return false;
         }
 
-        for (int i = 0; remaining is not null && i < changed.Length; i++)
+        if (remaining is null)
+            return true;
+
+        for (int i = 0; i < changed.Length; i++)
         {
             if (remaining.Contains(changed[i]))
                 return false;
@@ -187,7 +190,7 @@ internal sealed class RecentChanges : ISnapshotPart
         Reset(CapacityOf(reader.Byte()));
         _entry = reader.Long();
         _forgotten = reader.Long();
-        _periodStart = (reader.Long(), reader.Long());
+        _periodStart = (Index: reader.Long(), Time: reader.Long());
         int count = reader.Count(2 * sizeof(int));
         if (count > _hashes.Length)
             throw new FormatException($"{Field} has more changes than its capacity");
@@ -216,7 +219,7 @@ internal sealed class RecentChanges : ISnapshotPart
     private void Add(int database, ReadOnlySpan<byte> key)
     {
         if (_count == _hashes.Length)
-            ForgetThrough(_indexes[_count / 4]);
+            ForgetThrough(_indexes[_count / 4]); // the oldest quarter, rounded up to whole entries
 
         if (_entry <= _forgotten)
             return;

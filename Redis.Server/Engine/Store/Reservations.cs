@@ -40,9 +40,13 @@ internal sealed class Reservations
     public Reservation? Find(EntryPosition waiter) => _byWaiter.GetValueOrDefault(waiter);
 
     /// <summary>The reservation of the request with this idempotency token, or null.</summary>
-    public Reservation? Find(ReadOnlySpan<byte> token) =>
-        _byToken.Count > 0 && _byToken.TryGetValue(SipHash.Hash(token), out Reservation? reservation)
-            && token.SequenceEqual(reservation.Waiter.Once!.Token) ? reservation : null;
+    public Reservation? Find(ReadOnlySpan<byte> token)
+    {
+        if (_byToken.Count == 0 || !_byToken.TryGetValue(SipHash.Hash(token), out Reservation? reservation))
+            return null;
+
+        return token.SequenceEqual(reservation.Waiter.Once!.Token) ? reservation : null;
+    }
 
     /// <summary>Whether no later reservation belongs to a client of the same node.</summary>
     public bool IsNewestOfItsNode(Reservation reservation) => !_byWaiter.Values.Any(
@@ -75,14 +79,14 @@ internal sealed class Reservations
     /// <summary>Nothing is put back into a flushed database. The reservations can still be claimed.</summary>
     public void OnFlushing(int database) => Update(taken => taken.Database == database ? null : taken);
 
-    /// <summary>Replaces the record of all that may be put back. What becomes null is never put back.</summary>
+    /// <summary>Applies a change to all taken elements. Those for which it returns null are never put back.</summary>
     public void Update(Func<TakenElements, TakenElements?> change)
     {
         foreach (Reservation reservation in _byWaiter.Values)
             Update(reservation, database: null, key: default, change);
     }
 
-    /// <summary>Does so for one key. The reservations of other keys cost nothing.</summary>
+    /// <summary>Applies such a change to the elements of one key, without visiting other reservations.</summary>
     public void Update(int database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
     {
         foreach (Reservation reservation in _byKey.GetValueOrDefault(SipHash.Hash(key))?.ToArray() ?? [])
@@ -113,7 +117,9 @@ internal sealed class Reservations
         foreach (TakenElements taken in reservation.Taken)
         {
             ulong hash = SipHash.Hash(taken.Key);
-            (CollectionsMarshal.GetValueRefOrAddDefault(_byKey, hash, out _) ??= []).Add(reservation);
+            ref HashSet<Reservation>? ofKey = ref CollectionsMarshal.GetValueRefOrAddDefault(_byKey, hash, out _);
+            ofKey ??= [];
+            ofKey.Add(reservation);
         }
     }
 
@@ -122,7 +128,11 @@ internal sealed class Reservations
         foreach (TakenElements taken in reservation.Taken)
         {
             ulong hash = SipHash.Hash(taken.Key);
-            if (_byKey.TryGetValue(hash, out HashSet<Reservation>? all) && all.Remove(reservation) && all.Count == 0)
+            if (!_byKey.TryGetValue(hash, out HashSet<Reservation>? ofKey))
+                continue;
+
+            bool wasListed = ofKey.Remove(reservation);
+            if (wasListed && ofKey.Count == 0)
                 _byKey.Remove(hash);
         }
     }

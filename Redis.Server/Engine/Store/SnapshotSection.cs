@@ -61,7 +61,11 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
     public void MarkSaved(int index) => Keys.EntryAt(index).SnapshotEpoch = _epoch;
 
     /// <summary>The expiry time of the key at an index, or -1 if it has none.</summary>
-    public long ExpiryOf(int index) => Keys.EntryAt(index).ExpirySlot is > 0 and int slot ? _expiries.TimeOf(slot) : -1;
+    public long ExpiryOf(int index)
+    {
+        int slot = Keys.EntryAt(index).ExpirySlot;
+        return slot > 0 ? _expiries.TimeOf(slot) : -1;
+    }
 
     /// <summary>
     /// Records the table index of the key that is about to be written early. This is still the index that the key had
@@ -69,7 +73,8 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
     /// </summary>
     public void RecordOutOfOrder(int index, RdbOutput output)
     {
-        Span<byte> pair = (_order ??= new byte[OrderFieldLength]).AsSpan(_orderLength);
+        _order ??= new byte[OrderFieldLength];
+        Span<byte> pair = _order.AsSpan(_orderLength);
         BinaryPrimitives.WriteInt32LittleEndian(pair, Saved);
         BinaryPrimitives.WriteInt32LittleEndian(pair[4..], index);
         _orderLength += 8;

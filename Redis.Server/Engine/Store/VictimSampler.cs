@@ -16,7 +16,8 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
     private const int MaxNameBytes = 1 << 20;
 
     private const int MinSamples = 64;
-    private const int TieBits = 20;
+    private const int TieBits = 20; // random low bits, which order the keys of equal worth
+    private const long MaxTtlWorth = 1L << 40; // leaves space for TieBits
     private const int PrefetchDistance = 16;
 
     private readonly DeterministicRandom _random = DeterministicRandom.From(databases.Now);
@@ -33,15 +34,19 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
             return _victims;
 
         // The average size is only a guess: a few large keys may hide many small ones.
-        long wanted = 1 + (bytes / Math.Max(1, databases.UsedMemory / databases.Count));
-        for (wanted = Math.Min(wanted, MaxVictims); ; wanted = Math.Min(4 * wanted, MaxVictims))
+        long averageBytes = Math.Max(1, databases.UsedMemory / databases.Count);
+        long wanted = Math.Min(1 + (bytes / averageBytes), MaxVictims);
+        while (true)
         {
             int count = (int)Math.Min(candidates, Math.Clamp(wanted * samplesPerVictim, MinSamples, MaxSamples));
             Sample(count, candidates, scope, order);
             bool hasSeenAll = count == candidates;
-            long freed = Take(count, hasSeenAll ? MaxVictims : Math.Max(wanted, count / samplesPerVictim), bytes);
+            long most = hasSeenAll ? MaxVictims : Math.Max(wanted, count / samplesPerVictim);
+            long freed = Take(count, most, bytes);
             if (freed >= bytes / 2 || hasSeenAll || wanted == MaxVictims)
                 return _victims;
+
+            wanted = Math.Min(4 * wanted, MaxVictims);
         }
     }
 
@@ -58,7 +63,11 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
         long first = 0;
         for (int i = 0; i < count; i++)
         {
-            long from = i * candidates / count, position = from + _random.Next(((i + 1) * candidates / count) - from);
+            long from = i * candidates / count;
+            long to = (i + 1) * candidates / count;
+            long position = from + _random.Next(to - from);
+
+            // Positions count through all databases, and 'first' is the position at which keyspaces[0] begins.
             for (; position >= first + keyspaces[0].CountEvictable(scope); keyspaces = keyspaces[1..])
                 first += keyspaces[0].CountEvictable(scope);
             Keyspace keyspace = keyspaces[0];
@@ -76,6 +85,7 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
         _worths.AsSpan(0, count).Sort(_samples.AsSpan(0, count));
     }
 
+    /// <summary>Makes the samples of least worth the victims, and returns the bytes that they take.</summary>
     private long Take(int samples, long most, long bytes)
     {
         _victims.Clear();
@@ -104,7 +114,7 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
     private long WorthOf(Victim key, EvictionOrder order) => order switch
     {
         EvictionOrder.Random => 0,
-        EvictionOrder.Ttl => Math.Clamp(key.Keyspace.ExpiryAt(key.Index) - databases.Now, 0, 1L << 40),
+        EvictionOrder.Ttl => Math.Clamp(key.Keyspace.ExpiryAt(key.Index) - databases.Now, 0, MaxTtlWorth),
         EvictionOrder.Lfu when databases.Frequencies is { } usage => usage.CountOf(key.Keyspace.UsageAt(key.Index)),
         _ => -Databases.SecondsSince(key.Keyspace.UsageAt(key.Index), databases.Now),
     };

@@ -122,8 +122,12 @@ internal sealed class WatchSet(Action? onChange = null)
     /// <summary>Adds a key. Returns false if it is already watched.</summary>
     public bool Add(int database, ReadOnlySpan<byte> key, bool exists, long expiry)
     {
-        if (GetKeys(database) is not { } keys)
-            _databases.Add(keys = new WatchedKeys(database));
+        WatchedKeys? keys = GetKeys(database);
+        if (keys is null)
+        {
+            keys = new WatchedKeys(database);
+            _databases.Add(keys);
+        }
         // The dictionary's value records whether the key existed at the time of WATCH.
         ref bool existed = ref keys.Keys.GetOrAdd(key, out bool wasWatched);
         if (wasWatched)

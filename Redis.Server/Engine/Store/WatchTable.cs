@@ -21,7 +21,9 @@ internal sealed class WatchTable(int database)
         ref List<WatchSet> watchers = ref _watchers.GetOrAdd(key, out bool existed);
         if (!existed)
             watchers = [];
-        Count += IsOnlyLocalWatcher(watches, watchers) ? 1 : 0;
+        if (IsOnlyLocalWatcher(watches, watchers))
+            Count++;
+
         watchers.Add(watches);
     }
 
@@ -32,7 +34,9 @@ internal sealed class WatchTable(int database)
             int index = _watchers.IndexOf(keys.Keys.KeyAt(i));
             if (index < 0 || !_watchers.ValueAt(index).Remove(watches))
                 continue;
-            Count -= IsOnlyLocalWatcher(watches, _watchers.ValueAt(index)) ? 1 : 0;
+            if (IsOnlyLocalWatcher(watches, _watchers.ValueAt(index)))
+                Count--;
+
             if (_watchers.ValueAt(index).Count == 0)
                 _watchers.RemoveAt(index);
         }

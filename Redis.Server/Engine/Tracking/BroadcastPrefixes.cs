@@ -30,7 +30,10 @@ internal sealed class BroadcastPrefixes
         session.Prefixes.Add(prefix);
         session.PrefixBytes += HeapSize.Array(prefix.Length);
         if (!_prefixes.TryGetValue(prefix, out Listeners? listeners))
-            _prefixes.Add(prefix, listeners = new Listeners());
+        {
+            listeners = new Listeners();
+            _prefixes.Add(prefix, listeners);
+        }
 
         listeners.Sessions.Add(session);
     }
@@ -56,7 +59,8 @@ internal sealed class BroadcastPrefixes
         {
             if (key.StartsWith(prefix))
             {
-                listeners.Changed[copy ??= key.ToArray()] = changer;
+                copy ??= key.ToArray();
+                listeners.Changed[copy] = changer;
                 HasChanged = true;
             }
         }

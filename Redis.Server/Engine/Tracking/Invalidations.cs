@@ -97,7 +97,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
     public void Enable(TrackingSession session, IReadOnlyList<byte[]> prefixes)
     {
-        if (_sessions.Add(session) && _sessions.Count == 1)
+        bool isNew = _sessions.Add(session);
+        if (isNew && _sessions.Count == 1)
             databases.AddObserver(this);
 
         if (session.Has(TrackingModes.Broadcast))
@@ -111,7 +112,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public void Disable(TrackingSession session)
     {
         _prefixes.Remove(session);
-        if (_sessions.Remove(session) && _sessions.Count == 0)
+        bool wasEnabled = _sessions.Remove(session);
+        if (wasEnabled && _sessions.Count == 0)
         {
             databases.RemoveObserver(this);
             _table.Clear([session]);
@@ -209,11 +211,9 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <summary>Tells a client to flush its cache, if a session of this node sends it invalidations.</summary>
     public void InvalidateAllOf(ISubscriber receiver)
     {
-        if (_sessions.FirstOrDefault(one => (one.Redirect == 0 ? one.Client : FindClient(one.Redirect)) == receiver)
-            is { } session)
-        {
+        TrackingSession? session = _sessions.FirstOrDefault(one => ReceiverOf(one) == receiver);
+        if (session is not null)
             Send(session, keys: null);
-        }
     }
 
     /// <summary>
@@ -246,7 +246,13 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         SendRedirectBroken(session);
     }
 
-    /// <summary>Lack of memory shrinks the table only to this size, so that no request pays for it all.</summary>
+    private ISubscriber? ReceiverOf(TrackingSession session) =>
+        session.Redirect == 0 ? session.Client : FindClient(session.Redirect);
+
+    /// <summary>
+    /// Evicts keys while the table exceeds a limit. For the memory limit it stops at <paramref name="keptBytes"/>, so
+    /// that no single request does all the work.
+    /// </summary>
     private void EvictExcess(long keptBytes)
     {
         while (_table.KeyCount > _maxKeys || (_table.Bytes > keptBytes && IsOverLimit))
@@ -264,7 +270,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <summary>Sends an invalidation to the client or its REDIRECT target. Null keys invalidate everything.</summary>
     private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool beforeReply = false)
     {
-        ISubscriber? receiver = session.Redirect == 0 ? session.Client : FindClient(session.Redirect);
+        ISubscriber? receiver = ReceiverOf(session);
         if (receiver is not null)
             Send(receiver, isRedirected: session.Redirect != 0, keys, session.Client.ProtocolVersion, beforeReply);
         else if (session.Relay?.Invoke(keys) != true)

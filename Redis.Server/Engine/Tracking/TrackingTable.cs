@@ -43,7 +43,8 @@ internal sealed class TrackingTable
 
     public void Add(ReadOnlySpan<byte> key, TrackingSession session)
     {
-        Reader reader = session.Reader ??= new Reader(session, ++_lastReaderId);
+        session.Reader ??= new Reader(session, ++_lastReaderId);
+        Reader reader = session.Reader;
         ref object readers = ref _keys.GetOrAdd(key, out bool existed);
         if (!existed)
         {
@@ -92,7 +93,10 @@ internal sealed class TrackingTable
     {
         while (_staleItems > 0 && items > 0)
         {
-            _swept = (_swept > 0 ? Math.Min(_swept, _keys.Count) : _keys.Count) - 1;
+            if (_swept <= 0 || _swept > _keys.Count)
+                _swept = _keys.Count;
+
+            _swept--;
             ref object readers = ref _keys.ValueAt(_swept);
             items -= AsSpan(ref readers).Length;
             (int live, int stale) = Count(AsSpan(ref readers));
@@ -140,8 +144,13 @@ internal sealed class TrackingTable
         if (AsSpan(ref readers).BinarySearch(reader, ById) >= 0)
             return false;
 
-        if (AsSpan(ref readers)[^1] is not null)
-            Rebuild(ref readers, capacity: 2 + (Count(AsSpan(ref readers)).Live * 5 / 4));
+        bool isFull = AsSpan(ref readers)[^1] is not null;
+        if (isFull)
+        {
+            // Grow by a quarter. A capacity of at least 2 makes the result an array.
+            int live = Count(AsSpan(ref readers)).Live;
+            Rebuild(ref readers, capacity: 2 + (live * 5 / 4));
+        }
 
         Reader?[] several = (Reader?[])readers;
         int at = ~Array.BinarySearch(several, reader, ById);
