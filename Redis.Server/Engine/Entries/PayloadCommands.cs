@@ -57,11 +57,9 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
             if (args.Is(0, "exec"u8))
                 continue; // an EXEC with conditions is stored before the queued commands, and has no reply here
 
-            if (command?.Has(CommandTraits.SelectsDatabase) == true && reply[0] == '+'
-                && Numbers.TryParseInteger(args[1], out long number) && number is >= 0 and <= int.MaxValue)
-            {
+            bool hasSelected = command?.Has(CommandTraits.SelectsDatabase) == true && reply[0] == '+';
+            if (hasSelected && Numbers.TryParseInteger(args[1], out long number) && number is >= 0 and <= int.MaxValue)
                 before = (int)number;
-            }
 
             reply = reply[ReplyLength.Measure(reply)..];
         }
@@ -82,7 +80,9 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
         return false;
     }
 
-    /// <summary>Whether the request is or contains a pop. With a token it is none: a retry gets its reply.</summary>
+    /// <summary>
+    /// Whether the request is or contains a pop. A request with a token never counts, because a retry gets its reply.
+    /// </summary>
     public bool Pops(ReadOnlySpan<byte> payload)
     {
         bool pops = false;

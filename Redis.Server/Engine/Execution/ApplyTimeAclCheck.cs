@@ -43,9 +43,11 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
     {
         bool isTransaction = request[0] == EntryPayload.Transaction;
         ReadOnlySpan<byte> frames = isTransaction ? request[TransactionPayload.Read(request).FramesAt..] : request;
-        string? refusal = user.IsLockedOut ? "NOAUTH Authentication required."
-            : user.Rights is null ? $"NOPERM User {user.Name} has been deleted"
-            : null;
+        string? refusal = null;
+        if (user.IsLockedOut)
+            refusal = "NOAUTH Authentication required.";
+        else if (user.Rights is null)
+            refusal = $"NOPERM User {user.Name} has been deleted";
         while (refusal is null && !frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
             refusal = RefusalOf(_parser.Args(frames[..length]), isTransaction, user);

@@ -260,8 +260,11 @@ internal sealed class CommandRunner
     public IReadOnlyList<byte[]> GetRunningArguments()
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        return _running.Span[0] == EntryPayload.Command && parser.Parse(_running.Span, out _) == ParseStatus.Complete
-            ? parser.Args(_running.Span).From(_runningHasToken ? OnceCommand.PrefixArgumentCount : 0).ToList() : [];
+        if (_running.Span[0] != EntryPayload.Command || parser.Parse(_running.Span, out _) != ParseStatus.Complete)
+            return [];
+
+        int first = _runningHasToken ? OnceCommand.PrefixArgumentCount : 0;
+        return parser.Args(_running.Span).From(first).ToList();
     }
 
     /// <summary>Runs one data command of the current request.</summary>
@@ -348,7 +351,7 @@ internal sealed class CommandRunner
                 case EntryPayload.Command or EntryPayload.Transaction
                     when request.User is { } user && !_rights.Allows(payload, user):
                 case EntryPayload.Transaction when !request.Watched.IsEmpty && !AreWatchedKeysUnchanged(request):
-                    break;
+                    break; // the check that failed has written the reply, or set IsUndecided
                 case EntryPayload.Command or EntryPayload.Transaction when request.HasToken && _context.Step.IsApplying:
                     RunOnce(request, client);
                     break;
@@ -392,21 +395,15 @@ internal sealed class CommandRunner
                     _context.State.Changes.Configure(options.ChangeStream);
                     break;
                 case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
-                    if (_context.Version < GroupVersion.OrderedRights)
-                        ReplicatedUsers.Of(_context).ResetRevision(); // earlier releases have no revision of the users
-
-                    int former = _context.Version;
-                    _context.Version = Math.Max(_context.Version, payload[1]);
-                    if (payload[1] > former && payload.Length > 3)
-                        _context.Budget.Members.Apply(payload[3..]);
-
-                    _context.State.VersionRaised?.Invoke(former);
+                    RaiseVersion(payload);
                     break;
                 case EntryPayload.MemberMemory:
                     _context.Budget.Members.Apply(payload[1..]);
                     break;
                 case byte kind when _context.State.EntryKinds.TryGetValue(kind, out EntryKind? added):
-                    BookkeepingEntries += kind == EntryPayload.Subscribers ? 1 : 0;
+                    if (kind == EntryPayload.Subscribers)
+                        BookkeepingEntries++;
+
                     added.Apply(payload);
                     break;
                 default:
@@ -417,6 +414,22 @@ internal sealed class CommandRunner
         {
             ReplyInternalError(exception, replyAt);
         }
+    }
+
+    private void RaiseVersion(ReadOnlySpan<byte> payload)
+    {
+        // The proposer's memory follows the kind, the version, and a byte that only release 0.4.0 reads.
+        const int MemoryAt = 3;
+        if (_context.Version < GroupVersion.OrderedRights)
+            ReplicatedUsers.Of(_context).ResetRevision(); // earlier releases have no revision of the users
+
+        int former = _context.Version;
+        int proposed = payload[1];
+        _context.Version = Math.Max(_context.Version, proposed);
+        if (proposed > former && payload.Length > MemoryAt)
+            _context.Budget.Members.Apply(payload[MemoryAt..]);
+
+        _context.State.VersionRaised?.Invoke(former);
     }
 
     /// <summary>
@@ -542,9 +555,16 @@ internal sealed class CommandRunner
     }
 
     /// <summary>Whether this shard group serves the request. Writes the redirection if not.</summary>
-    private bool IsAdmitted(in PreparedRequest request) => _context.State.Slots is not { } slots
-        || (request.Command is { } command ? slots.Admits(command, request.Args)
-            : slots.AdmitsAll(request.Payload.Span[TransactionPayload.Read(request.Payload.Span).FramesAt..]));
+    private bool IsAdmitted(in PreparedRequest request)
+    {
+        if (_context.State.Slots is not { } slots)
+            return true;
+
+        if (request.Command is { } command)
+            return slots.Admits(command, request.Args);
+
+        return slots.AdmitsAll(request.Payload.Span[TransactionPayload.Read(request.Payload.Span).FramesAt..]);
+    }
 
     private void RunRequest(in PreparedRequest request, EngineClient? client)
     {

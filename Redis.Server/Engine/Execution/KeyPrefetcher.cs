@@ -57,13 +57,20 @@ internal sealed class KeyPrefetcher(CommandContext context)
             return; // an invalid entry that release 0.2.0 could write; it accesses no key
 
         _keyspace ??= context.Databases[database]; // usually all requests use the same database
-        if (_keyspace.Number == database
-            && EntryPayload.LikelyKey(payload, out ReadOnlySpan<byte> token) is { IsEmpty: false } key)
-        {
-            _keys[_keyCount++] = KeyTable.HashOf(key);
-            if (!token.IsEmpty)
-                _tokensOfEntries[entry.Index % Capacity] = (entry, _tokens[_tokenCount++] = SipHash.Hash(token));
-        }
+        if (_keyspace.Number != database)
+            return;
+
+        ReadOnlySpan<byte> key = EntryPayload.LikelyKey(payload, out ReadOnlySpan<byte> token);
+        if (key.IsEmpty)
+            return;
+
+        _keys[_keyCount++] = KeyTable.HashOf(key);
+        if (token.IsEmpty)
+            return;
+
+        ulong tokenHash = SipHash.Hash(token);
+        _tokens[_tokenCount++] = tokenHash;
+        _tokensOfEntries[entry.Index % Capacity] = (entry, tokenHash);
     }
 
     /// <summary>Calls <see cref="Note"/> for each request of an entry.</summary>

@@ -65,8 +65,12 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
             context.Reply.Integer(deliveredHere + _counts.ReceiversOf(kind, channel, Channels.NodeId()));
     }
 
-    public override void ReplyRuleError(string error) =>
-        context.Reply.Error($"ERR {(IsReplyReplicated ? null : Client)?.DenialObserver.AsTyped(error) ?? error}");
+    public override void ReplyRuleError(string error)
+    {
+        EngineClient? client = IsReplyReplicated ? null : Client;
+        string text = client?.DenialObserver.AsTyped(error) ?? error;
+        context.Reply.Error($"ERR {text}");
+    }
 
     public override void OnDenied(AclReason reason, AclContext where, string what) =>
         Client?.DenialObserver.OnDenied(reason, where, what);
@@ -84,8 +88,14 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
         Channels.EndShardChannels(channel => isElsewhere(KeySlot.Of(channel)));
     }
 
-    public override void OnCalling(bool isInScript) =>
-        (isInScript ? ref _scriptCallStart : ref _sourceCallStart) = CallMeter?.Now ?? 0;
+    public override void OnCalling(bool isInScript)
+    {
+        long now = CallMeter?.Now ?? 0;
+        if (isInScript)
+            _scriptCallStart = now;
+        else
+            _sourceCallStart = now;
+    }
 
     public override void OnCalled(Command command, CommandArgs args, ReadOnlySpan<byte> reply, bool isInScript)
     {

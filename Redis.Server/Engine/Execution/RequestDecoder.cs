@@ -42,7 +42,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
     {
         ReadOnlySpan<byte> bytes = payload.Span;
         // Skip a header that only names the default user.
-        if (UserPayload.LengthIfDefault(bytes[0]) is > 0 and int header && _users.Revision == 0)
+        int header = UserPayload.LengthIfDefault(bytes[0]);
+        if (header > 0 && _users.Revision == 0)
         {
             payload = payload[header..]; // the usual case: no user has ever changed, so there is nothing to check
             bytes = bytes[header..];
@@ -59,6 +60,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         if (bytes[0] != EntryPayload.Command || ranges.IsEmpty || known!.Since > context.Version)
             return DecodeUnparsed(bytes, ref request);
 
+        // The caller has parsed the command and looked it up already.
         _parser.Restore(ranges);
         request.Command = known;
         request.Args = _parser.Args(bytes);

@@ -32,7 +32,7 @@ internal sealed class TransactionRunner(
 
         if (!context.Budget.TryAdmit(payload, _commands, out long admittedBytes))
         {
-            // A token does not keep a plain OOM, so a retry can succeed.
+            // Without the prefix, the OOM error is not stored for the request's token, so a retry can succeed.
             ReadOnlySpan<byte> prefix = context.State.Once.IsRecording ? [] : AbortPrefix;
             context.Reply.Error([.. prefix, .. Errors.OverHardLimit(context.Version)]);
             return;
@@ -104,7 +104,9 @@ internal sealed class TransactionRunner(
         }
     }
 
-    /// <summary>TIME agrees with the transaction's scripts. Every node takes the value, since that is state.</summary>
+    /// <summary>
+    /// Runs TIME with the clock that scripts use. Reading that clock changes replicated state, so every node reads it.
+    /// </summary>
     private void RunTime(Command command, CommandArgs args, EngineClient? client)
     {
         long microseconds = context.Step.GetMicroseconds(runner.Observers.NodeClock);

@@ -13,6 +13,7 @@ internal struct ListPack
     public const int None = -1;
     public const int HeaderSize = 6; // the total size (4 bytes) and the element count (2 bytes)
     private const int EmptySize = HeaderSize + 1;
+    private const int CountAt = 4;
     private const int MaxUntrimmedBytes = 512;
     private const int CountUnknown = ushort.MaxValue; // the header's count if the real one does not fit
 
@@ -67,7 +68,7 @@ internal struct ListPack
 
     public readonly int Last => Before(Size - 1);
 
-    private readonly int HeaderCount => BinaryPrimitives.ReadUInt16LittleEndian(Storage[4..]);
+    private readonly int HeaderCount => BinaryPrimitives.ReadUInt16LittleEndian(Storage[CountAt..]);
 
     private readonly Span<byte> Storage => _array.AsSpan(_start, _capacity);
 
@@ -111,7 +112,7 @@ internal struct ListPack
             position = next;
             count++;
         }
-        int headerCount = BinaryPrimitives.ReadUInt16LittleEndian(bytes[4..]);
+        int headerCount = BinaryPrimitives.ReadUInt16LittleEndian(bytes[CountAt..]);
         if (bytes[end] != ListPackCodec.End || (headerCount != CountUnknown && headerCount != count))
             return false;
         pack = new ListPack(array);
@@ -173,20 +174,21 @@ internal struct ListPack
             return None;
         ReadOnlySpan<byte> bytes = Storage;
         int position = from;
-        int skipped = 0;
+        int leftToSkip = 0;
         while (bytes[position] != ListPackCodec.End)
         {
             bool isShort = ListPackCodec.IsShortText(bytes[position], out int length);
             int size = isShort ? 1 + length : ListPackCodec.SizeAt(bytes[position..]);
-            if (skipped == 0)
+            if (leftToSkip == 0)
             {
+                // A short string of another length cannot match, and need not be decoded.
                 if ((!isShort || length == element.Text.Length) && this[position].Equals(element))
                     return position;
-                skipped = skip;
+                leftToSkip = skip;
             }
             else
             {
-                skipped--;
+                leftToSkip--;
             }
             position += size + ListPackCodec.BackLengthSize(size);
         }
@@ -351,7 +353,7 @@ internal struct ListPack
     }
 
     private readonly void SetHeaderCount(int count) =>
-        BinaryPrimitives.WriteUInt16LittleEndian(Storage[4..], (ushort)count);
+        BinaryPrimitives.WriteUInt16LittleEndian(Storage[CountAt..], (ushort)count);
 
     private void MoveTo(int capacity)
     {

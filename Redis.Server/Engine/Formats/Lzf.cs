@@ -47,6 +47,7 @@ internal sealed class Lzf
         while (FindMatch(input, encoded, origin) is (int start, > 0 and int source))
         {
             int literals = start - encoded, length = MatchLength(input[start..], input[source..]);
+            // Each run of up to MaxLiterals literals needs one control byte.
             if (literals + ((literals + MaxLiterals - 1) / MaxLiterals) + MatchMargin > free.Length)
                 return 0;
 
@@ -58,6 +59,7 @@ internal sealed class Lzf
                 _lastSeen[Hash(Trigram(input, at))] = origin + at;
         }
 
+        // The rest becomes literals. EndMargin covers the last two bytes, at which no match can begin.
         int searched = Math.Max(input.Length - 2 - encoded, 0);
         return searched + (searched / MaxLiterals) + EndMargin > free.Length ? 0
             : output.Length - WriteLiterals(free, input[encoded..]).Length;
@@ -71,6 +73,7 @@ internal sealed class Lzf
         int written = 0;
         while (input is [byte control, ..])
         {
+            // The item yields 'length' bytes of output, and takes 'size' bytes of input with its control byte.
             int length = control < MaxLiterals ? control + 1 : (control >> 5) + 2;
             int size = control < MaxLiterals ? 1 + length
                 : length == LongMatch ? 3
@@ -124,7 +127,9 @@ internal sealed class Lzf
         return default;
     }
 
-    /// <summary>A match leaves out the last two bytes of the input, except that it may always have 3 or 19.</summary>
+    /// <summary>
+    /// A match ends before the last two bytes of the input, unless it needs them to reach a length of 3 or 19.
+    /// </summary>
     private static int MatchLength(ReadOnlySpan<byte> rest, ReadOnlySpan<byte> source) =>
         rest[..Math.Clamp(rest.Length - 2, rest.Length >= 19 ? 19 : MinMatch, MaxMatch)].CommonPrefixLength(source);
 

@@ -9,6 +9,9 @@ namespace Redis.Server.Engine.Generic;
 /// <summary>DUMP and RESTORE. Their payloads are interchangeable with those of redis-server.</summary>
 internal static class DumpCommands
 {
+    // The instructions that a script is charged for each byte of RESTORE's payload.
+    private const long WorkPerPayloadByte = 4;
+
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("dump", 2, CommandFlags.ReadOnly, AclCategories.Keyspace, Dump,
@@ -31,7 +34,8 @@ internal static class DumpCommands
         }
 
         // The payload's buffer doubles as it grows.
-        context.Budget.Charge((value.IsString ? 2 : 3) * value.CountedBytes);
+        int copies = value.IsString ? 2 : 3;
+        context.Budget.Charge(copies * value.CountedBytes);
         context.Request.Work += WorkCost.OfCopy(value);
         using DumpPayload payload = new();
         context.Reply.BulkString(payload.Write(value));
@@ -50,7 +54,7 @@ internal static class DumpCommands
         if (!context.TryInteger(args[2], out long expiry))
             return;
         context.Budget.OnReplacing(context.Keyspace, args[1]);
-        context.Request.Work += args[3].Length * 4L;
+        context.Request.Work += args[3].Length * WorkPerPayloadByte;
         if (expiry < 0)
             context.Reply.Error("ERR Invalid TTL value, must be >= 0"u8);
         else if (!DumpPayload.IsIntact(args[3], context.Options, context.Version))

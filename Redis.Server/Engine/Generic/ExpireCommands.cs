@@ -82,14 +82,15 @@ internal static class ExpireCommands
     {
         if (!TryParseCondition(context, args, out Condition condition) || !context.TryInteger(args[2], out long at))
             return;
-        if (isSeconds && at is > long.MaxValue / 1000 or < long.MinValue / 1000
-            || (isSeconds ? at * 1000 : at) > long.MaxValue - baseTime)
+        long unit = isSeconds ? 1000 : 1;
+        bool overflowsMilliseconds = isSeconds && at is > long.MaxValue / 1000 or < long.MinValue / 1000;
+        if (overflowsMilliseconds || at * unit > long.MaxValue - baseTime)
         {
             context.Reply.Error($"ERR invalid expire time in '{command}' command");
             return;
         }
 
-        at = (isSeconds ? at * 1000 : at) + baseTime;
+        at = (at * unit) + baseTime;
         ReadOnlySpan<byte> key = args[1];
         Keyspace keyspace = context.Keyspace;
         if (ReservedKeys.Of(context) is { } reserved)
@@ -118,7 +119,10 @@ internal static class ExpireCommands
         context.Reply.Integer(1);
     }
 
-    /// <summary>The condition refers to the key, or to the reserved elements if they are all that it has.</summary>
+    /// <summary>
+    /// Sets the expiry of the elements that blocked commands have reserved from the key. The condition is tested
+    /// against the key's expiry, or against their own if the key is absent.
+    /// </summary>
     private static void SetExpiryOfReserved(
         ReservedKeys reserved, Keyspace keyspace, ReadOnlySpan<byte> key, Condition condition, long at)
     {

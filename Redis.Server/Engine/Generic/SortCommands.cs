@@ -21,8 +21,11 @@ internal static class SortCommands
         new("sort", -2, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.MovableKeys, Categories, Sort,
             Keys.At(1, Reads), Keys.Unknown(Reads), Keys.Unknown(KeyFlags.Overwrite | KeyFlags.Update))
         {
-            Effect = EffectForm.Stored, Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = TryFindStore,
-        KeyParser = ParseKeys, },
+            Effect = EffectForm.Stored,
+            Traits = CommandTraits.NeedsCallerRights,
+            ExtraKeyFinder = TryFindStore,
+            KeyParser = ParseKeys,
+        },
         new("sort_ro", -2, CommandFlags.ReadOnly | CommandFlags.MovableKeys, Categories, SortReadOnly,
             Keys.At(1, Reads), Keys.Unknown(Reads))
         { Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = TryFindStore },
@@ -102,15 +105,16 @@ internal static class SortCommands
         if (!mustSort && source.Type == RedisType.Set && options.StoreKeyIndex != 0)
         {
             // A set has no defined order, so sort it anyway to make the stored result deterministic.
-            mustSort = options.IsAlphabetic = true;
+            mustSort = true;
+            options.IsAlphabetic = true;
             options.By = null;
         }
 
         // Without sorting, lists and sorted sets keep their own order, reversed for DESC. A set has no order to
         // reverse.
         Range limit = Limit(options, source.Object?.Count ?? 0);
-        SortItem[] items = Elements(context, source, mustSort ? Range.All : limit,
-            isReversed: !mustSort && options.IsDescending && source.Type != RedisType.Set);
+        bool isReversed = !mustSort && options.IsDescending && source.Type != RedisType.Set;
+        SortItem[] items = Elements(context, source, mustSort ? Range.All : limit, isReversed);
         if (mustSort && !TrySort(context, options, items, limit))
         {
             context.Reply.Error("ERR One or more scores can't be converted into double"u8);
@@ -185,10 +189,11 @@ internal static class SortCommands
                 item.By = null;
 
             // Without STORE, Redis compares with strcoll, which stops at a NUL.
-            if (options.IsAlphabetic && options.StoreKeyIndex == 0 && item.By != null
-                && Array.IndexOf(item.By, (byte)0) is >= 0 and int end)
+            if (options.IsAlphabetic && options.StoreKeyIndex == 0 && item.By != null)
             {
-                item.By = Copy(context, PackedElement.FromBytes(item.By.AsSpan(0, end)));
+                int end = Array.IndexOf(item.By, (byte)0);
+                if (end >= 0)
+                    item.By = Copy(context, PackedElement.FromBytes(item.By.AsSpan(0, end)));
             }
 
             if (!options.IsAlphabetic && item.By != null)
@@ -201,7 +206,8 @@ internal static class SortCommands
         int direction = options.IsDescending ? -1 : 1;
         Comparison<SortItem> compare = options.IsAlphabetic ? CompareBytes : CompareScores;
         (int start, int count) = wanted.GetOffsetAndLength(items.Length);
-        if (options is { IsAlphabetic: true, By: not null } && count < items.Length && count > 0
+        bool isLimited = count < items.Length && count > 0;
+        if (options is { IsAlphabetic: true, By: not null } && isLimited
             && context.Version >= GroupVersion.RedisTieOrder)
         {
             new PartialSort<SortItem>(items, (a, b) => direction * compare(a, b), CompareStable)

@@ -63,8 +63,11 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>Whether the node is a member for which other memory is recorded, or none. Thread-safe.</summary>
-    public bool Differs(int node, long bytes) =>
-        _state is var (members, _, memory) && members.Contains(node) && memory.GetValueOrDefault(node) != bytes;
+    public bool Differs(int node, long bytes)
+    {
+        State state = _state;
+        return state.Members.Contains(node) && state.Memory.GetValueOrDefault(node) != bytes;
+    }
 
     /// <summary>Applies a configuration: its members, and its voters, of which a joint one has two sets.</summary>
     public void SetMembers(int[] members, params int[][] quorums) =>
@@ -120,9 +123,18 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     {
         public long OfAll { get; } = Memory.Values.DefaultIfEmpty().Min();
 
-        // A snapshot is loaded before its configuration is applied.
-        public long OfMajority { get; } = Quorums.DefaultIfEmpty([.. Memory.Keys])
-            .Min(voters => MajorityOf([.. voters.Select(node => Memory.GetValueOrDefault(node, long.MaxValue))]))
-            is < long.MaxValue and long known ? known : 0;
+        public long OfMajority { get; } = LeastMajority(Quorums, Memory);
+
+        /// <summary>The memory that a majority of each set of voters has, or 0 if too few have a record.</summary>
+        private static long LeastMajority(int[][] quorums, SortedList<int, long> memory)
+        {
+            const long Unknown = long.MaxValue;
+
+            // A snapshot is loaded before its configuration is applied. Until then, all recorded members count.
+            IEnumerable<int[]> voterSets = quorums.DefaultIfEmpty([.. memory.Keys]);
+            long least = voterSets.Min(
+                voters => MajorityOf([.. voters.Select(node => memory.GetValueOrDefault(node, Unknown))]));
+            return least == Unknown ? 0 : least;
+        }
     }
 }

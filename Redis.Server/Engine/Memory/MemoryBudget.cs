@@ -87,8 +87,11 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>The limit that is in effect for a value of script-max-memory.</summary>
-    public long LowerScriptMemory(long limit) =>
-        Members.Effective is > 0 and long memory ? Math.Min(limit, ScriptMemory(memory, UsedBytes)) : limit;
+    public long LowerScriptMemory(long limit)
+    {
+        long memory = Members.Effective;
+        return memory > 0 ? Math.Min(limit, ScriptMemory(memory, UsedBytes)) : limit;
+    }
 
     /// <summary>
     /// The longest reply or request that every node may build now, for a script or a token. Call it only between
@@ -156,7 +159,8 @@ internal sealed class MemoryBudget(CommandContext context)
         Settle();
         (long heap, long data) = MeasureSpace(addsData: true);
         admittedBytes = payload.Length;
-        if ((admittedBytes * MaxChargePerByte) + ((long)commands.Count(payload) * BytesPerWrite) <= data)
+        long worstCase = (admittedBytes * MaxChargePerByte) + ((long)commands.Count(payload) * BytesPerWrite);
+        if (worstCase <= data)
             return true;
 
         // The entry stays in memory beside the data that it adds. Other copies last for one command.
@@ -221,7 +225,8 @@ internal sealed class MemoryBudget(CommandContext context)
         }
         finally
         {
-            _heapLeft = _dataLeft = Unlimited;
+            _heapLeft = Unlimited;
+            _dataLeft = Unlimited;
         }
     }
 
@@ -404,8 +409,10 @@ internal sealed class MemoryBudget(CommandContext context)
         // fail only where the heap would.
         long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
         (long heap, long data) = Rules.Space(Members.Effective, UsedBytes, limit, context.State.Once.CapturedBytes);
-        return addsData ? (heap - BytesPerWrite, data - BytesPerWrite)
-            : (Math.Max(heap, WorkingMemory(limit)), Unlimited);
+        if (addsData)
+            return (Heap: heap - BytesPerWrite, Data: data - BytesPerWrite);
+
+        return (Heap: Math.Max(heap, WorkingMemory(limit)), Data: Unlimited);
     }
 
     [SuppressMessage("Design", "CA1064", Justification = "It never leaves Run.")]

@@ -124,13 +124,14 @@ internal class MemoryRules
         long fitting = Math.Max(hardLimit - charge,
             Math.Min(UsableHeap(heap) - charge, RealSize.Inverse.Of(FreeHeap(heap, 0) - charge)));
 
+        // A request that would displace too much of the cache gets only the usual reserve.
         return fitting < LeastKeptInCache(heap, maxMemory) ? usual : Math.Min(usual, fitting);
     }
 
     /// <summary>The data up to which a cache takes short writes without waiting for eviction.</summary>
     protected virtual long LeastUsedInCache(long maxMemory) => maxMemory;
 
-    /// <summary>No request is worth half of the cache.</summary>
+    /// <summary>The data that a cache keeps, however much space one request needs.</summary>
     protected virtual long LeastKeptInCache(long heap, long maxMemory) => maxMemory / 2;
 
     /// <summary>A fraction. It divides first, so it cannot overflow.</summary>

@@ -52,9 +52,13 @@ internal sealed class NewTables(CommandContext context)
         DataOptions options = context.Options;
         if ((categories & (AclCategories.SortedSet | AclCategories.Geo)) != 0)
         {
-            int members = (args.Count - 2) / ((categories & AclCategories.Geo) != 0 ? 3 : 2);
-            return members > options.ZsetMaxListpackEntries || HasLongElement(args, options.ZsetMaxListpackValue)
-                ? CostOfConversion(Find(command, args), CountedSize.OrderedTable, CountedSize.OrderedEntry) : 0;
+            // After the command and the key, each member comes with two coordinates or with a score.
+            int argumentsPerMember = (categories & AclCategories.Geo) != 0 ? 3 : 2;
+            int members = (args.Count - 2) / argumentsPerMember;
+            if (members <= options.ZsetMaxListpackEntries && !HasLongElement(args, options.ZsetMaxListpackValue))
+                return 0;
+
+            return CostOfConversion(Find(command, args), CountedSize.OrderedTable, CountedSize.OrderedEntry);
         }
 
         if ((categories & AclCategories.Set) != 0 && HasLongElement(args, options.SetMaxListpackValue))
@@ -71,8 +75,12 @@ internal sealed class NewTables(CommandContext context)
         return 0;
     }
 
-    private static long CostOfConversion(RedisObject? value, int table, int entry) =>
-        value is null or { Encoding: "listpack" or "intset" } ? table + ((long)entry * (value?.Count ?? 0)) : 0;
+    private static long CostOfConversion(RedisObject? value, int tableBytes, int entryBytes) => value switch
+    {
+        null => tableBytes,
+        { Encoding: "listpack" or "intset" } => tableBytes + ((long)entryBytes * value.Count),
+        _ => 0,
+    };
 
     private RedisObject? Find(Command command, in CommandArgs args) =>
         context.Databases.Find(_database)?.Peek(args[command.SingleKeyPosition]).Object;

@@ -24,6 +24,11 @@ internal sealed class StoredReplies
     /// <summary>The maximum length of a token.</summary>
     public const int MaxTokenBytes = byte.MaxValue;
 
+    private const int FingerprintAt = 8;
+    private const int ReplyLengthAt = 16;
+    private const int SlotAt = 20;
+    private const int VersionAt = 22;
+    private const int TokenLengthAt = 23;
     private const int HeaderSize = 24;
     private const int IndexBytesPerReply = 16;
     private const int FirstBlockBytes = 1024;
@@ -100,11 +105,11 @@ internal sealed class StoredReplies
             record = AddBlock(length).GetFreeSpan(length);
 
         BinaryPrimitives.WriteInt64LittleEndian(record, expiresAt);
-        BinaryPrimitives.WriteUInt64LittleEndian(record[8..], request.Fingerprint.Value);
-        BinaryPrimitives.WriteInt32LittleEndian(record[16..], reply.Length);
-        BinaryPrimitives.WriteInt16LittleEndian(record[20..], (short)request.Slot);
-        record[22] = (byte)request.Version;
-        record[23] = (byte)request.Token.Length;
+        BinaryPrimitives.WriteUInt64LittleEndian(record[FingerprintAt..], request.Fingerprint.Value);
+        BinaryPrimitives.WriteInt32LittleEndian(record[ReplyLengthAt..], reply.Length);
+        BinaryPrimitives.WriteInt16LittleEndian(record[SlotAt..], (short)request.Slot);
+        record[VersionAt] = (byte)request.Version;
+        record[TokenLengthAt] = (byte)request.Token.Length;
         request.Token.CopyTo(record[HeaderSize..]);
         record = record[(HeaderSize + request.Token.Length)..];
         reply.CopyTo(record);
@@ -136,7 +141,8 @@ internal sealed class StoredReplies
         AddMemoryBytes(-block.MemoryBytes);
 
         // The remaining blocks have moved down by one, so adjust the position of the filter rebuild.
-        if (--_nextBlocks < 0)
+        _nextBlocks--;
+        if (_nextBlocks < 0)
         {
             _nextBlocks = 0;
             _nextSlot = 0;
@@ -237,8 +243,8 @@ internal sealed class StoredReplies
     /// <summary>Reads the first record. Its length is 0 if it is truncated or malformed.</summary>
     public static StoredReply ReadFirst(ReadOnlySpan<byte> records)
     {
-        int replyBytes = BinaryPrimitives.ReadInt32LittleEndian(records[16..]);
-        int tokenBytes = records[23];
+        int replyBytes = BinaryPrimitives.ReadInt32LittleEndian(records[ReplyLengthAt..]);
+        int tokenBytes = records[TokenLengthAt];
         return replyBytes < 0 || replyBytes > records.Length - HeaderSize - tokenBytes ? default
             : new StoredReply(records[..(HeaderSize + tokenBytes + replyBytes)], LengthOf(tokenBytes, replyBytes));
     }
@@ -255,7 +261,10 @@ internal sealed class StoredReplies
         _first ??= _latest;
         AddMemoryBytes(_latest.MemoryBytes);
         if (_filter is null)
-            AddMemoryBytes((_filter = new TokenFilter(MinFilterTokens)).MemoryBytes);
+        {
+            _filter = new TokenFilter(MinFilterTokens);
+            AddMemoryBytes(_filter.MemoryBytes);
+        }
 
         return _latest;
     }

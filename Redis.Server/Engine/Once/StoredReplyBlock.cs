@@ -89,14 +89,16 @@ internal sealed class StoredReplyBlock
     public bool TryFind(ReadOnlySpan<byte> token, ulong hash, out StoredReply answer)
     {
         answer = default;
-        for (int slot = HomeSlot(hash); _slots[slot] is not 0 and ulong found; slot = NextSlot(slot))
+        for (int slot = HomeSlot(hash); _slots[slot] != 0; slot = NextSlot(slot))
         {
+            ulong found = _slots[slot];
             if (found >> OffsetBits != hash >> OffsetBits)
                 continue;
 
-            StoredReply other = StoredReplies.ReadFirst(Bytes.AsSpan(((ushort)found - 1) * Alignment));
+            int offset = ((ushort)found - 1) * Alignment;
+            StoredReply other = StoredReplies.ReadFirst(Bytes.AsSpan(offset));
             if (other.Token.SequenceEqual(token))
-                answer = other;
+                answer = other; // a newer record of the token may follow
         }
 
         return answer.Length > 0;

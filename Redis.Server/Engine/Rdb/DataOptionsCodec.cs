@@ -12,10 +12,12 @@ namespace Redis.Server.Engine.Rdb;
 /// </summary>
 internal static class DataOptionsCodec
 {
-    private const int ChangeStreamOffset = 22 * sizeof(long);
+    private const int NumericOptions = 22;
+    private const int ChangeStreamOffset = NumericOptions * sizeof(long);
 
     public static byte[] Encode(DataOptions options)
     {
+        // Without maxmemory, these two are written only to keep the stream's options at their offset, and are then 0.
         long[] memory = options is { MaxMemory: 0, ChangeStream: null }
             ? [] : [options.MaxMemory, options.MaxMemory == 0 ? 0 : (long)options.Eviction];
         long[] values =

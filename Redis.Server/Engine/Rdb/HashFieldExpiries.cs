@@ -12,6 +12,7 @@ namespace Redis.Server.Engine.Rdb;
 /// </summary>
 internal sealed class HashFieldExpiries
 {
+    private const int NameLengthAt = 8;
     private const int HeaderLength = 12;
 
     // The times of a large hash are split into parts of about this size, one auxiliary field each.
@@ -34,7 +35,7 @@ internal sealed class HashFieldExpiries
             ReadOnlySpan<byte> name = times.NameAt(i);
             Span<byte> header = _part.GetSpan(HeaderLength);
             BinaryPrimitives.WriteInt64LittleEndian(header, times.TimeAt(i));
-            BinaryPrimitives.WriteInt32LittleEndian(header[8..], name.Length);
+            BinaryPrimitives.WriteInt32LittleEndian(header[NameLengthAt..], name.Length);
             _part.Advance(HeaderLength);
             _part.Write(name);
             if (_part.WrittenCount >= MaxPartLength || i == times.Count - 1)
@@ -48,7 +49,8 @@ internal sealed class HashFieldExpiries
     /// <summary>Parses one auxiliary field and holds its times until the next value has been read.</summary>
     public void Read(ReadOnlySpan<byte> part)
     {
-        while (part.Length >= HeaderLength && BinaryPrimitives.ReadInt32LittleEndian(part[8..]) is >= 0 and int length
+        while (part.Length >= HeaderLength
+            && BinaryPrimitives.ReadInt32LittleEndian(part[NameLengthAt..]) is >= 0 and int length
             && length <= part.Length - HeaderLength)
         {
             _pending.Add((part.Slice(HeaderLength, length).ToArray(), BinaryPrimitives.ReadInt64LittleEndian(part)));

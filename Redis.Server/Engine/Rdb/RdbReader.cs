@@ -124,7 +124,7 @@ internal sealed class RdbReader
                     return false;
                 case RdbOpcode.ResizeDb:
                     if (_input.ReadLength() > 1)
-                        return true; // at most one key does not count
+                        return true; // UserData excludes at most one key
 
                     _ = _input.ReadLength();
                     break;

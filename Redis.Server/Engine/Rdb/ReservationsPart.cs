@@ -73,7 +73,11 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
             {
                 int database = format == FormatWithDatabases ? reader.Int() : reservation.Waiter.Database;
                 reservation.Taken.Add(new TakenElements(
-                    (ElementSource)reader.Byte(), database, reader.Word(), reader.Long(), reader.Words()));
+                    Source: (ElementSource)reader.Byte(),
+                    Database: database,
+                    Key: reader.Word(),
+                    Expiry: reader.Long(),
+                    Words: reader.Words()));
             }
 
             reservations.Add(reservation);
@@ -99,11 +103,11 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
         long deadline = reader.Long();
         byte type = reader.Byte();
         byte[][] keys = [.. reader.Words()];
-        return new BlockedClient(id, deadline, (RedisType)type, keys, reader.Word(), reader.Int())
+        return new BlockedClient(id, deadline, (RedisType)type, keys, Frame: reader.Word(), Database: reader.Int())
         {
             IncarnationId = reader.Long(),
-            Once = reader.Byte() == 0 ? null
-                : new OnceWaiter(reader.Word(), (ulong)reader.Long(), reader.Int(), reader.Int()),
+            Once = reader.Byte() == 0 ? null : new OnceWaiter(
+                Token: reader.Word(), Fingerprint: (ulong)reader.Long(), Slot: reader.Int(), Version: reader.Int()),
         };
     }
 }

@@ -30,9 +30,8 @@ internal readonly record struct BitField(bool IsSigned, int Width)
     /// </summary>
     public bool TryAdd(long value, long increment, BitFieldOverflow overflow, out long result)
     {
-        bool isOver = IsSigned ? Overflows(value, increment)
-            : (ulong)value > (ulong)Max || (increment > 0 && increment > Max - value);
-        bool isUnder = !isOver && (IsSigned ? Underflows(value, increment) : increment < 0 && increment < -value);
+        bool isOver = Overflows(value, increment);
+        bool isUnder = !isOver && Underflows(value, increment);
         long sum = unchecked(value + increment);
         if (!isOver && !isUnder)
             result = sum;
@@ -45,19 +44,25 @@ internal readonly record struct BitField(bool IsSigned, int Width)
 
     private bool Overflows(long value, long increment)
     {
-        long room = unchecked(Max - value);
+        if (!IsSigned)
+            return (ulong)value > (ulong)Max || (increment > 0 && increment > Max - value);
 
-        // For i64, the subtraction wraps around if the value is negative, so 'room' is ignored in that case. The
+        long margin = unchecked(Max - value);
+
+        // For i64, the subtraction wraps around if the value is negative, so 'margin' is ignored in that case. The
         // Underflows method makes the same checks for the minimum.
-        bool isRoomExact = Width != 64 || (value >= 0 && increment > 0);
-        return value > Max || (isRoomExact && increment > room);
+        bool isMarginExact = Width != 64 || (value >= 0 && increment > 0);
+        return value > Max || (isMarginExact && increment > margin);
     }
 
     private bool Underflows(long value, long increment)
     {
-        long room = unchecked(Min - value);
-        bool isRoomExact = Width != 64 || (value < 0 && increment < 0);
-        return value < Min || (isRoomExact && increment < room);
+        if (!IsSigned)
+            return increment < 0 && increment < -value;
+
+        long margin = unchecked(Min - value);
+        bool isMarginExact = Width != 64 || (value < 0 && increment < 0);
+        return value < Min || (isMarginExact && increment < margin);
     }
 
     /// <summary>Keeps the low <see cref="Width"/> bits, and sign-extends them if the type is signed.</summary>

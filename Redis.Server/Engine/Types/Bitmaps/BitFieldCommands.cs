@@ -100,8 +100,9 @@ internal static class BitFieldCommands
             // SET is computed as operand + 0, and INCRBY as old + operand, so that both share the overflow handling.
             // TryAdd returns false on an overflow under OVERFLOW FAIL.
             bool isSet = step.Action == BitFieldAction.Set;
-            if (!step.Field.TryAdd(isSet ? step.Operand : old, isSet ? 0 : step.Operand, step.Overflow,
-                out long newValue))
+            long start = isSet ? step.Operand : old;
+            long increment = isSet ? 0 : step.Operand;
+            if (!step.Field.TryAdd(start, increment, step.Overflow, out long newValue))
             {
                 context.Reply.Null();
                 continue;

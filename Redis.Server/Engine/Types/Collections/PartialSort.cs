@@ -19,6 +19,9 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
     // is quadratic, gets that far.
     private const int MaxRounds = 200;
 
+    private const int MinPartitionLength = 7;
+    private const int MaxLengthForMedianOf3 = 40;
+
     private readonly Span<T> _items = items;
 
     /// <summary>Sorts the positions from <paramref name="first"/> to <paramref name="last"/>, inclusive.</summary>
@@ -26,9 +29,10 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
 
     private void Sort(int start, int length, int first, int last, int rounds)
     {
-        while (length >= 7)
+        while (length >= MinPartitionLength)
         {
-            if (++rounds > MaxRounds)
+            rounds++;
+            if (rounds > MaxRounds)
             {
                 _items.Slice(start, length).Sort(compareTotal);
                 return;
@@ -65,14 +69,22 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
         int equalsAfter = end - 1, high = end - 1;
         while (true)
         {
-            for (; low <= high && Compare(low, start) is <= 0 and int order; low++)
+            for (; low <= high; low++)
             {
+                int order = Compare(low, start);
+                if (order > 0)
+                    break;
+
                 if (order == 0)
                     Swap(equalsBefore++, low);
             }
 
-            for (; low <= high && Compare(high, start) is >= 0 and int order; high--)
+            for (; low <= high; high--)
             {
+                int order = Compare(high, start);
+                if (order < 0)
+                    break;
+
                 if (order == 0)
                     Swap(high, equalsAfter--);
             }
@@ -92,11 +104,11 @@ internal readonly ref struct PartialSort<T>(Span<T> items, Comparison<T> compare
     private int Pivot(int start, int length)
     {
         int middle = start + length / 2;
-        if (length == 7)
+        if (length == MinPartitionLength)
             return middle;
 
         int low = start, high = start + length - 1;
-        if (length > 40)
+        if (length > MaxLengthForMedianOf3)
         {
             int step = length / 8;
             low = Median(low, low + step, low + 2 * step);
