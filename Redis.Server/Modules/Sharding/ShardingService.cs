@@ -93,9 +93,13 @@ internal sealed class ShardingService : IShardRouter, IModuleService
     public LocalResult Propose(ClientConnection client, ShardWriter entry) =>
         ShardCommands.Defer(client, Proposals.RunAsync(entry));
 
-    public IConnectionRoute? RouteOf(ClientConnection client) =>
-        _proxy.IsEnabled && _node.Status.State == NodeState.Up
-            ? client.Requests.Routing.Route ??= new ClientRoute(_node.Commands, State, _proxy, client) : null;
+    public IConnectionRoute? RouteOf(ClientConnection client)
+    {
+        if (!_proxy.IsEnabled || _node.Status.State != NodeState.Up)
+            return null;
+
+        return client.Requests.Routing.Route ??= new ClientRoute(_node.Commands, State, _proxy, client);
+    }
 
     public Task WaitForCapacityAsync() => _proxy.WaitForCapacityAsync();
 

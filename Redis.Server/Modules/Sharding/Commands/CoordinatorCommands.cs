@@ -12,7 +12,8 @@ internal sealed class CoordinatorCommands(IGroupView group, IReadBarrier readBar
         {
             ShardState state = sharding.State;
             answer.ArrayHeader(3);
-            if ((state.HasOthers ? state.Coordination.Coordinator?.Id : group.Self.ClusterId) is { } id)
+            string? id = state.HasOthers ? state.Coordination.Coordinator?.Id : group.Self.ClusterId;
+            if (id is not null)
                 answer.BulkString(id);
             else
                 answer.Null();
@@ -39,10 +40,13 @@ internal sealed class CoordinatorCommands(IGroupView group, IReadBarrier readBar
             return $"ERR shard group {target.Id} does not answer";
 
         Task<string?>? propagation = null;
-        return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.HandOver).Text(target.Id),
-            _ => propagation = sharding.Metadata.WaitForAllAsync(coordination.Position)).ConfigureAwait(false)
-            ?? (await propagation!.ConfigureAwait(false) is { } missing
-                ? MetadataService.UnconfirmedChangeError(missing) : null);
+        string? failure = await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.HandOver).Text(target.Id),
+            _ => propagation = sharding.Metadata.WaitForAllAsync(coordination.Position)).ConfigureAwait(false);
+        if (failure is not null)
+            return failure;
+
+        string? missing = await propagation!.ConfigureAwait(false);
+        return missing is null ? null : MetadataService.UnconfirmedChangeError(missing);
     }
 
     /// <summary>
@@ -90,7 +94,8 @@ internal sealed class CoordinatorCommands(IGroupView group, IReadBarrier readBar
             return "TRYAGAIN this shard group is catching up with another one";
         }
 
-        return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.TakeOver).Text(group.Id).Position(own)
-            .Number(digests.Max(digest => digest.Position?.Epoch) ?? 0)).ConfigureAwait(false);
+        long highestEpoch = digests.Max(digest => digest.Position?.Epoch) ?? 0;
+        ShardWriter entry = new ShardWriter(ShardAction.TakeOver).Text(group.Id).Position(own).Number(highestEpoch);
+        return await sharding.Proposals.RunAsync(entry).ConfigureAwait(false);
     }
 }

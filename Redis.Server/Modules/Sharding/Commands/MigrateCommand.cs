@@ -98,11 +98,10 @@ internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
             }
             else if (args.Is(i, "auth2"u8) && left >= 2)
             {
-                string? tooLong = args[i + 1].Length > MaxLoginLength ? "username"
-                    : args[i + 2].Length > MaxLoginLength ? "password"
-                    : null;
-                if (tooLong is not null)
-                    return $"ERR {tooLong} is too long: limited to 255 characters";
+                if (args[i + 1].Length > MaxLoginLength)
+                    return "ERR username is too long: limited to 255 characters";
+                if (args[i + 2].Length > MaxLoginLength)
+                    return "ERR password is too long: limited to 255 characters";
 
                 login = (ByteText.Decode(args[i + 1]), ByteText.Decode(args[i + 2]));
                 i += 2;

@@ -97,12 +97,14 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
                 case ShardAction.Table:
                     break;
                 case ShardAction.Gossip:
-                    _ = (reader.Number(), reader.Items());
+                    _ = (reader.Number(), reader.Items()); // the sender's version, and its changes
                     break;
                 case ShardAction.Sync when version >= GroupVersion.OrderedMetadata:
+                    // The basis, the new position, the changes, and whether the sender waits for this group.
                     _ = (reader.Position(), reader.Position(), reader.Items(), reader.Flag());
                     break;
                 case ShardAction.Published:
+                    // The number of the preceding message, then the channel and the text of each message.
                     _ = reader.Number();
                     for (int left = reader.Count(); left > 0; left--)
                         _ = (reader.Bytes().Length, reader.Bytes().Length);

@@ -20,18 +20,27 @@ internal static class ShardCommands
 
     /// <summary>Replies after a read barrier, so that a deposed leader cannot answer from stale state.</summary>
     public static LocalResult Read(IReadBarrier readBarrier, ClientConnection client, RespWriter reply,
-        Action<RespWriter> answer) =>
-        readBarrier.TryBegin(isCurrent =>
-            client.Complete(isCurrent ? answer : static late => late.Error(Refusal.NoLeader.Text)))
-        ? LocalResult.Deferred : reply.Fail(Refusal.NoLeader.Text);
+        Action<RespWriter> answer)
+    {
+        bool hasBegun = readBarrier.TryBegin(isCurrent => client.Complete(isCurrent ? answer : Refuse));
+        return hasBegun ? LocalResult.Deferred : reply.Fail(Refusal.NoLeader.Text);
+
+        static void Refuse(RespWriter writer) => writer.Error(Refusal.NoLeader.Text);
+    }
 
     /// <summary>Replies OK if the operation returns null, and otherwise with the error that it returns.</summary>
     public static LocalResult Defer(ClientConnection client, Task<string?> operation)
     {
         return Defer(client, AnswerAsync());
 
-        async Task<Action<RespWriter>> AnswerAsync() => await operation.ConfigureAwait(false) is { } error
-            ? reply => reply.Error(error) : static reply => reply.Ok();
+        async Task<Action<RespWriter>> AnswerAsync()
+        {
+            string? error = await operation.ConfigureAwait(false);
+            if (error is not null)
+                return reply => reply.Error(error);
+
+            return static reply => reply.Ok();
+        }
     }
 
     /// <summary>Awaits an operation, which returns the action that writes the reply.</summary>

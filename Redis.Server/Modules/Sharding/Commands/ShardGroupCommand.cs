@@ -161,13 +161,14 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
 
             bool isMigrating = ShardView.RangesOf(state.Table).Any(range => range.Role == SlotRole.Migrating);
             answer.ArrayHeader(2);
-            answer.BulkString($"{state.Revision}{(isMigrating ? $"/{atStart.Term}/{migration.Started}" : "")}");
+            string migrations = isMigrating ? $"/{atStart.Term}/{migration.Started}" : "";
+            answer.BulkString($"{state.Revision}{migrations}");
             WriteGroup(answer);
         });
     }
 
     private LocalResult Add(ClientConnection client, List<string> words, RespWriter reply) =>
-        new ShardGroupParser(words, 2, 0).Read(out string error) is { } added
+        new ShardGroupParser(words, position: 2, numberedFrom: 0).Read(out string error) is { } added
             ? sharding.Propose(client, new ShardWriter(ShardAction.Add).Text(group.Self.ClusterId).Group(added))
             : reply.Fail(error);
 
@@ -197,7 +198,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         if (!ShardGroupParser.TryParseDigits(words[2], out long count) || count > MaxGroups)
             return reply.Fail(BadCount);
 
-        ShardGroupParser parser = new(words, 3, 2);
+        ShardGroupParser parser = new(words, position: 3, numberedFrom: 2);
         List<ShardGroup> groups = [];
         string error = "";
         while (groups.Count < count && parser.Read(out error) is { } group)
@@ -219,8 +220,9 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         {
             GroupDigest[] digests = options.Sharding.IsExternal ? []
                 : await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
-            return await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.Replace).Text(ownId).Groups(groups)
-                .Number(digests.Max(digest => (long?)digest.Slots.Max()) ?? 0)).ConfigureAwait(false);
+            long highestVersion = digests.Max(digest => (long?)digest.Slots.Max()) ?? 0;
+            ShardWriter entry = new ShardWriter(ShardAction.Replace).Text(ownId).Groups(groups).Number(highestVersion);
+            return await sharding.Proposals.RunAsync(entry).ConfigureAwait(false);
         }
 
         async Task<Action<RespWriter>> ReplaceIfAsync(long expected)
@@ -228,8 +230,12 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             long next = 0;
             ShardWriter entry = new ShardWriter(ShardAction.ReplaceIf).Number(expected)
                 .Text(ownId).Groups(groups).Number(versionToExceed);
-            return await sharding.Proposals.RunAsync(entry, _ => next = sharding.State.Revision).ConfigureAwait(false)
-                is { } failure ? answer => answer.Error(failure) : answer => answer.Integer(next);
+            string? failure =
+                await sharding.Proposals.RunAsync(entry, _ => next = sharding.State.Revision).ConfigureAwait(false);
+            if (failure is not null)
+                return answer => answer.Error(failure);
+
+            return answer => answer.Integer(next);
         }
     }
 

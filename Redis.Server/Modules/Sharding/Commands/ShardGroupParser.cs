@@ -12,6 +12,8 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="numberedFrom">The index that error messages call argv[0], as RedisRaft does.</param>
 internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position, int numberedFrom)
 {
+    // The numbers of words.
+    private const int HeaderLength = 3;
     private const int RangeLength = 4;
     private const int NodeLength = 2;
 
@@ -23,12 +25,13 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
     /// <summary>Returns the next group, or null and an error reply.</summary>
     public ShardGroup? Read(out string error)
     {
-        string id = "";
+        bool hasHeader = words.Count - position >= HeaderLength;
+        string id = hasHeader ? words[position] : "";
         int ranges = 0;
         int nodes = 0;
-        if (words.Count - position < 3)
+        if (!hasHeader)
             error = ShardGroupCommand.WrongArity;
-        else if ((id = words[position]).Length != ShardGroup.IdLength)
+        else if (id.Length != ShardGroup.IdLength)
             error = $"ERR shard group id must be 32 characters ({ArgumentLabel(position)})";
         else if (!ConfigTokenizer.IsSingleWord(id))
             error = $"ERR shard group id must have no spaces or control characters ({ArgumentLabel(position)})";
@@ -36,12 +39,12 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
             error = $"ERR failed to parse number of slots ({ArgumentLabel(position + 1)})";
         else if (!TryParseDigits(words[position + 2], out nodes))
             error = $"ERR failed to parse number of nodes ({ArgumentLabel(position + 2)})";
-        else if (((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - 3)
+        else if (((long)ranges * RangeLength) + ((long)nodes * NodeLength) > words.Count - position - HeaderLength)
             error = ShardGroupCommand.WrongArity;
         else
             error = "";
 
-        position += 3;
+        position += HeaderLength;
         List<SlotRange> slots = [];
         for (; ranges > 0 && error.Length == 0; ranges--, position += RangeLength)
         {
@@ -71,9 +74,12 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
 
     private bool TryParseRange(out SlotRange range)
     {
-        bool isRange = TryParseDigits(words[position], out int first)
-            & TryParseDigits(words[position + 1], out int last) & TryParseDigits(words[position + 2], out int role)
-            & TryParseDigits(words[position + 3], out long session);
+        bool isRange = TryParseDigits(words[position], out int first);
+        isRange &= TryParseDigits(words[position + 1], out int last);
+        isRange &= TryParseDigits(words[position + 2], out int role);
+        isRange &= TryParseDigits(words[position + 3], out long session);
+
+        // An unknown role becomes 0, which makes the range invalid.
         range = new SlotRange(first, last, (SlotRole)(role <= (int)SlotRole.Migrating ? role : 0), session);
         return isRange && range.IsValid;
     }

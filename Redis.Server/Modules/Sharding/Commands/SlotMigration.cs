@@ -35,10 +35,11 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
     private async Task<string?> CopyTokensAsync(List<SlotRange> ranges, ShardGroup target)
     {
         Completion<bool> isCurrent = new();
-        return readBarrier.TryBegin(isCurrent.SetResult) && await isCurrent.Task.ConfigureAwait(false)
-            ? await new TokenMigration(options, databases, applyLoop, nodeClient, sharding).RunAsync(target, ranges)
-                .ConfigureAwait(false)
-            : Refusal.NoLeader.Text;
+        if (!readBarrier.TryBegin(isCurrent.SetResult) || !await isCurrent.Task.ConfigureAwait(false))
+            return Refusal.NoLeader.Text;
+
+        TokenMigration tokens = new(options, databases, applyLoop, nodeClient, sharding);
+        return await tokens.RunAsync(target, ranges).ConfigureAwait(false);
     }
 
     private async Task<Action<RespWriter>> RunAsync(List<SlotRange> ranges)
@@ -54,8 +55,8 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
                 && NextMigratingSlots(table, ranges) is [var first, ..] slots
                 && table.Owner(first.First, SlotRole.Importing) is { } target)
             {
-                failure = await new TokenMigration(options, databases, applyLoop, nodeClient, sharding).RunAsync(target,
-                    slots).ConfigureAwait(false);
+                TokenMigration tokens = new(options, databases, applyLoop, nodeClient, sharding);
+                failure = await tokens.RunAsync(target, slots).ConfigureAwait(false);
             }
 
             return failure is null ? reply => reply.Integer(count) : reply => reply.Error(failure);
@@ -75,11 +76,10 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
         while (true)
         {
             Completion<(List<KeyBatch>, string?)?> found = new();
-            if (!readBarrier.TryBegin(isCurrent =>
-                found.SetResult(isCurrent ? Scan() : ([], Refusal.NoLeader.Text))))
-            {
+            bool hasBegun =
+                readBarrier.TryBegin(isCurrent => found.SetResult(isCurrent ? Scan() : ([], Refusal.NoLeader.Text)));
+            if (!hasBegun)
                 return ([], Refusal.NoLeader.Text);
-            }
 
             if (await found.Task.ConfigureAwait(false) is { } result)
                 return result;
@@ -96,8 +96,11 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
                 return ([], ShardState.NotMigratingError);
 
             SlotScan scan = new(state, databases[0], slots, options.Sharding.ScanSize);
-            return scan.Next(0) == 0 || scan.Found.Count > 0
-                ? (sharding.Migration.Batches(scan.Found), null) : null;
+            bool isComplete = scan.Next(0) == 0;
+            if (!isComplete && scan.Found.Count == 0)
+                return null;
+
+            return (sharding.Migration.Batches(scan.Found), null);
         }
     }
 

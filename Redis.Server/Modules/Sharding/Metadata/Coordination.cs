@@ -134,9 +134,12 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     {
         // If the lagging group is the coordinator, its disks must have been rolled back. It may have reused version
         // numbers since then, so send it all items instead of a delta. The same holds for a group that is far behind.
-        MetadataPosition basis = theirs.Position!.IsSameEpoch(_epoch)
-            && (theirs.Position.Coordinator == theirs.Group || theirs.Position.Version < state.SharedItems.OldestBasis)
-            ? theirs.Position with { Version = 0 } : theirs.Position;
+        MetadataPosition basis = theirs.Position!;
+        bool needsAllItems = basis.IsSameEpoch(_epoch)
+            && (basis.Coordinator == theirs.Group || basis.Version < state.SharedItems.OldestBasis);
+        if (needsAllItems)
+            basis = basis with { Version = 0 };
+
         return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
             .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0))
             .Flag(state.Table.Find(theirs.Group) is { Ranges.Count: > 0 })
@@ -242,7 +245,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         // applies only if this group is still exactly at the basis. The coordinator has merged this group's items only
         // up to the basis, so the full state would erase any later change in this group.
         bool isDelta = basis.IsSameEpoch(next) && basis.Version > 0;
-        if (!next.IsAfter(own) || (isDelta ? !own.Includes(basis) : own.Lineage != next.Lineage && own != basis))
+        bool fitsBasis = isDelta ? own.Includes(basis) : own.Lineage == next.Lineage || own == basis;
+        if (!next.IsAfter(own) || !fitsBasis)
             return Outdated;
 
         // After RAFT.SHARDGROUP REPLACE, this group may still serve slots although it has none in the coordinator's

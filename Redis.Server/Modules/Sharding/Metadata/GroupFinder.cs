@@ -14,7 +14,8 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
     {
         string failure = "none of its nodes is known";
         Queue<string> left = new(addresses);
-        for (int redirects = 0; left.TryDequeue(out string? address);)
+        int redirects = 0;
+        while (left.TryDequeue(out string? address))
         {
             using CancellationTokenSource timeout = CancellationTokenSource.CreateLinkedTokenSource(stop);
             Platform.CancelAfter(timeout, options.ConnectionTimeout + options.ResponseTimeout);
@@ -27,8 +28,11 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
                     return (client, reply);
 
                 failure = $"{address} answers: {reply}";
-                if (reply.MovedTo is { } leader && redirects++ < MaxRedirects)
+                if (reply.MovedTo is { } leader && redirects < MaxRedirects)
+                {
+                    redirects++;
                     left = new([leader, .. left]);
+                }
             }
             catch (IOException exception)
             {
@@ -56,16 +60,20 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
         if (state.Coordination.Position.HasDivergedFrom(digest.Position))
             return Coordination.DivergedReason;
 
-        if (state.Table is not { } table
-            || table.Groups.FirstOrDefault(one => digest.Succeeds(one.Id, table.Successors)) is not { } old)
+        ShardTable? table = state.Table;
+        ShardGroup? old = table?.Groups.FirstOrDefault(one => digest.Succeeds(one.Id, table.Successors));
+        if (old is null)
         {
             return await proposals.RunAsync(new ShardWriter(ShardAction.Add).Text(ownId).Group(group))
                 .ConfigureAwait(false);
         }
 
-        return await ReplaceAsync(old, group.Id).ConfigureAwait(false)
-            ?? await proposals.RunAsync(new ShardWriter(ShardAction.Nodes).Text(group.Id).Nodes(group.Nodes)
-                .Entry(digest.Nodes.GetValueOrDefault(group.Id))).ConfigureAwait(false);
+        if (await ReplaceAsync(old, group.Id).ConfigureAwait(false) is { } refusal)
+            return refusal;
+
+        ShardWriter nodes = new ShardWriter(ShardAction.Nodes).Text(group.Id).Nodes(group.Nodes)
+            .Entry(digest.Nodes.GetValueOrDefault(group.Id));
+        return await proposals.RunAsync(nodes).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -98,9 +106,11 @@ internal sealed class GroupFinder(NodeClient nodeClient, RaftSection options, Sh
     /// Asks a node for the versions of its group's sharding state. Returns null if the node does not answer, or if its
     /// group was never linked to another group.
     /// </summary>
-    public async Task<GroupDigest?> TryFetchDigestAsync(string address) =>
-        await TryAskAsync(address, "KNOWN").ConfigureAwait(false) is ({ } reply, _)
-            ? GroupDigest.Read(reply.Text) : null;
+    public async Task<GroupDigest?> TryFetchDigestAsync(string address)
+    {
+        (RespReply? reply, _) = await TryAskAsync(address, "KNOWN").ConfigureAwait(false);
+        return reply is null ? null : GroupDigest.Read(reply.Text);
+    }
 
     private async Task<(RespReply? Reply, string? Failure)> TryAskAsync(string address, string subcommand)
     {

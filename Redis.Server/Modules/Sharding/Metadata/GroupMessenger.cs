@@ -125,7 +125,10 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
         // If the other group has delivered more messages than this group has published, this group's disks were rolled
         // back. Skip the message numbers that the other group would take for duplicates.
-        return known <= _state.Messages.Latest ? Task.CompletedTask : proposals.RunAsync(
+        if (known <= _state.Messages.Latest)
+            return Task.CompletedTask;
+
+        return proposals.RunAsync(
             new ShardWriter(ShardAction.Published).Text(node.Group.Self.ClusterId).Number(known).Count(0));
     }
 
@@ -149,15 +152,16 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         if (!IsFresh || untilNextDigest <= TimeSpan.Zero)
             return CallAsync(client, DigestRequest, reply => OnDigest(reply, refreshNumber));
 
-        // A messenger briefly outlives the removal of its group from the table. Send no metadata to a removed group:
-        // the removal may have begun a new branch of the metadata history that excludes the group.
         if (_sentChanges != _state.Changes && SendMetadata(client) is { } sending)
             return sending;
 
         _sentChanges = _state.Changes;
         long after = _sentMessages;
         if (_state.Messages.After(ref after, MaxBatchBytes) is not { Count: > 0 } batch)
-            return WaitAsync((_idle = new Completion()).Task, untilNextDigest);
+        {
+            _idle = new Completion();
+            return WaitAsync(_idle.Task, untilNextDigest);
+        }
 
         ShardWriter entry = new ShardWriter(ShardAction.Published).Text(node.Group.Self.ClusterId).Number(after);
         entry.List(batch, message => entry.Bytes(message.Channel).Bytes(message.Message));
@@ -167,6 +171,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     /// <summary>Sends the table or the other metadata; returns null if there is nothing to send.</summary>
     private Task? SendMetadata(RespClient client)
     {
+        // A messenger briefly outlives the removal of its group from the table. Send no metadata to a removed group:
+        // the removal may have begun a new branch of the metadata history that excludes the group.
         if (_state.Table is not { } table || table.Find(group) is null)
             return null;
         if (SendTable(client, table) is { } sending)
@@ -221,10 +227,14 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     }
 
     /// <summary>The table is sent before metadata, so that a new coordinator knows which groups have slots.</summary>
-    private Task? SendTable(RespClient client, ShardTable table) =>
-        node.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest) ? null
-        : SendEntryAsync(
-            client, new ShardWriter(ShardAction.Table).Table(table), () => Digest = Digest.Acknowledge(table));
+    private Task? SendTable(RespClient client, ShardTable table)
+    {
+        if (node.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest))
+            return null;
+
+        ShardWriter entry = new ShardWriter(ShardAction.Table).Table(table);
+        return SendEntryAsync(client, entry, () => Digest = Digest.Acknowledge(table));
+    }
 
     /// <summary>Sends changes among groups that have opened data of 0.2.0, and have no coordinator yet.</summary>
     private Task? Gossip(RespClient client)
@@ -273,14 +283,19 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
         // If this entry moves the other group to the current coordinator's epoch, fetch that group's digest again. That
         // digest reveals any group that got its first slots under the previous coordinator.
-        return SendEntryAsync(client, _state.Coordination.SyncFor(Digest), theirs.IsSameEpoch(own)
-            ? () => Digest = Digest with { Position = own, IsGossiping = false } : Refresh);
+        ShardWriter entry = _state.Coordination.SyncFor(Digest);
+        if (!theirs.IsSameEpoch(own))
+            return SendEntryAsync(client, entry, Refresh);
+
+        return SendEntryAsync(client, entry, () => Digest = Digest with { Position = own, IsGossiping = false });
     }
 
     private async Task MergeAsync(RespReply reply, MetadataPosition theirs)
     {
-        List<SharedItem> items = reply.IsError ? throw new IOException(reply.Text)
-            : ShardReader.FromBase64(reply.Text, static (ref ShardReader reader) => reader.Items());
+        if (reply.IsError)
+            throw new IOException(reply.Text);
+
+        List<SharedItem> items = ShardReader.FromBase64(reply.Text, static (ref ShardReader reader) => reader.Items());
         ShardWriter entry = new ShardWriter(ShardAction.Merge).Text(group).Items(items);
         if (await proposals.RunAsync(entry, _ => _mergedPosition = theirs).ConfigureAwait(false) is { } failure)
             throw new IOException(failure);

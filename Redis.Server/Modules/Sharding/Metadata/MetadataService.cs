@@ -66,6 +66,8 @@ internal sealed class MetadataService : IDisposable
         UpdateMessengers();
         _state.Messages.Trim(_node.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
+
+        // A decision in a new status must rest on digests that were requested after the change.
         if (_status != (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator))
             Array.ForEach(_messengers, messenger => messenger.Refresh());
 
@@ -88,8 +90,9 @@ internal sealed class MetadataService : IDisposable
 
         async Task ReplyAsync(byte[] held, MetadataPosition position)
         {
-            string? missing = await (_node.Group.IsUpToDateLeader ? WaitForAllAsync(position)
-                : AskLeaderToWaitAsync(position)).ConfigureAwait(false);
+            Task<string?> waiting =
+                _node.Group.IsUpToDateLeader ? WaitForAllAsync(position) : AskLeaderToWaitAsync(position);
+            string? missing = await waiting.ConfigureAwait(false);
             _node.ApplyLoop.Complete(queue, writer =>
             {
                 if (missing is null)
@@ -190,7 +193,10 @@ internal sealed class MetadataService : IDisposable
 
         if (own.Owner == table.Own.Id)
         {
-            GroupMessenger? next = table.Own.ServesSlots ? null : Array.Find(_messengers,
+            if (table.Own.ServesSlots)
+                return null;
+
+            GroupMessenger? next = Array.Find(_messengers,
                 peer => peer.Failure.Length == 0 && peer.HasReached(own) && table.Find(peer.Group)!.ServesSlots);
             return next is null ? null : HandOverTo(next.Group);
         }
@@ -213,9 +219,14 @@ internal sealed class MetadataService : IDisposable
                 .Min(range => (int?)range.First) ?? KeySlot.Count)
             .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
 
-        bool AllowsTakeOver(GroupMessenger peer) => peer.Digest is { Position: { } theirs } digest
-            ? !theirs.IsAfter(own) || (theirs.Lineage != own.Lineage && !digest.ServesSlots)
-            : peer.IsExempt;
+        bool AllowsTakeOver(GroupMessenger peer)
+        {
+            if (peer.Digest is not { Position: { } theirs } digest)
+                return peer.IsExempt;
+
+            bool isUnrelatedAndEmpty = theirs.Lineage != own.Lineage && !digest.ServesSlots;
+            return !theirs.IsAfter(own) || isUnrelatedAndEmpty;
+        }
     }
 
     /// <summary>
@@ -265,7 +276,8 @@ internal sealed class MetadataService : IDisposable
             where !_messengers.Any(peer => peer.Group == id && peer.HasReached(position))
             where HasLaterTable(source.Digest!, table) || (!source.IsExempt && table.Find(id) is null)
             select $"{id} (it has slots according to another group)";
-        return string.Join(", ", groups.Distinct()) is { Length: > 0 } list ? list : null;
+        string list = string.Join(", ", groups.Distinct());
+        return list.Length > 0 ? list : null;
     }
 
     /// <summary>
@@ -296,10 +308,9 @@ internal sealed class MetadataService : IDisposable
         try
         {
             using CancellationTokenSource timeout = Platform.NewTimeout(2 * Timeout);
-            RespReply reply = await _node.NodeClient.CallAsync(
-                _node.Group.Members.Leader?.Address ?? throw new IOException("no leader is known"),
-                ["RAFT.SHARDGROUP", "AWAIT", new ShardWriter().Position(position).ToBase64()], timeout.Token)
-                .ConfigureAwait(false);
+            string leader = _node.Group.Members.Leader?.Address ?? throw new IOException("no leader is known");
+            string[] request = ["RAFT.SHARDGROUP", "AWAIT", new ShardWriter().Position(position).ToBase64()];
+            RespReply reply = await _node.NodeClient.CallAsync(leader, request, timeout.Token).ConfigureAwait(false);
             if (reply.IsError)
                 throw new IOException(reply.Text);
             if (reply.Text.Length > 0)
@@ -347,8 +358,10 @@ internal sealed class MetadataService : IDisposable
 
     private void UpdateMessengers()
     {
-        string[] groups = !_isStopped && _node.Group.IsUpToDateLeader && _state.Table is { } table
-            ? [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)] : [];
+        string[] groups = [];
+        if (!_isStopped && _node.Group.IsUpToDateLeader && _state.Table is { } table)
+            groups = [.. table.Groups.Select(group => group.Id).Where(id => id != table.Own.Id)];
+
         GroupMessenger[] before = _messengers;
         if (groups.SequenceEqual(before.Select(peer => peer.Group)))
             return;

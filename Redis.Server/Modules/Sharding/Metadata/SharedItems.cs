@@ -77,7 +77,11 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
         if (shouldRecord)
         {
-            Record(key, context.Now, repeats: Coordination.IsOrdered ? (state.Table?.Groups.Count ?? 1) - 1 : 0);
+            int repeats = 0;
+            if (Coordination.IsOrdered)
+                repeats = (state.Table?.Groups.Count ?? 1) - 1; // one for each other group
+
+            Record(key, context.Now, repeats);
             if (Coordination.IsOrdered && ForgetsTombstones && Latest % Period == 0)
                 ForgetOldTombstones();
         }
@@ -148,11 +152,16 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public bool ListsTombstonesAfter(long version) => ForgetsTombstones && version / Period < Latest / Period;
 
     /// <summary>The items that changed after a version; all items for version 0.</summary>
-    public List<SharedItem> ChangesAfter(long version) => Export(
-        version == 0 ? AllKeys : _changes
+    public List<SharedItem> ChangesAfter(long version)
+    {
+        if (version == 0)
+            return Export(AllKeys, change => change.Version);
+
+        IEnumerable<string> changed = _changes
             .Where(pair => pair.Value.Version > version || (ListsTombstonesAfter(version) && IsTombstone(pair.Key)))
-            .Select(pair => pair.Key),
-        change => change.Version);
+            .Select(pair => pair.Key);
+        return Export(changed, change => change.Version);
+    }
 
     /// <summary>
     /// All items, for the coordinator that this group joins. If this group gossips, the items carry their timestamps.
@@ -219,12 +228,20 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         foreach (SharedItem item in items)
             _changes[KeyOf(item)] = new Change(OrderedStamp, item.Version, Repeats: 0);
 
-        // Old libraries are deleted first, because a function may have moved from one to another.
+        // Skip the unchanged items. Delete old libraries first, because a function may have moved from one to another.
         items.RemoveAll(item => item.Value is { } value && ValueOf(item.Kind, item.Name)?.SequenceEqual(value) == true);
         foreach (SharedItem item in items.Where(item => item.Kind == SharedItemKind.Library))
             Scripts.Libraries.Delete(item.Name);
 
-        return items.Aggregate("", (error, item) => Store(item) is { Length: > 0 } failure ? failure : error);
+        string error = "";
+        foreach (SharedItem item in items)
+        {
+            string failure = Store(item);
+            if (failure.Length > 0)
+                error = failure;
+        }
+
+        return error;
     }
 
     public static string KeyOf(SharedItem item) => KeyOf(item.Kind, item.Name);

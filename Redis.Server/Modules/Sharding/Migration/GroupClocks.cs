@@ -27,8 +27,11 @@ internal sealed class GroupClocks(Func<long> clusterTime, RaftSection options, I
         bool isKnown = long.TryParse(outcome.Reply?.Text, NumberStyles.None, CultureInfo.InvariantCulture,
             out long theirs);
         TimeShift shift = isKnown ? TimeShift.Measure(sent, theirs, clusterTime()) : default;
+
+        // Warn once for a target, and again only after its clock has agreed with this group's.
         bool shouldWarn = _warnedAbout != target.Id;
-        _warnedAbout = isKnown && shift == default ? null : target.Id;
+        bool clocksAgree = isKnown && shift == default;
+        _warnedAbout = clocksAgree ? null : target.Id;
         if (shouldWarn && !isKnown)
         {
             logger.LogWarning("Shard group {Group} does not report its cluster time (it refuses "

@@ -57,14 +57,23 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         bool isInDoubt = false;
         string reason = "ERR connection dropped importing keys into remote cluster, try again";
         int nodeIndex = group.Nodes.TakeWhile(node => node.Address != _address).Count();
-        while (deadline - Platform.TickCount is > 0 and long left)
+        while (true)
         {
+            long left = deadline - Platform.TickCount;
+            if (left <= 0)
+                break;
+
             TimeSpan remaining = TimeSpan.FromMilliseconds(left);
-            if (_client is null && await TryConnectAsync(group.Nodes[++nodeIndex % group.Nodes.Count].Address,
-                remaining).ConfigureAwait(false) is not null)
+            if (_client is null)
             {
-                await Platform.Delay(RetryDelay).ConfigureAwait(false);
-                continue;
+                nodeIndex++;
+                string address = group.Nodes[nodeIndex % group.Nodes.Count].Address;
+                string? failure = await TryConnectAsync(address, remaining).ConfigureAwait(false);
+                if (failure is not null)
+                {
+                    await Platform.Delay(RetryDelay).ConfigureAwait(false);
+                    continue;
+                }
             }
 
             if (await CallAsync(request, remaining).ConfigureAwait(false) is not { } reply)

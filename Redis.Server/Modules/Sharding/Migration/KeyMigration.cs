@@ -85,9 +85,15 @@ internal sealed class KeyMigration(
     public bool TryBegin()
     {
         Affinity.Require(ThreadRole.Apply);
-        bool begins = Platform.TickCount >= _heldUntil && Interlocked.Exchange(ref _busy, 1) == 0;
-        Started += begins ? 1 : 0;
-        return begins;
+        if (Platform.TickCount < _heldUntil)
+            return false;
+
+        bool wasBusy = Interlocked.Exchange(ref _busy, 1) != 0;
+        if (wasBusy)
+            return false;
+
+        Started++;
+        return true;
     }
 
     /// <summary>Refuses new migrations for <see cref="HoldTime"/>. Apply thread only.</summary>
@@ -130,8 +136,12 @@ internal sealed class KeyMigration(
     /// <summary>Returns null once all keys have moved, or an error reply.</summary>
     /// <param name="batches">Keys of slots that have the same target.</param>
     /// <param name="login">The user for the target; null for the credentials that nodes use among themselves.</param>
-    public async Task<string?> RunAsync(List<KeyBatch> batches, (string User, string Password)? login) =>
-        _failure = await MoveAllAsync(batches, login).ConfigureAwait(false);
+    public async Task<string?> RunAsync(List<KeyBatch> batches, (string User, string Password)? login)
+    {
+        string? failure = await MoveAllAsync(batches, login).ConfigureAwait(false);
+        _failure = failure;
+        return failure;
+    }
 
     private async Task<string?> MoveAllAsync(List<KeyBatch> batches, (string User, string Password)? login)
     {
@@ -212,9 +222,12 @@ internal sealed class KeyMigration(
 
             // Even an empty last chunk is sent, because its reply confirms that the target still has the earlier
             // chunks.
-            return await TryMoveAsync(link, target, [key], entry => copy.IsBroken ? null
-                : ImportRequest.BuildChunk(state, new ImportNumber(entry, 1), key, copy.Last(shift)))
-                .ConfigureAwait(false) is { IsImported: true } arrived ? arrived : null;
+            ImportOutcome last = await TryMoveAsync(link, target, [key], BuildLastChunk).ConfigureAwait(false);
+            return last.IsImported ? last : null;
+
+            byte[]? BuildLastChunk(EntryId entry) => copy.IsBroken
+                ? null
+                : ImportRequest.BuildChunk(state, new ImportNumber(entry, Chunk: 1), key, copy.Last(shift));
         }
         finally
         {
@@ -248,7 +261,11 @@ internal sealed class KeyMigration(
                 continue;
             }
 
-            if (!outcome.HasTimedOut || ++timeouts == MaxTimeouts)
+            if (!outcome.HasTimedOut)
+                return outcome;
+
+            timeouts++;
+            if (timeouts == MaxTimeouts)
                 return outcome;
 
             await Platform.Delay(RetryDelay).ConfigureAwait(false);

@@ -57,7 +57,9 @@ internal sealed class LiveCopy : IDisposable
     public byte[] Next()
     {
         _output.Clear();
-        HasReturnedAllChunks = HasReturnedAllChunks || !_chunks!.MoveNext();
+        if (!HasReturnedAllChunks)
+            HasReturnedAllChunks = !_chunks!.MoveNext(); // writes the next chunk to _output
+
         while (HasReturnedAllChunks && _output.Length < ValueCommands.PieceBytes
             && _changes.TryDequeue(out byte[]? change))
         {
@@ -78,7 +80,8 @@ internal sealed class LiveCopy : IDisposable
         while (_changes.TryDequeue(out byte[]? change))
             _output.Raw(change);
 
-        if (_keyspace.ExpiryOf(_key) is >= 0 and long expiry)
+        long expiry = _keyspace.ExpiryOf(_key);
+        if (expiry >= 0)
         {
             _output.ArrayHeader(3);
             _output.BulkString("PEXPIREAT"u8);
@@ -137,8 +140,8 @@ internal sealed class LiveCopy : IDisposable
         // would recreate it with the wrong content. Commands that only set the expiry time are not queued, because the
         // method Last sends the final expiry time.
         bool setsExpiry = command.Has(CommandTraits.ReplicatesExpiry);
-        IsBroken |=
-            _found.Count > 1 || (_value is null && !command.Has(CommandTraits.ModifiesStringInPlace) && !setsExpiry);
+        bool replacesString = _value is null && !command.Has(CommandTraits.ModifiesStringInPlace) && !setsExpiry;
+        IsBroken |= _found.Count > 1 || replacesString;
         if (!setsExpiry)
         {
             _changes.Enqueue(args.Frame.ToArray());

@@ -10,6 +10,10 @@ namespace Redis.Server.Modules.Sharding;
 /// </summary>
 internal sealed class MovingKeys
 {
+    // The flags of a key in a snapshot.
+    private const int LockedFlag = 1;
+    private const int InDoubtFlag = 2;
+
     private readonly Dict<KeyState> _keys = new();
 
     private struct KeyState
@@ -25,12 +29,24 @@ internal sealed class MovingKeys
 
     public IEnumerable<byte[]> Keys => Enumerable.Range(0, _keys.Count).Select(_keys.KeyArrayAt);
 
-    public bool IsLocked(ReadOnlySpan<byte> key) =>
-        Locked > 0 && _keys.IndexOf(key) is >= 0 and int index && _keys.ValueAt(index).IsLocked;
+    public bool IsLocked(ReadOnlySpan<byte> key)
+    {
+        if (Locked <= 0)
+            return false;
 
-    public bool IsLockedBy(ReadOnlySpan<byte> key, EntryId entry) =>
-        _keys.IndexOf(key) is >= 0 and int index && _keys.ValueAt(index) is { IsLocked: true } state
-            && state.Lock == entry;
+        int index = _keys.IndexOf(key);
+        return index >= 0 && _keys.ValueAt(index).IsLocked;
+    }
+
+    public bool IsLockedBy(ReadOnlySpan<byte> key, EntryId entry)
+    {
+        int index = _keys.IndexOf(key);
+        if (index < 0)
+            return false;
+
+        KeyState state = _keys.ValueAt(index);
+        return state.IsLocked && state.Lock == entry;
+    }
 
     /// <summary>
     /// Whether the key is locked or in doubt. This group serves such a key even if the key does not exist.
@@ -40,7 +56,9 @@ internal sealed class MovingKeys
     public void Lock(ReadOnlySpan<byte> key, EntryId entry)
     {
         ref KeyState state = ref _keys.GetOrAdd(key, out _);
-        Locked += state.IsLocked ? 0 : 1;
+        if (!state.IsLocked)
+            Locked++;
+
         state.IsLocked = true;
         state.Lock = entry;
     }
@@ -50,7 +68,9 @@ internal sealed class MovingKeys
 
     public void Remove(ReadOnlySpan<byte> key)
     {
-        Locked -= IsLocked(key) ? 1 : 0;
+        if (IsLocked(key))
+            Locked--;
+
         _keys.Remove(key);
     }
 
@@ -93,7 +113,7 @@ internal sealed class MovingKeys
         {
             KeyState state = _keys.ValueAt(i);
             writer.Bytes(_keys.KeyAt(i)).Entry(state.Lock)
-                .Byte((byte)((state.IsLocked ? 1 : 0) | (state.IsInDoubt ? 2 : 0)));
+                .Byte((byte)((state.IsLocked ? LockedFlag : 0) | (state.IsInDoubt ? InDoubtFlag : 0)));
         }
     }
 
@@ -105,8 +125,8 @@ internal sealed class MovingKeys
             ref KeyState state = ref _keys.GetOrAdd(reader.Bytes(), out _);
             state.Lock = reader.Entry();
             byte flags = reader.Byte();
-            state.IsLocked = (flags & 1) != 0;
-            state.IsInDoubt = (flags & 2) != 0;
+            state.IsLocked = (flags & LockedFlag) != 0;
+            state.IsInDoubt = (flags & InDoubtFlag) != 0;
             Locked += state.IsLocked ? 1 : 0;
         }
     }

@@ -26,7 +26,8 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRan
             _found.AddRange(state.Moving.Keys.Where(key => Includes(KeySlot.Of(key)) && keyspace.Peek(key).IsNone));
         }
 
-        if (keyspace.Slots is not { } index || cursor is > 0 and < 1L << SlotShift)
+        bool isOrdinaryCursor = cursor is > 0 and < 1L << SlotShift;
+        if (keyspace.Slots is not { } index || isOrdinaryCursor)
             return NextOfAll((ulong)cursor);
 
         index.Step(IndexingStep);
@@ -44,12 +45,16 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRan
             if (index.CountOf(slot) == 0 || !Includes(slot))
                 continue;
 
-            int left = slot == first && cursor != 0 ? Math.Min((int)cursor, index.CountOf(slot)) : index.CountOf(slot);
+            int left = index.CountOf(slot);
+            if (slot == first && cursor != 0)
+                left = Math.Min((int)cursor, left); // resume within the slot
+
             foreach (int entry in index.EnumerateOldest(slot, left))
             {
-                if (examined++ == size)
+                if (examined == size)
                     return CursorOf(slot, left);
 
+                examined++;
                 left--;
                 Add(entry);
             }

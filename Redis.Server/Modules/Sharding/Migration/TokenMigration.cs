@@ -21,11 +21,12 @@ internal sealed class TokenMigration(ServerOptions options, Databases databases,
         while (blocks.TryDequeue(out ReadOnlyMemory<byte> block))
         {
             Collect(block.Span, slots, batch);
-            if (batch.Length > 0 && (batch.Length >= MaxBatchBytes || blocks.Count == 0)
-                && await SendAsync(link, target, batch).ConfigureAwait(false) is { } failure)
-            {
+            bool isDue = batch.Length >= MaxBatchBytes || blocks.Count == 0;
+            if (batch.Length == 0 || !isDue)
+                continue;
+
+            if (await SendAsync(link, target, batch).ConfigureAwait(false) is { } failure)
                 return failure;
-            }
         }
 
         return null;

@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="table">The commands.</param>
 /// <param name="shards">This group's state.</param>
 /// <param name="address">From the sender's handshake; see <see cref="AddressOf"/>.</param>
-/// <param name="isOutOfMemory">Whether this node is.</param>
+/// <param name="isOutOfMemory">Returns whether this node is out of memory.</param>
 internal sealed class CrossGroupRequests(
     CommandTable table, ShardState shards, string address, Func<bool> isOutOfMemory)
 {
@@ -49,12 +49,13 @@ internal sealed class CrossGroupRequests(
         bool isAsking = AskingPayload.Take(ref rest);
         ScriptLimits limits = LimitsPayload.Take(ref rest);
         // Leave the payload unchanged if its flag is already right, or if no command in it depends on the flag.
-        if (limits.IsOutOfMemory == isFull
-            || (limits == ScriptLimits.Default && !lacksMemory
-                && !_commands.Any(rest, static command => command is ScriptCommand)))
-        {
+        if (limits.IsOutOfMemory == isFull)
             return true;
-        }
+
+        bool needsFlag = limits != ScriptLimits.Default || lacksMemory
+            || _commands.Any(rest, static command => command is ScriptCommand);
+        if (!needsFlag)
+            return true;
 
         ReadOnlyMemory<byte> updated =
             LimitsPayload.Wrap(limits with { IsOutOfMemory = isFull }, Envelope.AsMemory(rest, payload));

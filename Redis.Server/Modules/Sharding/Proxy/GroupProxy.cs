@@ -28,7 +28,10 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         lock (_lock)
         {
             if (!_routes.TryGetValue(group.Id, out GroupRoute? route))
-                _routes.Add(group.Id, route = NewRoute(group.Id));
+            {
+                route = NewRoute(group.Id);
+                _routes.Add(group.Id, route);
+            }
 
             if (address is not null)
                 route.RedirectTo(address);

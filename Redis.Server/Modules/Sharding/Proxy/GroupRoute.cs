@@ -16,9 +16,12 @@ internal sealed class GroupRoute(Func<string, ProxyLink> open, RaftSection optio
         if (_link is { IsBroken: false })
             return _link;
 
-        string? address = _redirectedTo
-            ?? (group.Nodes.Count > 0 ? group.Nodes[_skipped % group.Nodes.Count].Address : null);
-        return _link = address is null ? null : open(address);
+        string? address = _redirectedTo;
+        if (address is null && group.Nodes.Count > 0)
+            address = group.Nodes[_skipped % group.Nodes.Count].Address;
+
+        _link = address is null ? null : open(address);
+        return _link;
     }
 
     /// <summary>Switches to the address that a redirect has named.</summary>

@@ -80,7 +80,7 @@ internal sealed class ProxiedClient : IRequester
         if (_probe.Waiter != waiter)
         {
             long timeout = (long)_node.Options.Raft.ElectionTimeout.TotalMilliseconds;
-            _probe = (waiter, Platform.TickCount + timeout, false);
+            _probe = (waiter, Deadline: Platform.TickCount + timeout, IsAnswered: false);
             ProxyCodec.WriteProbe(Requests.Output, _session);
             Requests.Output.Flush();
         }

@@ -70,7 +70,8 @@ internal static class ProxyCodec
     // request begins with its traits (1 byte) and its length (4 bytes).
     private const int HeaderSize = 4 + 1;
     private const int RequestHeaderSize = 1 + 4;
-    private const int NoteSize = HeaderSize + 8 + 1;
+    private const int SessionSize = sizeof(long);
+    private const int NoteSize = HeaderSize + SessionSize + sizeof(ProxyNote);
 
     public static ProxyFrame KindOf(ReadOnlyMemory<byte> frame) => (ProxyFrame)frame.Span[HeaderSize - 1];
 
@@ -79,7 +80,9 @@ internal static class ProxyCodec
         List<ProxiedRequest> requests)
     {
         byte[] name = Encoding.UTF8.GetBytes(user);
-        int length = checked(HeaderSize + 8 + 1 + 4 + name.Length + 4);
+
+        // The session, the RESP version, the user's name after its length, and the number of requests.
+        int length = checked(HeaderSize + SessionSize + sizeof(byte) + sizeof(int) + name.Length + sizeof(int));
         foreach (ProxiedRequest request in requests)
             length = checked(length + RequestHeaderSize + request.Bytes.Length);
 
@@ -124,7 +127,7 @@ internal static class ProxyCodec
     /// </summary>
     public static void WriteReply(SendQueue queue, long session, long number, RespWriter reply)
     {
-        const int headSize = HeaderSize + 8 + 8;
+        const int headSize = HeaderSize + SessionSize + sizeof(long);
         queue.Append(headSize, (session, number, Length: checked(headSize + reply.Length)), static (span, in r) =>
             Begin(span, ProxyFrame.Reply, r.Length).Put(r.session).Put(r.number).End());
         reply.MoveTo(new ReplyQueue(queue));
@@ -155,7 +158,9 @@ internal static class ProxyCodec
         note.Span[(NoteSize - 1)..] is [(byte)ProxyNote.End, 1, ..];
 
     public static void WriteProbe(SendQueue queue, long session) => queue.Append(
-        HeaderSize + 8, session, static (span, in id) => Begin(span, ProxyFrame.Probe, span.Length).Put(id).End());
+        HeaderSize + SessionSize,
+        session,
+        static (span, in id) => Begin(span, ProxyFrame.Probe, span.Length).Put(id).End());
 
     public static long ReadProbe(ReadOnlyMemory<byte> frame) => new ByteReader(frame.Span, HeaderSize).Long();
 
@@ -163,7 +168,7 @@ internal static class ProxyCodec
     {
         byte[][] texts = [Encoding.UTF8.GetBytes(login.User), Encoding.UTF8.GetBytes(login.Password),
             Encoding.UTF8.GetBytes(login.Permissions)];
-        queue.Append(NoteSize + 8 + texts.Sum(text => 4 + text.Length), (session, texts),
+        queue.Append(NoteSize + SessionSize + texts.Sum(text => sizeof(int) + text.Length), (session, texts),
             static (span, in n) =>
         {
             ByteWriter writer = Begin(span, ProxyFrame.Note, span.Length).Put(0L).Put((byte)ProxyNote.Login)

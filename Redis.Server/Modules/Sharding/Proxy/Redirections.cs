@@ -33,10 +33,15 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         // A transaction and all its watched keys must be in one group. So an EXEC with watched keys is not forwarded to
         // the coordinator, and only a transaction's first WATCH is redirected.
-        if (isForCoordinator ? head.Watches is not null : !proxy.IsEnabled || (IsWatch(head) && !routing.IsFirstWatch))
+        if (isForCoordinator && head.Watches is not null)
             return false;
 
-        RedirectState state = routing.Redirect = earlier ?? Begin(head, routing, isForCoordinator);
+        bool isLaterWatch = IsWatch(head) && !routing.IsFirstWatch;
+        if (!isForCoordinator && (!proxy.IsEnabled || isLaterWatch))
+            return false;
+
+        RedirectState state = earlier ?? Begin(head, routing, isForCoordinator);
+        routing.Redirect = state;
         string? address = refusal.Address;
         state.Hops = address is null ? 0 : state.Hops + 1;
         bool isImmediate = state.Hops is > 0 and <= ImmediateHops || (isForCoordinator && earlier is null);
@@ -79,9 +84,10 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         // As within a group, a client that has left may only have closed its sending side. Its writes get one timeout
         // from their submission, and a blocking command none, because it would pop for nobody.
+        long submittedAt = request.WasRelayed ? routing.RelayedAt : now;
         return new RedirectState(request.Number,
             Deadline: now + (waits ? OutageRules.TimeoutsUntilExpiry * timeout : timeout),
-            DeadlineIfGone: request.MayBlock ? now : (request.WasRelayed ? routing.RelayedAt : now) + timeout,
+            DeadlineIfGone: request.MayBlock ? now : submittedAt + timeout,
             isForCoordinator);
     }
 
@@ -106,8 +112,16 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         else
             group = groups.Own;
 
-        if (group is null || !queue.Lifecycle.MayPropose
-            || proxy.LinkTo(group, address ?? (group == groups!.Own ? ownLeader() : null)) is not { } link)
+        ProxyLink? link = null;
+        if (group is not null && queue.Lifecycle.MayPropose)
+        {
+            if (address is null && group == groups!.Own)
+                address = ownLeader();
+
+            link = proxy.LinkTo(group, address);
+        }
+
+        if (link is null)
         {
             Refuse(queue, Refusal.NoLeader.Reply);
             return;

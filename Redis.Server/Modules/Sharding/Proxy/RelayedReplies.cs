@@ -49,13 +49,19 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         {
             int length = ReplyLength.Measure(remote);
             (Command command, byte[] frame) = commands.ElementAtOrDefault(position);
-            if (command is LocalCommand && (command.Handler is null ? remote[0] != '*' : remote[0] == '+'))
+            if (command is LocalCommand && MustRunHere(command, remoteType: remote[0]))
                 queue.Client.ExecuteInTransaction(command, RequestParser.ArgsOf(frame), reply);
             else
                 reply.Raw(remote[..length]);
 
             remote = remote[length..];
         }
+    }
+
+    private static bool MustRunHere(Command command, byte remoteType)
+    {
+        bool hasRunRemotely = command.Handler is not null;
+        return hasRunRemotely ? remoteType == '+' : remoteType != '*';
     }
 
     /// <summary>

@@ -79,7 +79,10 @@ internal sealed class GroupLink : IDisposable
 
         for (int i = 0; i < found.Count; i++)
         {
-            foreach (ShardGroup other in found[i].IsGone ? [] : found[i].Others())
+            if (found[i].IsGone)
+                continue;
+
+            foreach (ShardGroup other in found[i].Others())
             {
                 if (found.Exists(one => one.Group.Id == other.Id))
                     continue;
@@ -94,7 +97,9 @@ internal sealed class GroupLink : IDisposable
 
         foreach (GroupLink group in found)
         {
-            if (found.Find(one => group.Digest().Position?.HasDivergedFrom(one.Digest().Position) == true) is { } split)
+            GroupLink? split =
+                found.Find(one => group.Digest().Position?.HasDivergedFrom(one.Digest().Position) == true);
+            if (split is not null)
                 throw new IOException($"{group.Name} cannot be linked to {split.Name}: {Coordination.DivergedReason}");
         }
 

@@ -107,9 +107,12 @@ internal sealed class Reshard
 
         foreach (SlotBatch unfinished in _plan.Unfinished)
         {
-            (string were, string theyGo) = unfinished.Slots.Count == 1 ? ("was", "it goes") : ("were", "they go");
-            _output.WriteLine($"{Counted(unfinished.Slots.Count, "slot")} {were} migrating from {Name(unfinished.From)}"
-                + $" to {Name(unfinished.To)}{(_arguments.Reverts ? $": {theyGo} back" : "")}");
+            int count = unfinished.Slots.Count;
+            string were = count == 1 ? "was" : "were";
+            string theyGo = count == 1 ? "it goes" : "they go";
+            string reversal = _arguments.Reverts ? $": {theyGo} back" : "";
+            _output.WriteLine($"{Counted(count, "slot")} {were} migrating from {Name(unfinished.From)}"
+                + $" to {Name(unfinished.To)}{reversal}");
             if (_arguments.Reverts && !_arguments.IsDryRun)
                 Revert(unfinished);
 
@@ -143,7 +146,7 @@ internal sealed class Reshard
                 + $"{Counted(_movedKeys, "key")} moved");
         }
 
-        foreach ((GroupLink group, int number) in _groups.Select((group, number) => (group, number)))
+        foreach ((int number, GroupLink group) in _groups.Index())
             _output.WriteLine($"  {group.Name}: {Counted(_plan.CountOf(number), "slot")}");
     }
 
@@ -283,11 +286,12 @@ internal sealed class Reshard
 
             lastProgress = Platform.Timestamp;
             _movedKeys += moved;
-            if (_arguments.KeysPerSecond > 0
-                && TimeSpan.FromSeconds((double)moved / _arguments.KeysPerSecond) - Platform.ElapsedSince(start)
-                    is { Ticks: > 0 } throttleDelay)
+            if (_arguments.KeysPerSecond > 0)
             {
-                Platform.Sleep(throttleDelay, _stop);
+                TimeSpan allotted = TimeSpan.FromSeconds((double)moved / _arguments.KeysPerSecond);
+                TimeSpan throttleDelay = allotted - Platform.ElapsedSince(start);
+                if (throttleDelay > TimeSpan.Zero)
+                    Platform.Sleep(throttleDelay, _stop);
             }
 
             ReportProgress();
@@ -318,9 +322,12 @@ internal sealed class Reshard
     private int Find(string name)
     {
         int[] found = [.. Enumerable.Range(0, _groups.Count).Where(i => _groups[i].Matches(name))];
-        return found is [int group] ? group
-            : throw new IOException($"{(found.Length == 0 ? "no group is" : "several groups are")} called {name}: "
-            + $"there are {string.Join(", ", _groups.Select(one => one.Name))}");
+        if (found.Length == 1)
+            return found[0];
+
+        string problem = found.Length == 0 ? "no group is" : "several groups are";
+        string names = string.Join(", ", _groups.Select(one => one.Name));
+        throw new IOException($"{problem} called {name}: there are {names}");
     }
 
     private string Name(int group) => group == SlotPlan.NoGroup ? "nobody" : _groups[group].Name;

@@ -48,7 +48,8 @@ internal sealed class ShardState : ISnapshotPart
         _imports = new Imports(context, this);
         Guard = new SlotGuard(context, this);
         Coordination = new Coordination(context, this);
-        context.State.SharedItemObserver = SharedItems = new SharedItems(context, this);
+        SharedItems = new SharedItems(context, this);
+        context.State.SharedItemObserver = SharedItems;
         Messages = new PublishedMessages(context);
         context.State.Published = OnPublished;
     }
@@ -399,9 +400,18 @@ internal sealed class ShardState : ISnapshotPart
         // Reserved elements cannot be put back later, when the target group may have their key.
         _context.State.Waiting.ReleaseWhere(waiter => next.PlaceOf(KeySlot.Of(waiter.Keys[0])) == SlotPlace.Migrating);
 
-        bool Departs(int slot) => (before?.PlaceOf(slot) ?? SlotPlace.Here, next.PlaceOf(slot))
-            is (not SlotPlace.Elsewhere, SlotPlace.Elsewhere) or (SlotPlace.Here, SlotPlace.Migrating)
-            or (SlotPlace.Here or SlotPlace.Migrating, SlotPlace.Importing);
+        // Whether the slot's keys have left this group, or begin to leave it.
+        bool Departs(int slot)
+        {
+            SlotPlace from = before?.PlaceOf(slot) ?? SlotPlace.Here;
+            return next.PlaceOf(slot) switch
+            {
+                SlotPlace.Elsewhere => from != SlotPlace.Elsewhere,
+                SlotPlace.Migrating => from == SlotPlace.Here,
+                SlotPlace.Importing => from is SlotPlace.Here or SlotPlace.Migrating,
+                _ => false,
+            };
+        }
     }
 
     private bool HasOtherDatabases()

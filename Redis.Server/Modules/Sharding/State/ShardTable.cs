@@ -151,8 +151,11 @@ internal sealed class ShardTable : ITopology
 
     public ShardGroup? Find(string id) => _groups.Find(group => group.Id == id);
 
-    public ShardGroup? Owner(int slot, SlotRole role) =>
-        _owners.GroupOf(slot, role) is > 0 and int group ? _groups[group - 1] : null;
+    public ShardGroup? Owner(int slot, SlotRole role)
+    {
+        int number = _owners.GroupOf(slot, role);
+        return number > 0 ? _groups[number - 1] : null;
+    }
 
     /// <summary>The other group that has a node at an address, or null.</summary>
     public ShardGroup? GroupAt(string address) => _groups.Find(group =>
@@ -162,8 +165,14 @@ internal sealed class ShardTable : ITopology
     public ShardGroup? Serving(int slot) => Owner(slot, SlotRole.Stable) ?? Owner(slot, SlotRole.Migrating);
 
     /// <summary>The id of the slot's migration session; 0 if the slot is not migrating.</summary>
-    public long SessionOf(int slot) => (Owner(slot, SlotRole.Importing)?.RangeOf(slot, SlotRole.Importing)
-        ?? Owner(slot, SlotRole.Migrating)?.RangeOf(slot, SlotRole.Migrating))?.Session ?? 0;
+    public long SessionOf(int slot)
+    {
+        if (Owner(slot, SlotRole.Importing) is { } target)
+            return target.RangeOf(slot, SlotRole.Importing).Session;
+        if (Owner(slot, SlotRole.Migrating) is { } source)
+            return source.RangeOf(slot, SlotRole.Migrating).Session;
+        return 0;
+    }
 
     /// <summary>
     /// The <see cref="VersionStamp"/> of a slot's last change. A slot that never changed has version 1 in its owner's
@@ -184,7 +193,8 @@ internal sealed class ShardTable : ITopology
         if (_ownNumber == 0)
             return SlotPlace.Elsewhere;
 
-        if (_owners.GroupOf(slot, SlotRole.Stable) is > 0 and int owner)
+        int owner = _owners.GroupOf(slot, SlotRole.Stable);
+        if (owner > 0)
             return owner == _ownNumber ? SlotPlace.Here : SlotPlace.Elsewhere;
 
         bool isSource = _owners.GroupOf(slot, SlotRole.Migrating) == _ownNumber;

@@ -78,6 +78,7 @@ internal sealed class ShardWriter
     /// <summary>The slots' versions, run-length encoded.</summary>
     public ShardWriter Versions(ShardTable table)
     {
+        // Each run is the slots from first up to, but excluding, next. It is written as its length and its version.
         for (int first = 0, next = 1; first < KeySlot.Count; first = next++)
         {
             long version = table.VersionOf(first);

@@ -224,10 +224,11 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         // A group that was restored from a backup may hold users that were deleted after the backup, and keys of slots
         // that have since moved to another group.
-        if (state.IsRestored && (_slot != NoSlot
-            || (context.Version >= GroupVersion.OrderedMetadata && (_kinds & ~CommandKinds.Other) != 0)))
+        if (state.IsRestored)
         {
-            return ShardState.RestoredError;
+            bool usesDataOrMetadata = (_kinds & ~CommandKinds.Other) != 0;
+            if (_slot != NoSlot || (context.Version >= GroupVersion.OrderedMetadata && usesDataOrMetadata))
+                return ShardState.RestoredError;
         }
 
         if ((_kinds & CommandKinds.Metadata) != 0 && !state.Coordination.AcceptsChanges)

@@ -19,8 +19,10 @@ internal static class TableMerge
     /// and this group is an old or a new owner.
     /// </summary>
     public static ShardTable Force(ShardTable known, ShardTable given, long version) => Combine(given, given, slot =>
-        (false, !HasSameOwners(known, given, slot) && (IsInvolved(known, slot) || IsInvolved(given, slot))
-            ? version : known.VersionOf(slot)));
+    {
+        bool isOwnChange = !HasSameOwners(known, given, slot) && (IsInvolved(known, slot) || IsInvolved(given, slot));
+        return (TakesOther: false, Version: isOwnChange ? version : known.VersionOf(slot));
+    });
 
     /// <summary>
     /// RAFT.SHARDGROUP REPLACEIF, whose sender may have an outdated table. This group accepts the changes that it has
@@ -36,7 +38,8 @@ internal static class TableMerge
             || (newPlace != SlotPlace.Elsewhere && known.Serving(slot) is null);
         bool accepts = mayDecide || known.VersionOf(slot) == 0
             || (newPlace == SlotPlace.Importing && known.Serving(slot)?.Id == given.Serving(slot)?.Id);
-        return (!accepts, mayDecide && !HasSameOwners(known, given, slot) ? version : known.VersionOf(slot));
+        bool isOwnChange = mayDecide && !HasSameOwners(known, given, slot);
+        return (TakesOther: !accepts, Version: isOwnChange ? version : known.VersionOf(slot));
     });
 
     /// <summary>
@@ -54,18 +57,20 @@ internal static class TableMerge
         foreach ((string id, string successor) in known.Successors)
             received = AssignSuccessorId(received, id, successor, resetsNodes);
 
-        return !IsAhead(received, known.VersionOf, id => known.Find(id)?.Version ?? default) ? known
-            : Combine(known, received, slot =>
-            {
-                // A merge never unassigns a slot that this group serves. If the received table shows no owner, the
-                // group keeps the slot and raises the slot's version.
-                long version = received.VersionOf(slot);
-                if (version <= known.VersionOf(slot))
-                    return (false, known.VersionOf(slot));
-                if (received.Serving(slot) is null && known.Serves(slot))
-                    return (false, version + 1);
-                return (true, version);
-            });
+        if (!IsAhead(received, known.VersionOf, id => known.Find(id)?.Version ?? default))
+            return known;
+
+        return Combine(known, received, slot =>
+        {
+            // A merge never unassigns a slot that this group serves. If the received table shows no owner, the group
+            // keeps the slot and raises the slot's version.
+            long version = received.VersionOf(slot);
+            if (version <= known.VersionOf(slot))
+                return (TakesOther: false, known.VersionOf(slot));
+            if (received.Serving(slot) is null && known.Serves(slot))
+                return (TakesOther: false, version + 1);
+            return (TakesOther: true, version);
+        });
     }
 
     /// <summary>Whether a table has a slot version, node list or new group id that another group lacks.</summary>
@@ -117,8 +122,7 @@ internal static class TableMerge
     private static ShardTable Combine(
         ShardTable table, ShardTable other, Func<int, (bool TakesOther, long Version)> decide)
     {
-        List<ShardGroup> groups = [.. table.Groups.Select(group => other.Find(group.Id) is { } known
-            && known.Version > group.Version ? group with { Nodes = known.Nodes, Version = known.Version } : group)];
+        List<ShardGroup> groups = [.. table.Groups.Select(WithNewerNodes)];
         bool ownersChanged = false;
         SlotOwners owners = new();
         bool[] takesOther = new bool[KeySlot.Count];
@@ -139,6 +143,13 @@ internal static class TableMerge
         return ShardTable.Restore(table.Own.Id, groups, owners.Versions, table.Successors);
 
         ShardTable SourceOf(int slot) => takesOther[slot] ? other : table;
+
+        ShardGroup WithNewerNodes(ShardGroup group)
+        {
+            if (other.Find(group.Id) is { } known && known.Version > group.Version)
+                return group with { Nodes = known.Nodes, Version = known.Version };
+            return group;
+        }
 
         // Returns the group's 1-based position. A group that is not yet listed is appended.
         int NumberOf(ShardGroup group)
