@@ -64,14 +64,29 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
     /// absence of a marker file proves completeness. The exception is a backup whose name has no group id: it comes
     /// from an old release, which wrote no markers. Such a backup, or one with a marker, is read in full and verified.
     /// </summary>
-    public bool IsComplete => store.IsAtomic ? Summary is not null : (!isMarked && NamedGroup is not null) || Verify();
+    public bool IsComplete
+    {
+        get
+        {
+            if (store.IsAtomic)
+                return Summary is not null;
+
+            bool isMarkerDeleted = !isMarked && NamedGroup is not null;
+            return isMarkerDeleted || Verify();
+        }
+    }
 
     /// <summary>Whether the backup is readable, and has a snapshot of the group with this short id.</summary>
     public bool Contains(string group) => Summary?.Contents.Groups.Any(saved => saved.ShortId == group) == true;
 
     /// <summary>Reads the whole backup, and returns whether its checksums match.</summary>
-    public bool Verify() =>
-        _isVerified = _isVerified || TryRead(() => store.Read(name, stream => BackupArchive.Read(stream)));
+    public bool Verify()
+    {
+        if (!_isVerified)
+            _isVerified = TryRead(() => store.Read(name, stream => BackupArchive.Read(stream)));
+
+        return _isVerified;
+    }
 
     private bool TryRead(Action read)
     {

@@ -181,8 +181,9 @@ internal sealed class DebugCommands
     private void RewriteAll(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         ServerOptions options = _node.Options;
-        if (ConfigRewrite.Write(options, ConfiguredUsers.Lines(_node.Users, options.Security),
-            writesDefaults: true) is { } refusal)
+        string? refusal =
+            ConfigRewrite.Write(options, ConfiguredUsers.Lines(_node.Users, options.Security), writesDefaults: true);
+        if (refusal is not null)
         {
             reply.Error(refusal);
         }

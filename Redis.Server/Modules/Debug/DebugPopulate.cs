@@ -95,11 +95,12 @@ internal sealed class DebugPopulate
         if (fate == ProposalFate.Committed && _next == _count)
         {
             _client.Complete(reply => reply.Ok());
+            return;
         }
-        else if (fate != ProposalFate.Committed || !_proposer.ProposeViaLeader(NextEntry(), Continue))
-        {
+
+        bool isProposed = fate == ProposalFate.Committed && _proposer.ProposeViaLeader(NextEntry(), Continue);
+        if (!isProposed)
             _client.Complete(reply => reply.Error(Refusal.InDoubt.Text));
-        }
     }
 
     private byte[] NextEntry()

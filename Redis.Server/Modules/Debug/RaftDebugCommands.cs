@@ -101,11 +101,14 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
         if (group.RefusalFor(Need.Member) is { } notRunning)
             return reply.Refuse(notRunning);
 
-        long number = 0;
-        bool isAsync = args.Count > 2
-            && (args.Is(2, "async"u8) || (Numbers.TryParseInteger(args[2], out number) && number != 0));
-        if (args.Count > 2 && !isAsync && !args.Is(2, "0"u8))
-            return reply.Fail("ERR invalid compact async value"u8);
+        bool isAsync = false;
+        if (args.Count > 2)
+        {
+            bool isNonZero = Numbers.TryParseInteger(args[2], out long number) && number != 0;
+            isAsync = isNonZero || args.Is(2, "async"u8);
+            if (!isAsync && !args.Is(2, "0"u8))
+                return reply.Fail("ERR invalid compact async value"u8);
+        }
 
         Task<string?> taking = control.Snapshots.TakeAsync(keepsTail: false);
         if (isAsync)

@@ -61,9 +61,11 @@ internal sealed class MetricsEndpoint(PrometheusText metrics, ClusterPage page, 
     /// The response to /ready, whose body is the reply of RAFT.HEALTH. A member that was ready until recently passes,
     /// because an election would otherwise take all nodes out of the balancer at once.
     /// </summary>
-    public static (string Status, HttpResource Answer) Verdict(NodeReadiness node) =>
-        (node is { Role: not null } and ({ NotReadyReason: null } or { WasRecentlyReady: true })
-            ? "200 OK" : "503 Service Unavailable", Text($"{HealthCommand.Describe(node)}\n"));
+    public static (string Status, HttpResource Answer) Verdict(NodeReadiness node)
+    {
+        bool passes = node.Role is not null && (node.NotReadyReason is null || node.WasRecentlyReady);
+        return (passes ? "200 OK" : "503 Service Unavailable", Text($"{HealthCommand.Describe(node)}\n"));
+    }
 
     private void OnAccepted(Socket client)
     {

@@ -33,11 +33,13 @@ internal static class NodeMetrics
         if (gauge is null)
             return;
 
+        string? unit = gauge.Name.EndsWith(".seconds", StringComparison.Ordinal) ? "s" : null;
         node.Hooks.Metrics.Meter.CreateObservableGauge(gauge.Name,
-            () => node.Health.Measure(row).Select(one => new Measurement<double>(
-                    value(one), one.Labels.Select(label => KeyValuePair.Create(label.Name, (object?)label.Text))))
-                .Where(sample => !double.IsNaN(sample.Value)),
-            gauge.Name.EndsWith(".seconds", StringComparison.Ordinal) ? "s" : null, gauge.Description);
+            () => node.Health.Measure(row).Select(SampleOf).Where(sample => !double.IsNaN(sample.Value)),
+            unit, gauge.Description);
+
+        Measurement<double> SampleOf(Reading reading) =>
+            new(value(reading), reading.Labels.Select(label => KeyValuePair.Create(label.Name, (object?)label.Text)));
     }
 
     private static void AddRaft(ModuleContext node, MetricRegistry metrics)

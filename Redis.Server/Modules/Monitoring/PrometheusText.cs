@@ -20,8 +20,11 @@ internal sealed class PrometheusText : IDisposable
         {
             if (instrument.Meter == meter)
             {
-                listener.EnableMeasurementEvents(instrument,
-                    instrument is Histogram<double> histogram ? Add(histogram) : null);
+                PrometheusHistogram? state = null;
+                if (instrument is Histogram<double> histogram)
+                    state = Add(histogram);
+
+                listener.EnableMeasurementEvents(instrument, state);
             }
         };
         _listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) => Write(instrument, value, tags));

@@ -150,7 +150,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         if (_state.Source is not { } source)
             return new Reading(0);
 
-        // A copy that keeps failing spends most of its time in the next attempt.
+        // Report the last failure until the link is up: a full sync that keeps failing is nearly always being retried.
         string failure;
         if (source.StopReason.Length > 0)
             failure = source.StopReason;

@@ -130,7 +130,8 @@ internal sealed class SentinelView(
     private void PublishToClients(byte[] channel, Func<Func<Raft.Core.Member, string>, string> details)
     {
         bool hasBoth = ClientPorts.HasPlainAndTls(options);
-        foreach (bool withTls in hasBoth ? (bool[])[false, true] : [false])
+        bool[] tlsModes = hasBoth ? [false, true] : [false];
+        foreach (bool withTls in tlsModes)
         {
             byte[] message = Encoding.UTF8.GetBytes(details(member => Endpoint(member, withTls)));
             channels.PublishServerEvent(channel, message, hasBoth ? subscriber => subscriber.UsesTls == withTls : null);

@@ -84,7 +84,8 @@ internal static class BackupCommands
         long id = 0;
         if (args.Is(1, "begin"u8) && (args.Count == 2 || (args.Count == 3 && args.Is(2, "replace"u8))))
         {
-            if (restoring.Begin(replaces: args.Count == 3, out string error) is > 0 and long newId)
+            long newId = restoring.Begin(replaces: args.Count == 3, out string error);
+            if (newId > 0)
                 context.Reply.Integer(newId);
             else
                 context.Reply.Error(error);

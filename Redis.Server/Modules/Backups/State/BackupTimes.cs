@@ -52,7 +52,8 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     public bool TryBegin(string node, long interval)
     {
         bool isOwn = _node == node;
-        long due = _lastAt + interval + (isOwn || _lastAt == 0 ? 0 : interval / TakeoverDivisor);
+        long takeoverDelay = isOwn || _lastAt == 0 ? 0 : interval / TakeoverDivisor;
+        long due = _lastAt + interval + takeoverDelay;
         bool isTaken = _isRunning && !isOwn && context.Now - _renewedAt < LeaseMilliseconds;
         if (isTaken || context.Now < due)
             return false;

@@ -59,32 +59,46 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
         IReadOnlyList<GroupReport> groups)
     {
         int leader = LeaderOf(members);
-        FollowerReport[] lags = [.. members.FirstOrDefault(member => member.Id == leader && member.Trouble == "")
-            ?.Latest?.Followers ?? []];
+        MemberReport? leaderReport = members.FirstOrDefault(member => member.Id == leader && member.Trouble == "");
+        FollowerReport[] lags = [.. leaderReport?.Latest?.Followers ?? []];
         MemberReport[] complete =
             [.. members.Select(member => member with { Lag = Array.Find(lags, lag => lag.Id == member.Id) })];
         MemberReport[] reporting = [.. members.Where(member => member.Latest is not null)];
         // The members' histories and slow commands are merged below, so each member's own copy is emptied.
         return new ClusterReport(asked, cluster, leader, ActivityHistory.StepLength / 1000.0,
-            AlertEvaluator.Evaluate(leader, complete),
-            [.. complete.Select(member => member with
-                { Latest = member.Latest is { } latest ? latest with { History = [], Slow = [] } : null })],
-            groups,
-            Sum([.. reporting.Where(member => member.Trouble == "").Select(member => member.Latest!.Now)]),
-            Sum([.. reporting.Select(member => (member.Latest!.History, StepsOf(member.Age)))]),
-            [.. reporting.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MaxSlowCommands)]);
+            Warnings: AlertEvaluator.Evaluate(leader, complete),
+            Members: [.. complete.Select(WithoutHistory)],
+            Groups: groups,
+            Now: Sum([.. reporting.Where(member => member.Trouble == "").Select(member => member.Latest!.Now)]),
+            History: Sum([.. reporting.Select(member => (member.Latest!.History, StepsOf(member.Age)))]),
+            Slow: [.. reporting.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MaxSlowCommands)]);
+
+        static MemberReport WithoutHistory(MemberReport member) =>
+            member.Latest is { } latest ? member with { Latest = latest with { History = [], Slow = [] } } : member;
     }
 
     /// <summary>
     /// Describes the shard groups; <paramref name="own"/> is the id of this node's group. Without sharding,
     /// <paramref name="table"/> is null and that group owns all slots.
     /// </summary>
-    public static IReadOnlyList<GroupReport> GroupsOf(ITopology? table, string own, IReadOnlyList<string> ownNodes) =>
-        table is null ? [new GroupReport(own, true, ownNodes, [new SlotReport(0, KeySlot.Count - 1, false)])]
-        : [.. table.Groups.Select(group => new GroupReport(group.Id, group.Id == own,
-            group.Id == own ? ownNodes : [.. group.Nodes.Select(node => node.Address)],
-            [.. group.Ranges.Where(range => range.Role != SlotRole.Importing).OrderBy(range => range.First)
-                .Select(range => new SlotReport(range.First, range.Last, range.Role != SlotRole.Stable))]))];
+    public static IReadOnlyList<GroupReport> GroupsOf(ITopology? table, string own, IReadOnlyList<string> ownNodes)
+    {
+        if (table is null)
+            return [new GroupReport(own, IsOwn: true, ownNodes, [new SlotReport(0, KeySlot.Count - 1, Moves: false)])];
+
+        return [.. table.Groups.Select(Describe)];
+
+        GroupReport Describe(ShardGroup group)
+        {
+            bool isOwn = group.Id == own;
+            IReadOnlyList<string> nodes = isOwn ? ownNodes : [.. group.Nodes.Select(node => node.Address)];
+            IEnumerable<SlotReport> served = group.Ranges
+                .Where(range => range.Role != SlotRole.Importing)
+                .OrderBy(range => range.First)
+                .Select(range => new SlotReport(range.First, range.Last, Moves: range.Role != SlotRole.Stable));
+            return new GroupReport(group.Id, isOwn, nodes, [.. served]);
+        }
+    }
 
     public byte[] ToJson() => JsonSerializer.SerializeToUtf8Bytes(this, ReportJson.Default.ClusterReport);
 
@@ -97,9 +111,12 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
         NodeReport? latest = members.Where(member => member.Trouble == "").Select(member => member.Latest)
             .OfType<NodeReport>().OrderByDescending(node => node.Term).ThenByDescending(node => node.Leads)
             .FirstOrDefault();
-        return latest is not null
-            && members.Any(member => member.Id == latest.Leader && member.Trouble != MemberReportCache.Unreachable)
-            ? latest.Leader : 0;
+        if (latest is null)
+            return 0;
+
+        bool isReachable =
+            members.Any(member => member.Id == latest.Leader && member.Trouble != MemberReportCache.Unreachable);
+        return isReachable ? latest.Leader : 0;
     }
 
     /// <summary>Sums the request rates. Percentiles cannot be summed, so the busiest node's are used.</summary>

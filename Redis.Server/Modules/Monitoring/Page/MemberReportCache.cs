@@ -84,8 +84,10 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
             string role = member.IsVoter ? "voter"
                 : member.Role == MemberRole.Learner ? "learner"
                 : "joining";
-            return new MemberReport(member.Id, member.Address, role, trouble, isKnown ? (now - latest.At) / 1000.0 : 0,
-                latest.ClockAhead, isKnown ? latest.Report : null, null);
+            double age = isKnown ? (now - latest.At) / 1000.0 : 0;
+            NodeReport? latestReport = isKnown ? latest.Report : null;
+            return new MemberReport(
+                member.Id, member.Address, role, trouble, age, latest.ClockAhead, latestReport, Lag: null);
         }
     }
 

@@ -53,6 +53,9 @@ internal sealed record AppendOnlyFiles(string Name, IReadOnlyList<string> Parts)
         return new AppendOnlyFiles(manifest, parts);
     }
 
-    private static string ValueOf(List<string> words, string name) =>
-        words.IndexOf(name) is >= 0 and int at && at + 1 < words.Count ? words[at + 1] : "";
+    private static string ValueOf(List<string> words, string name)
+    {
+        int at = words.IndexOf(name);
+        return at >= 0 && at + 1 < words.Count ? words[at + 1] : "";
+    }
 }

@@ -20,7 +20,9 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
 
     public bool TryLoad(InitialLoad load)
     {
-        if (Find() is not { } files || (load.RdbPath is { } rdb && !IsNewer(files, rdb)))
+        if (Find() is not { } files)
+            return false;
+        if (load.RdbPath is { } rdb && !IsNewer(files, rdb))
             return false;
 
         load.RunOnApplyThread(context.Databases.Flush);
@@ -89,10 +91,13 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
     private static DateTime SavedAt(string path)
     {
         using FileStream file = File.OpenRead(path);
-        return FieldsOf(file)?.Find("ctime") is { } seconds
-            && long.TryParse(Encoding.ASCII.GetString(seconds), CultureInfo.InvariantCulture, out long time)
-            ? DateTimeOffset.FromUnixTimeSeconds(time).UtcDateTime
-            : File.GetLastWriteTimeUtc(path);
+        if (FieldsOf(file)?.Find("ctime") is { } seconds
+            && long.TryParse(Encoding.ASCII.GetString(seconds), CultureInfo.InvariantCulture, out long time))
+        {
+            return DateTimeOffset.FromUnixTimeSeconds(time).UtcDateTime;
+        }
+
+        return File.GetLastWriteTimeUtc(path);
     }
 
     private static RdbExtras? FieldsOf(Stream file)

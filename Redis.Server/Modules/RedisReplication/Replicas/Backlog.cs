@@ -139,8 +139,9 @@ internal sealed class Backlog
         long keepFrom = _end - Size();
         foreach (BacklogReader reader in _readers)
         {
-            keepFrom = Math.Min(keepFrom, MaxReaderLag() is > 0 and long maxLag ? Math.Max(reader.Offset, _end - maxLag)
-                : reader.Offset);
+            long maxLag = MaxReaderLag();
+            long neededFrom = maxLag > 0 ? Math.Max(reader.Offset, _end - maxLag) : reader.Offset;
+            keepFrom = Math.Min(keepFrom, neededFrom);
         }
 
         int dropped = (int)Math.Clamp((keepFrom - First) / ChunkSize, 0, _chunks.Count);

@@ -48,7 +48,10 @@ internal sealed class FieldExpiryRdbConverter : IKeyLoader, IRdbChunkSink
     public void Add(Keyspace keyspace, byte[] key, in RedisValue value, long expiry)
     {
         if (keyspace.Number != _database)
-            RdbFile.WriteDatabase(_output, _database = keyspace.Number);
+        {
+            _database = keyspace.Number;
+            RdbFile.WriteDatabase(_output, _database);
+        }
 
         // Auxiliary fields before the key preserve what the RDB encodings of streams and sets do not record.
         if (value.Object is StreamValue stream)

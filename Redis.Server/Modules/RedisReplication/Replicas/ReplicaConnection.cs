@@ -141,22 +141,19 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         RdbReader preamble = new(snapshot, new DataOptions());
         preamble.ReadPreamble(); // also rejects a zero-filled file, whose checksum matches
         if (_description.Content != CopyContent.Everything)
-        {
             await SendFileAsync(transport, WithoutKeys(preamble.Extras), cancellation).ConfigureAwait(false);
-        }
-        else if (_description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries && await AwaitWithKeepaliveAsync(
-            OnPoolAsync(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation),
-            transport, cancellation).ConfigureAwait(false))
-        {
+        else if (CanSendExpiries() && await MayHaveExpiriesAsync().ConfigureAwait(false))
             await SendWithFieldExpiriesAsync(transport, snapshot, cancellation).ConfigureAwait(false);
-        }
         else
-        {
             await SendFileAsync(transport, snapshot, cancellation).ConfigureAwait(false);
-        }
 
         // Give the client time to close the connection first.
         await Platform.Delay(CloseDelay, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        bool CanSendExpiries() => _description.SupportsEofMarker && replicas.RdbIncludesFieldExpiries;
+
+        Task<bool> MayHaveExpiriesAsync() => AwaitWithKeepaliveAsync(
+            OnPoolAsync(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation), transport, cancellation);
     }
 
     /// <summary>Takes a new snapshot and opens it.</summary>

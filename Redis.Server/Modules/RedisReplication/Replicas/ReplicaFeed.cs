@@ -26,6 +26,8 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     private readonly OffsetIndex _offsets = new();
     // Reports what each log entry has changed, as commands that a replica can replay.
     private readonly EffectStream _effects = EffectStream.Of(context);
+
+    // Whether only a part of the current entry's effects has been appended so far.
     private bool _isWithinEntry;
     private long _leaseEnd;
 

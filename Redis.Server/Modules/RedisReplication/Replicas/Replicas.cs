@@ -39,7 +39,8 @@ internal sealed class Replicas : IDisposable
 
     public Replicas(ModuleContext node)
     {
-        ServerOptions options = _options = node.Options;
+        ServerOptions options = node.Options;
+        _options = options;
         _group = node.Group;
         _proposer = node.Proposer;
         _readBarrier = node.ReadBarrier;
@@ -50,8 +51,12 @@ internal sealed class Replicas : IDisposable
         Feed = ReplicaFeed.Of(node.Engine);
         Backlog.Size = () => options.Replication.BacklogSize;
         // A slow replica must not exhaust the heap, whatever its limit is.
-        Backlog.MaxReaderLag = () => Math.Min(NodeHeap.OfProcess.Bytes / HeapBudget.ReplicaLagDivisor,
-            options.OutputBufferLimits.Replica.Hard is > 0 and long limit ? limit : long.MaxValue);
+        Backlog.MaxReaderLag = () =>
+        {
+            long heapShare = NodeHeap.OfProcess.Bytes / HeapBudget.ReplicaLagDivisor;
+            long limit = options.OutputBufferLimits.Replica.Hard;
+            return limit > 0 ? Math.Min(heapShare, limit) : heapShare;
+        };
         _timer = Platform.Time.CreateTimer(_ => OnTimer(), null, RenewalInterval, RenewalInterval);
     }
 
@@ -143,7 +148,8 @@ internal sealed class Replicas : IDisposable
     /// </summary>
     public async Task<bool> CatchUpAsync(CancellationToken cancellation)
     {
-        for (long begun = Platform.TickCount; Platform.TickCount - begun < WaitTimeout.TotalMilliseconds;)
+        long begun = Platform.TickCount;
+        while (Platform.TickCount - begun < WaitTimeout.TotalMilliseconds)
         {
             Completion<bool> done = new();
             if (_readBarrier.TryBegin(done.SetResult) && await done.Task.WaitAsync(cancellation).ConfigureAwait(false))

@@ -9,8 +9,13 @@ namespace Redis.Server.Modules.RedisReplication;
 /// </summary>
 internal static class NewerCommandRewriter
 {
-    public static bool NeedsRewrite(CommandArgs args) => args.Is(0, "set"u8) ? HasCondition(args)
-        : args.Is(0, "msetex"u8) && args.Count > 3 && KeyCount(args) > 0;
+    public static bool NeedsRewrite(CommandArgs args)
+    {
+        if (args.Is(0, "set"u8))
+            return HasCondition(args);
+
+        return args.Is(0, "msetex"u8) && args.Count > 3 && KeyCount(args) > 0;
+    }
 
     public static void Translate(CommandArgs args, RespWriter commands)
     {

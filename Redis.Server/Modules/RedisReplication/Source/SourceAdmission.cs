@@ -6,7 +6,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// The leader's check of memory and disk space for what an upstream Redis sends. maxmemory does not apply to it, but a
 /// committed entry that exhausts the memory would stop every node, and again at each start. Used by one link.
 /// </summary>
-/// <param name="host">This node.</param>
+/// <param name="node">This node.</param>
 /// <param name="capacity">The bytes of data that the group can hold.</param>
 internal sealed class SourceAdmission(ModuleContext node, long capacity)
 {
@@ -46,8 +46,9 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
             .Where(member => member.IsVoter && member.Id != node.Group.Self.NodeId && node.Group.IsConnected(member.Id))
             .Select(member => AskAsync(member.Address))).ConfigureAwait(false);
 
-        // The leader must be among that majority, because it loads a full sync before it completes it.
-        long own = node.Capacity.HeapForCopies, memory = Math.Min(own, GroupMemory.MajorityOf([.. others, own]));
+        // The data must fit on a majority. That must include the leader, which loads a full sync before completing it.
+        long own = node.Capacity.HeapForCopies;
+        long memory = Math.Min(own, GroupMemory.MajorityOf([.. others, own]));
         return new SourceAdmission(node, HeapBudget.DataCapacity(memory));
 
         async Task<long> AskAsync(string address)
@@ -86,6 +87,8 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     public void Inspect(CommandArgs args, bool addsData)
     {
         _addsData |= addsData;
+
+        // The offset of SETRANGE counts bytes, and that of SETBIT bits.
         int unitsPerByte = args.Is(0, "setrange"u8) ? 1
             : args.Is(0, "setbit"u8) ? 8
             : 0;
@@ -127,7 +130,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
         if (_projected <= capacity)
             return null;
 
-        // The estimate is too high for a refusal, so measure what the earlier commands have really added.
+        // The estimate is only an upper bound. Before refusing, measure what the earlier commands have really added.
         await proposer.SettledAsync().ConfigureAwait(false);
         _projected = node.Capacity.UsedMemory + growth;
         return Check(length + padding);

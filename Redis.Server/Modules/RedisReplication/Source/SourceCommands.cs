@@ -66,7 +66,8 @@ internal sealed class SourceCommands(CommandContext context)
                     break;
             }
 
-            done += refusal is null ? length : 0;
+            if (refusal is null)
+                done += length;
         }
 
         return source with { Offset = source.Offset + done, Database = database, StopReason = refusal ?? "" };

@@ -28,7 +28,8 @@ internal sealed class SourceConnector : IDisposable
     public SourceConnector(ModuleContext node, TransportDialer dial, ILogger logger)
     {
         _node = node;
-        CommandContext context = _context = node.Engine;
+        CommandContext context = node.Engine;
+        _context = context;
         _options = node.Options;
         _dial = dial;
         _logger = logger;
@@ -64,8 +65,10 @@ internal sealed class SourceConnector : IDisposable
     /// <summary>Starts or stops the link to match the current role and source. Idempotent and thread-safe.</summary>
     public void Reconcile()
     {
-        long wanted = _node.Group.State.Role == RaftRole.Leader
-            && SourceState.Of(_context).Source is { StopReason: "" } source ? source.SourceId : 0;
+        long wanted = 0;
+        if (_node.Group.State.Role == RaftRole.Leader && SourceState.Of(_context).Source is { StopReason: "" } source)
+            wanted = source.SourceId;
+
         lock (_lock)
         {
             if (wanted == _currentSourceId)
@@ -76,7 +79,8 @@ internal sealed class SourceConnector : IDisposable
             _lastFailure = "";
             if (wanted != 0)
             {
-                CancellationTokenSource stop = _stop = new CancellationTokenSource();
+                CancellationTokenSource stop = new();
+                _stop = stop;
                 _ = FollowAsync(wanted, stop.Token);
             }
         }

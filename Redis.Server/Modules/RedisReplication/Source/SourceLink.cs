@@ -94,9 +94,10 @@ internal sealed class SourceLink : IDisposable
     {
         await HandshakeAsync().ConfigureAwait(false);
         bool canResume = _source.ReplicationId.Length > 0;
-        string reply = await RequestAsync(
-            "PSYNC", canResume ? _source.ReplicationId : "?",
-            (canResume ? _source.Offset + 1 : -1).ToString(CultureInfo.InvariantCulture)).ConfigureAwait(false);
+        string knownId = canResume ? _source.ReplicationId : "?";
+        long nextOffset = canResume ? _source.Offset + 1 : -1;
+        string reply = await RequestAsync("PSYNC", knownId, nextOffset.ToString(CultureInfo.InvariantCulture))
+            .ConfigureAwait(false);
         long offset = _source.Offset;
         switch (reply.Split(' '))
         {
@@ -261,8 +262,8 @@ internal sealed class SourceLink : IDisposable
     private Task CheckCopyAsync(int length)
     {
         IncomingCopy? copy = DataReplacement.Of(_context).Copy;
-        return (copy?.Refusal ?? _admission.CheckCopy(copy, length)) is { } refusal
-            ? RefuseAsync(refusal) : Task.CompletedTask;
+        string? refusal = copy?.Refusal ?? _admission.CheckCopy(copy, length);
+        return refusal is null ? Task.CompletedTask : RefuseAsync(refusal);
     }
 
     /// <summary>Proposes commands as they arrive, and keeps each transaction in one entry.</summary>
@@ -279,13 +280,18 @@ internal sealed class SourceLink : IDisposable
             int complete = 0;
             bool isAckRequested = false;
             string? refusal = null;
-            while (refusal is null && HasRoomAfter(complete)
-                && _parser.Parse(_input.Unread.Span[read..], out int length) is var status
-                && status != ParseStatus.Incomplete)
+            while (refusal is null && HasRoomAfter(complete))
             {
-                refusal = status == ParseStatus.Error ? $"the source violated the protocol: {_parser.Error}"
-                    : Inspect(_input.Unread.Span[read..], length, ref database, ref isInTransaction,
-                        ref isAckRequested);
+                ReadOnlySpan<byte> rest = _input.Unread.Span[read..];
+                ParseStatus status = _parser.Parse(rest, out int length);
+                if (status == ParseStatus.Incomplete)
+                    break;
+
+                if (status == ParseStatus.Error)
+                    refusal = $"the source violated the protocol: {_parser.Error}";
+                else
+                    refusal = Inspect(rest, length, ref database, ref isInTransaction, ref isAckRequested);
+
                 read += length;
                 bool awaitsExec = isInTransaction && read < MaxTransactionLength;
                 if (!awaitsExec && refusal is null)

@@ -103,6 +103,8 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
             case SourceStep.FullSyncAborted:
                 _replacement.DropCopy();
                 break;
+
+            // A leader of an earlier release may complete a copy that does not fit here: see AwaitsWithdrawal.
             case SourceStep.FullSyncCompleted
                 when context.Version < GroupVersion.CheckedFullSyncs && _replacement.Copy?.TryFinish() == false:
                 _unloadedCopy = _replacement.Copy;
