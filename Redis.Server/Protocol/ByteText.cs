@@ -25,10 +25,14 @@ internal static class ByteText
         {
             bool isCharacter = Rune.DecodeFromUtf8(bytes, out Rune rune, out int length) == OperationStatus.Done;
             if (isCharacter)
+            {
                 text.Append(rune.ToString());
-
-            for (int i = 0; !isCharacter && i < length; i++)
-                text.Append((char)(Escape | bytes[i]));
+            }
+            else
+            {
+                foreach (byte invalid in bytes[..length])
+                    text.Append((char)(Escape | invalid));
+            }
 
             bytes = bytes[length..];
         }
@@ -48,15 +52,11 @@ internal static class ByteText
         int written = 0;
         for (ReadOnlySpan<char> left = text; left.Length > 0;)
         {
-            if (Rune.DecodeFromUtf16(left, out Rune rune, out int length) != OperationStatus.Done
-                && left[0] is >= FirstEscape and <= LastEscape)
-            {
+            bool isCharacter = Rune.DecodeFromUtf16(left, out Rune rune, out int length) == OperationStatus.Done;
+            if (!isCharacter && left[0] is >= FirstEscape and <= LastEscape)
                 bytes[written++] = (byte)left[0];
-            }
             else
-            {
                 written += rune.EncodeToUtf8(bytes.AsSpan(written));
-            }
 
             left = left[length..];
         }

@@ -29,6 +29,8 @@ internal static class Grisu
     public static (ulong Digits, int Exponent) ToDecimal(double value)
     {
         ulong bits = BitConverter.DoubleToUInt64Bits(value);
+
+        // The subtraction leaves the implicit leading 1 of a normal number. A subnormal one has the exponent 1.
         int biased = Math.Max((int)(bits >> FractionBits), 1);
         ulong significand = bits - ((ulong)(biased - 1) << FractionBits);
         int shift = BitOperations.LeadingZeroCount(significand);
@@ -57,6 +59,7 @@ internal static class Grisu
         int exponent = 0;
         if (digits > tooSmall)
         {
+            // The interval contains an integer. Drop trailing digits for as long as the result stays within it.
             for (; digits / 1000 > tooSmall / 1000; exponent += 3)
             {
                 digits /= 1000;
@@ -74,6 +77,7 @@ internal static class Grisu
             return (digits - interval.StepsToCentre(interval.High - (digits * unit), unit), exponent);
         }
 
+        // Otherwise append digits of the fraction until the result lies within the interval.
         // The products overflow, but their fractions and their differences stay exact.
         do
         {

@@ -5,6 +5,16 @@ namespace Redis.Server.Protocol;
 /// </summary>
 internal static class HexFloat
 {
+    private const int BitsPerDigit = 4;
+    private const int CaseBit = 0x20;
+
+    // Up to this width, another digit and the sticky bit still fit into 64 bits.
+    private const int OpenMantissaBits = 58;
+
+    // Both lie far outside the range of a double, and only keep the arithmetic from overflowing.
+    private const int MaxParsedExponent = 1_000_000;
+    private const int MaxScale = 5000;
+
     /// <summary>Parses what follows "0x"; rounds once, to nearest even.</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out double value)
     {
@@ -27,15 +37,17 @@ internal static class HexFloat
             uint digit = (uint)Convert.ToInt32(((char)text[i]).ToString(), 16);
             // The value is mantissa * 2^exponent. Once the mantissa is full, further digits are dropped, and "sticky"
             // records whether any of them was nonzero.
-            if (mantissa >> 58 == 0)
+            if (mantissa >> OpenMantissaBits == 0)
             {
-                mantissa = mantissa << 4 | digit;
-                exponent -= seenPoint ? 4 : 0;
+                mantissa = mantissa << BitsPerDigit | digit;
+                if (seenPoint)
+                    exponent -= BitsPerDigit;
             }
             else
             {
                 sticky |= digit != 0;
-                exponent += seenPoint ? 0 : 4;
+                if (!seenPoint)
+                    exponent += BitsPerDigit;
             }
         }
 
@@ -51,7 +63,7 @@ internal static class HexFloat
 
     private static bool TryParseExponent(ReadOnlySpan<byte> text, ref long exponent)
     {
-        if ((text[0] | 0x20) != 'p' || text.Length < 2)
+        if ((text[0] | CaseBit) != 'p' || text.Length < 2)
             return false;
         bool negative = text[1] == '-';
         int i = negative || text[1] == '+' ? 2 : 1;
@@ -62,7 +74,7 @@ internal static class HexFloat
         {
             if (!char.IsAsciiDigit((char)text[i]))
                 return false;
-            power = Math.Min(power * 10 + (text[i] - '0'), 1_000_000);
+            power = Math.Min(power * 10 + (text[i] - '0'), MaxParsedExponent);
         }
 
         exponent += negative ? -power : power;
@@ -83,6 +95,7 @@ internal static class HexFloat
             return 0;
         if (excess > 0)
         {
+            // C# takes a shift count modulo 64, so dropping all 64 bits is a special case.
             ulong rest = excess == 64 ? mantissa : mantissa & ((1UL << (int)excess) - 1);
             ulong half = 1UL << (int)(excess - 1);
             mantissa = excess == 64 ? 0 : mantissa >> (int)excess;
@@ -91,6 +104,6 @@ internal static class HexFloat
             exponent += excess;
         }
 
-        return Math.ScaleB(mantissa, (int)Math.Clamp(exponent, -5000, 5000));
+        return Math.ScaleB(mantissa, (int)Math.Clamp(exponent, -MaxScale, MaxScale));
     }
 }

@@ -31,8 +31,9 @@ internal static class InlineCommand
     /// <summary>Reads from the opening quote at <paramref name="i"/> to behind the closing one, if any.</summary>
     public static bool ReadQuoted(ReadOnlySpan<byte> line, ref int i, List<byte> word)
     {
-        bool isClosed = line[i++] == '"' ? ReadDoubleQuoted(line, ref i, word) : ReadSingleQuoted(line, ref i, word);
-        i++;
+        byte quote = line[i++];
+        bool isClosed = quote == '"' ? ReadDoubleQuoted(line, ref i, word) : ReadSingleQuoted(line, ref i, word);
+        i++; // the closing quote
         return isClosed;
     }
 
@@ -105,5 +106,5 @@ internal static class InlineCommand
 
     private static int HexValue(byte digit) => digit <= '9' ? digit - '0' : (digit | 0x20) - 'a' + 10;
 
-    private static bool IsSpace(byte b) => b is (byte)' ' or (>= 9 and <= 13);
+    private static bool IsSpace(byte b) => b is (byte)' ' or (>= (byte)'\t' and <= (byte)'\r');
 }

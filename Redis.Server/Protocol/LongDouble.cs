@@ -62,21 +62,22 @@ internal readonly struct LongDouble
         }
 
         bool isHex = digits.Length > 2 && digits[0] == '0' && (digits[1] | 0x20) == 'x';
-        if (!(isHex ? Scan(digits[2..], 16, 'p', out BigInteger whole, out long power)
-            : Scan(digits, 10, 'e', out whole, out power)))
-        {
+        bool isNumber = isHex
+            ? Scan(digits[2..], radix: 16, 'p', out BigInteger whole, out long power)
+            : Scan(digits, radix: 10, 'e', out whole, out power);
+        if (!isNumber)
             return false;
-        }
 
         if (whole.IsZero)
             return true;
         // Far out of range: avoid computing a huge power.
         if (Math.Abs(power) > 60_000)
             return false;
+        int numeratorPower = (int)Math.Max(0, power);
+        int denominatorPower = (int)Math.Max(0, -power);
         value = isHex
-            ? Round(power >= 0 ? whole << (int)power : whole, BigInteger.One << (int)Math.Max(0, -power), negative)
-            : Round(whole * BigInteger.Pow(10, (int)Math.Max(0, power)), BigInteger.Pow(10, (int)Math.Max(0, -power)),
-                negative);
+            ? Round(whole << numeratorPower, BigInteger.One << denominatorPower, negative)
+            : Round(whole * BigInteger.Pow(10, numeratorPower), BigInteger.Pow(10, denominatorPower), negative);
         return !value.IsInfinite && !value._mantissa.IsZero;
     }
 
@@ -150,7 +151,8 @@ internal readonly struct LongDouble
                 continue;
             }
 
-            if (!(radix == 16 ? char.IsAsciiHexDigit(c) : char.IsAsciiDigit(c)))
+            bool isDigit = radix == 16 ? char.IsAsciiHexDigit(c) : char.IsAsciiDigit(c);
+            if (!isDigit)
                 break;
             digits[digitCount++] = c;
             if (seenPoint)
@@ -192,14 +194,23 @@ internal readonly struct LongDouble
         int exponent = (int)(numerator.GetBitLength() - denominator.GetBitLength()) - MantissaBits;
         BigInteger mantissa = Quotient(numerator, denominator, exponent);
         if (mantissa.GetBitLength() < MantissaBits)
-            mantissa = Quotient(numerator, denominator, --exponent);
+        {
+            exponent--;
+            mantissa = Quotient(numerator, denominator, exponent);
+        }
+
         if (exponent < MinExponent)
-            mantissa = Quotient(numerator, denominator, exponent = MinExponent);
+        {
+            exponent = MinExponent; // a subnormal number
+            mantissa = Quotient(numerator, denominator, exponent);
+        }
+
         if (mantissa.GetBitLength() > MantissaBits)
         {
             // Rounding carried to 2^64, or the estimated exponent was one too low. Divide again to avoid rounding
             // twice.
-            mantissa = Quotient(numerator, denominator, ++exponent);
+            exponent++;
+            mantissa = Quotient(numerator, denominator, exponent);
         }
 
         if (exponent > MaxExponent)

@@ -69,7 +69,8 @@ internal static class Numbers
     public static int FormatFixed(long value, int decimals, Span<byte> destination)
     {
         ulong rest = (ulong)Math.Abs(value);
-        int sign = value < 0 ? 1 : 0, point = sign + Math.Max(CountDigits(rest) - decimals, 1);
+        int sign = value < 0 ? 1 : 0;
+        int point = sign + Math.Max(CountDigits(rest) - decimals, 1);
 
         // For a positive number, the first digit overwrites this sign.
         destination[0] = (byte)'-';
@@ -189,7 +190,9 @@ internal static class Numbers
         bool isHex = digits.Length > 2 && (digits[1] | 0x20) == 'x';
         ReadOnlySpan<byte> mantissa = isHex ? digits[2..] : digits;
         int end = mantissa.IndexOfAny(isHex ? "pP"u8 : "eE"u8);
-        return !(end < 0 ? mantissa : mantissa[..end]).ContainsAnyExcept("0."u8);
+        if (end >= 0)
+            mantissa = mantissa[..end];
+        return !mantissa.ContainsAnyExcept("0."u8);
     }
 
     /// <summary>
@@ -199,6 +202,7 @@ internal static class Numbers
     /// </summary>
     public static int FormatDouble(double value, Span<byte> destination, bool useShortestDigits = false)
     {
+        // Negative zero is excluded, because an integer would lose its sign.
         if (Math.Abs(value) <= long.MaxValue / 2 && value == Math.Floor(value)
             && (value != 0 || !double.IsNegative(value)))
         {

@@ -41,6 +41,7 @@ internal sealed class Refusal
     private const RefusalTraits Resend = RefusalTraits.Retryable | RefusalTraits.WholeNode;
     private const RefusalTraits Unavailable = Resend | RefusalTraits.NodeUnavailable;
 
+    // A prefix that ends with \r matches only a reply whose text ends there.
     public static readonly Refusal Moved = new("MOVED ", Temporary | Resend | RefusalTraits.Redirects);
     public static readonly Refusal Ask =
         new("ASK ", RefusalTraits.Transient | RefusalTraits.Retryable | RefusalTraits.Redirects);

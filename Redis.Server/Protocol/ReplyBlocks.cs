@@ -32,7 +32,10 @@ internal sealed class ReplyBlocks
         int index = _blocks.Count - 1;
         int start = Length - _blocks[index].Length;
         while (start > offset)
-            start -= _blocks[--index].Length;
+        {
+            index--;
+            start -= _blocks[index].Length;
+        }
 
         // Split the block at the offset. The second part starts with the inserted bytes.
         Block splitBlock = _blocks[index];

@@ -13,9 +13,10 @@ internal static class ReplyLength
         {
             (int line, long content, long items) = ParseHeader(reply[length..]);
             valuesLeft += items - 1;
-            length = content <= reply.Length - length - line
-                ? length + line + (int)content
-                : throw new FormatException("A reply that ends too early.");
+            if (content > reply.Length - length - line)
+                throw new FormatException("A reply that ends too early.");
+
+            length += line + (int)content;
         }
 
         return length;
@@ -50,12 +51,13 @@ internal static class ReplyLength
         if (isCounted && !Numbers.TryParseInteger(value[1..(line - 2)], out number))
             throw new FormatException("A reply with an impossible length.");
 
+        // Strings have content; arrays, sets and pushes have items; a map has two items for each pair. -1 is a null.
         return value[0] switch
         {
-            (byte)'$' or (byte)'=' or (byte)'!' => (line, number < 0 ? 0 : number + 2, 0),
-            (byte)'*' or (byte)'~' or (byte)'>' => (line, 0, Math.Max(number, 0)),
-            (byte)'%' => (line, 0, 2 * Math.Max(number, 0)),
-            _ => (line, 0, 0),
+            (byte)'$' or (byte)'=' or (byte)'!' => (line, Content: number < 0 ? 0 : number + 2, Items: 0),
+            (byte)'*' or (byte)'~' or (byte)'>' => (line, Content: 0, Items: Math.Max(number, 0)),
+            (byte)'%' => (line, Content: 0, Items: 2 * Math.Max(number, 0)),
+            _ => (line, Content: 0, Items: 0),
         };
     }
 }

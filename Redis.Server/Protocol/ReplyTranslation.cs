@@ -17,7 +17,9 @@ internal static class ReplyTranslation
             ReadOnlySpan<byte> line = reply[..end];
             reply = reply[(end + 2)..];
             ReadOnlySpan<byte> text = [];
-            if (line[0] is (byte)'$' or (byte)'=' && Number(line) is >= 0 and int length)
+            bool isString = line[0] is (byte)'$' or (byte)'=';
+            int length = isString ? Number(line) : -1;
+            if (length >= 0)
             {
                 text = reply[..length];
                 reply = reply[(length + 2)..];

@@ -27,6 +27,11 @@ internal sealed class RequestParser
 
     private const int InitialArguments = 8;
     private const int MaxKeptArguments = 1024;
+    private const int MaxUnauthenticatedArguments = 10;
+    private const int MaxUnauthenticatedBulkLength = 16 * 1024;
+
+    // The shortest length line, such as "$1\r\n".
+    private const int MinLineLength = 4;
 
     private ArgRange[] _ranges = new ArgRange[InitialArguments];
     private int _count;
@@ -143,12 +148,12 @@ internal sealed class RequestParser
     {
         LengthLine line = ReadLength(input, 1, out long length, out int end);
         if (line == LengthLine.Partial)
-            return NeedAtLeast(Math.Max(4, input.Length + 1));
+            return NeedAtLeast(Math.Max(MinLineLength, input.Length + 1));
         if (line == LengthLine.TooLong)
             return Fail("ERR Protocol error: too big mbulk count string");
         if (line == LengthLine.Invalid || length > int.MaxValue)
             return Fail("ERR Protocol error: invalid multibulk length");
-        if (length > 10 && !IsAuthenticated)
+        if (length > MaxUnauthenticatedArguments && !IsAuthenticated)
             return Fail("ERR Protocol error: unauthenticated multibulk length");
         _position = end;
         _expected = (int)Math.Max(length, 0);
@@ -172,7 +177,7 @@ internal sealed class RequestParser
             if (length > 9)
                 break;
 
-            int start = position + 4;
+            int start = position + MinLineLength;
             if (input[position + 2] != '\r')
             {
                 uint ones = (uint)(input[position + 2] - '0');
@@ -199,12 +204,12 @@ internal sealed class RequestParser
         if (_bulkLength < 0)
         {
             if (_position >= input.Length)
-                return NeedAtLeast(_position + 4);
+                return NeedAtLeast(_position + MinLineLength);
             // Like Redis, find the end of the line before checking for the '$'.
             bool isBulk = input[_position] == '$';
             LengthLine line = ReadLength(input, isBulk ? _position + 1 : _position, out long length, out int end);
             if (line == LengthLine.Partial)
-                return NeedAtLeast(Math.Max(_position + 4, input.Length + 1));
+                return NeedAtLeast(Math.Max(_position + MinLineLength, input.Length + 1));
             if (line == LengthLine.TooLong)
                 return Fail("ERR Protocol error: too big bulk count string");
             if (!isBulk)
@@ -215,7 +220,7 @@ internal sealed class RequestParser
                 return Fail("ERR Protocol error: invalid bulk length");
             }
 
-            if (length > 16384 && !IsAuthenticated)
+            if (length > MaxUnauthenticatedBulkLength && !IsAuthenticated)
                 return Fail("ERR Protocol error: unauthenticated bulk length");
             _position = end;
             _bulkLength = (int)length;

@@ -84,10 +84,13 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
             if (TryTakeLine(result, reader.Position) is not { } header)
                 continue;
 
-            return header is ['$', .. var digits]
-                && long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long length)
-                ? new ReplyFile(this, length)
-                : throw new IOException(header.TrimStart('-'));
+            if (header is ['$', .. var digits]
+                && long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long length))
+            {
+                return new ReplyFile(this, length);
+            }
+
+            throw new IOException(header.TrimStart('-'));
         }
     }
 
@@ -128,19 +131,20 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
         switch (line[0])
         {
             case '+' or ':' or ',' or '#' or '(' or '_':
-                return new RespReply(rest, [], false);
+                return new RespReply(rest, [], IsError: false);
             case '-':
-                return new RespReply(rest, [], true);
+                return new RespReply(rest, [], IsError: true);
             case '$' or '=':
                 int length = ParseLength(rest);
-                return new RespReply(length < 0 ? "" : await ReadBulkAsync(length).ConfigureAwait(false), [], false);
+                string text = length < 0 ? "" : await ReadBulkAsync(length).ConfigureAwait(false);
+                return new RespReply(text, [], IsError: false);
             case '*' or '%' or '~' or '>':
                 int count = ParseLength(rest) * (line[0] == '%' ? 2 : 1);
                 List<RespReply> items = [];
                 for (int i = 0; i < count; i++)
                     items.Add(await ReadReplyAsync().ConfigureAwait(false));
 
-                return new RespReply("", items, false);
+                return new RespReply("", items, IsError: false);
             default:
                 throw new IOException($"not a RESP reply: '{line}'");
         }

@@ -18,6 +18,9 @@ internal sealed class RespWriter : IDisposable
     private const int InitialSize = 256;
     private const int MaxRetainedSize = 64 * 1024;
 
+    // The most bytes that a bulk string adds to its value: '$', the length, and two CRLFs.
+    private const int MaxBulkOverhead = Numbers.MaxIntegerLength + 5;
+
     private byte[] _buffer = [];
     private int _length;
     private readonly ReplyBlocks? _blocks;
@@ -252,7 +255,7 @@ internal sealed class RespWriter : IDisposable
             return;
         if (value.Length > MaxRetainedSize)
         {
-            if (_blocks is null && !TryReserve(value.Length + Numbers.MaxIntegerLength + 5))
+            if (_blocks is null && !TryReserve(value.Length + MaxBulkOverhead))
                 return;
             NumberLine((byte)'$', value.Length);
             Raw(value);
@@ -260,7 +263,7 @@ internal sealed class RespWriter : IDisposable
             return;
         }
 
-        Span<byte> target = Reserve(value.Length + Numbers.MaxIntegerLength + 5);
+        Span<byte> target = Reserve(value.Length + MaxBulkOverhead);
         target[0] = (byte)'$';
         int header;
         if (value.Length < 10)
@@ -388,7 +391,7 @@ internal sealed class RespWriter : IDisposable
             return;
         }
 
-        NumberLine((byte)'=', text.Length + 4);
+        NumberLine((byte)'=', text.Length + 4); // the length includes the format and its colon
         Raw(format);
         Raw(":"u8);
         Raw(text);
@@ -402,8 +405,9 @@ internal sealed class RespWriter : IDisposable
             return;
         while (reply.Length > MaxRetainedSize && _blocks is not null)
         {
-            int part = Math.Min(reply.Length, _length < ReplyBlocks.BlockSize
-                ? ReplyBlocks.BlockSize - _length : ReplyBlocks.BlockSize);
+            // Fill the current block, or the next one if it is full.
+            int space = _length < ReplyBlocks.BlockSize ? ReplyBlocks.BlockSize - _length : ReplyBlocks.BlockSize;
+            int part = Math.Min(reply.Length, space);
             reply[..part].CopyTo(Reserve(part));
             _length += part;
             reply = reply[part..];
