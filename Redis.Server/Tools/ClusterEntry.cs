@@ -48,7 +48,8 @@ internal sealed class ClusterEntry(Func<RespReply> send, Func<RaftInfo?> query, 
     /// <summary>A node stops joining soon after its client has left. Null if it has not settled in time.</summary>
     private RaftInfo? WaitForOutcome()
     {
-        for (long start = Platform.Timestamp; Platform.ElapsedSince(start) < SettleTimeout;)
+        long start = Platform.Timestamp;
+        while (Platform.ElapsedSince(start) < SettleTimeout)
         {
             pause();
             if (query() is { State: "up" or "uninitialized" } info)

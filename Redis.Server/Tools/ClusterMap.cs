@@ -114,10 +114,15 @@ internal static class ClusterMap
 
             // Try the other nodes too: this one may be partitioned. One that has just joined knows no members yet.
             IReadOnlyList<MappedGroup> all = MappedGroup.Parse(reply.Text, out bool isFromLeader);
+            string? presumedLeader = null;
             if (all.Count > 0)
+            {
                 link.Addresses = all[0].Addresses;
-            return (isFromLeader ? all : null, $"{link.Address} knows no leader of its group",
-                all.Count > 0 ? link.Addresses[0] : null);
+                presumedLeader = link.Addresses[0];
+            }
+
+            string failure = $"{link.Address} knows no leader of its group";
+            return (Result: isFromLeader ? all : null, failure, presumedLeader);
         });
     }
 }

@@ -265,20 +265,21 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     {
         // Only members in touch with the leader speak for the group. The longest text is the one that has the cause.
         RaftInfo[] inTouch = [.. members.Select(one => one.Info!).Where(one => leader == 0 || one.LeaderId == leader)];
-        foreach (string field in members.SelectMany(member => member.Info!.Fields.Keys).Except(Placed)
-            .Where(field => field.EndsWith("_warning", StringComparison.Ordinal)))
+        IEnumerable<string> otherFields = members.SelectMany(member => member.Info!.Fields.Keys).Except(Placed)
+            .Where(field => field.EndsWith("_warning", StringComparison.Ordinal));
+        foreach (string field in otherFields)
         {
             if (Conditions.All.Any(row => row.IsOfGroup && row.Field == field))
                 ShowOfGroup(output, inTouch.Select(info => info.Field(field)).MaxBy(text => text.Length));
             else
                 Array.ForEach(members, member => ShowOfNode(output, member, field));
         }
-        foreach ((string node, Reading offset) in ClockComparison.WrongClocks([.. members
+
+        IEnumerable<(string Node, double Ahead)> clocks = members
             .Where(member => member.Info!.ClockAhead is not null)
-            .Select(member => ($"node {member.Id}", member.Info!.ClockAhead!.Value))]))
-        {
+            .Select(member => ($"node {member.Id}", member.Info!.ClockAhead!.Value));
+        foreach ((string node, Reading offset) in ClockComparison.WrongClocks([.. clocks]))
             output.WriteLine($"WARNING of {node}: {Conditions.ClockOff.Describe([offset], node)}");
-        }
     }
 
     private static void ShowOfGroup(TextWriter output, string? warning)

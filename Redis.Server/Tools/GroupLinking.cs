@@ -38,17 +38,17 @@ internal static class GroupLinking
     public static string? Link(LeaderLink leader, string address, Func<bool> isLinked)
     {
         long start = Platform.Timestamp;
-        while (leader.Call("RAFT.SHARDGROUP", "LINK", address) is { IsError: true } error && !isLinked())
+        while (true)
         {
-            if (!error.Text.Contains("CLUSTERDOWN", StringComparison.Ordinal)
-                || Platform.ElapsedSince(start) > LinkTimeout)
-            {
-                return error.Text;
-            }
+            RespReply reply = leader.Call("RAFT.SHARDGROUP", "LINK", address);
+            if (!reply.IsError || isLinked())
+                return null;
+
+            bool isElecting = reply.Text.Contains("CLUSTERDOWN", StringComparison.Ordinal);
+            if (!isElecting || Platform.ElapsedSince(start) > LinkTimeout)
+                return reply.Text;
 
             Platform.Sleep(RetryInterval);
         }
-
-        return null;
     }
 }

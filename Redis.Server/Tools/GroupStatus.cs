@@ -37,12 +37,11 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
         foreach (string address in nodes.Select(AddressOf))
         {
             (string host, int port) = HostPort.Parse(address);
-            if (RaftInfo.Query(host, port, timeout, access) is not { IsLeader: true } info
-                || info.Field("raft_dbid") != id
-                || NodesAt(host, port, access, timeout).FirstOrDefault(group => group.Key == id) is not { } own)
-            {
+            RaftInfo? info = RaftInfo.Query(host, port, timeout, access);
+            if (info is not { IsLeader: true } || info.Field("raft_dbid") != id)
                 continue;
-            }
+            if (NodesAt(host, port, access, timeout).FirstOrDefault(group => group.Key == id) is not { } own)
+                continue;
 
             string[] slots = SlotsOf(own);
             return new GroupStatus(id, address, own.Count(), CountOf(slots),
@@ -50,7 +49,7 @@ internal sealed record GroupStatus(string Id, string Leader, int Nodes, int Slot
                 KeysAt(host, port, access, timeout));
         }
 
-        return new GroupStatus(id, "", nodes.Count, CountOf(SlotsOf(nodes)), 0, 0);
+        return new GroupStatus(id, Leader: "", nodes.Count, CountOf(SlotsOf(nodes)), Leaving: 0, Keys: 0);
     }
 
     /// <summary>The fields of each line of CLUSTER NODES, by group id.</summary>

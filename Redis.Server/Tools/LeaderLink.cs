@@ -34,8 +34,10 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     public RespReply Call(ReadOnlyMemory<byte> request) => Find<RespReply>(minAttempts: 1, connection =>
     {
         RespReply reply = connection.Call(request);
-        return reply.IsFromNonLeader || reply.IsOutcomeUnknown
-            ? (null, $"{Address} answers: {reply.Text}", reply.MovedTo) : (reply, "", null);
+        if (reply.IsFromNonLeader || reply.IsOutcomeUnknown)
+            return (Result: null, Failure: $"{Address} answers: {reply.Text}", Leader: reply.MovedTo);
+
+        return (Result: reply, Failure: "", Leader: null);
     });
 
     /// <summary>Asks one node after another until one gives a result. A node that fails may name the leader.</summary>
@@ -50,7 +52,8 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
             string failure;
             try
             {
-                (T? result, failure, string? leader) = ask(_connection ??= Connect());
+                _connection ??= Connect();
+                (T? result, failure, string? leader) = ask(_connection);
                 if (result is not null)
                     return result;
 
@@ -70,10 +73,11 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
             catch (IOException exception)
             {
                 // Give up early once every node has rejected the credentials.
-                if (exception is NodeRefusalException { IsDenial: true } && denied.Add(Address)
-                    && denied.IsSupersetOf(Addresses))
+                if (exception is NodeRefusalException { IsDenial: true })
                 {
-                    throw;
+                    bool isNewDenial = denied.Add(Address);
+                    if (isNewDenial && denied.IsSupersetOf(Addresses))
+                        throw;
                 }
 
                 failure = exception is NodeRefusalException ? exception.Message : $"{Address}: {exception.Message}";
@@ -97,8 +101,12 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
 
     private void SwitchToNext()
     {
-        _next += Addresses[_next % Addresses.Count] == Address ? 1 : 0;
-        SwitchTo(Addresses[_next++ % Addresses.Count]);
+        if (Addresses[_next % Addresses.Count] == Address)
+            _next++; // skip the node that has just failed
+
+        string address = Addresses[_next % Addresses.Count];
+        _next++;
+        SwitchTo(address);
     }
 
     private void SwitchTo(string next)

@@ -136,7 +136,7 @@ internal sealed class LocalCluster : IDisposable
         }
     }
 
-    private IEnumerable<(LocalNode, LocalClusterPlan, RoleChanges)> AllNodes() =>
+    private IEnumerable<(LocalNode Node, LocalClusterPlan Plan, RoleChanges Changes)> AllNodes() =>
         _groups.Zip(_plan.EachGroup, (one, plan) => one.Group.Nodes.Select(node => (node, plan, one.Changes)))
             .SelectMany(group => group);
 

@@ -54,12 +54,20 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         Lazy<long?> port = syntax.Number("--port", "port", "The first of the nodes' ports. Default: 5001.", 1, 65535);
         Lazy<string?> directory = syntax.Text("--dir", "directory", "The nodes' data. Default: ./local-cluster.");
         Lazy<IReadOnlyList<string>> options = syntax.ServerArguments("Options for every node.");
-        return context => new LocalClusterPlan((int)(nodes.Value ?? 3), (int)(port.Value ?? 5001),
-            directory.Value is "" ? throw syntax.Invalid("--dir is empty") : directory.Value ?? "./local-cluster",
-            options.Value, "")
+        return context =>
         {
-            Groups = (int)(groups.Value ?? 1),
-        }.Resolve(context.Modules);
+            int nodeCount = (int)(nodes.Value ?? 3);
+            int firstPort = (int)(port.Value ?? 5001);
+            string path = directory.Value ?? "./local-cluster";
+            if (path.Length == 0)
+                throw syntax.Invalid("--dir is empty");
+
+            LocalClusterPlan plan = new(nodeCount, firstPort, path, options.Value, Password: "")
+            {
+                Groups = (int)(groups.Value ?? 1),
+            };
+            return plan.Resolve(context.Modules);
+        };
     }
 
     /// <summary>
@@ -108,7 +116,8 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
         bool hasClientPair = tls.ClientCertFile.Length > 0;
         string cert = hasClientPair ? tls.ClientCertFile : tls.CertFile;
         string key = hasClientPair ? tls.ClientKeyFile : tls.KeyFile;
-        tool.AddRange(["--tls", .. ca.Length > 0 ? (string[])["--cacert", ca] : ["--cacertdir", caDirectory]]);
+        string[] authority = ca.Length > 0 ? ["--cacert", ca] : ["--cacertdir", caDirectory];
+        tool.AddRange(["--tls", .. authority]);
         tool.AddRange(["--cert", parsed.ResolvePath(cert), "--key", parsed.ResolvePath(key)]);
         try
         {
@@ -189,20 +198,26 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// The command line of a node. The user's options override the defaults before them. The node's own metrics port
     /// and the absolute TLS paths come last, and replace the user's values.
     /// </summary>
-    public IReadOnlyList<string> ArgumentsOf(int node) =>
-    [
-        .. IsSecure ? (string[])["--tls-cluster", "yes", "--port", "0", "--tls-port"]
-            : ["--port"], PortOf(node).ToString(CultureInfo.InvariantCulture),
-        "--bind", Host,
-        "--dir", DirectoryOf(node),
-        "--logfile", "node.log",
-        "--raft.addr", PeerAddressOf(node),
-        .. Password.Length > 0 ? (string[])["--raft.cluster-password", Password] : [],
-        .. NodeOptions,
-        .. MetricsPort > 0 ? (string[])["--metrics-port", MetricsPortOf(node).ToString(CultureInfo.InvariantCulture)]
-            : [],
-        .. AbsoluteTlsPathOptions,
-    ];
+    public IReadOnlyList<string> ArgumentsOf(int node)
+    {
+        string port = PortOf(node).ToString(CultureInfo.InvariantCulture);
+        string[] ports = IsSecure ? ["--tls-cluster", "yes", "--port", "0", "--tls-port", port] : ["--port", port];
+        string[] password = Password.Length > 0 ? ["--raft.cluster-password", Password] : [];
+        string[] metrics =
+            MetricsPort > 0 ? ["--metrics-port", MetricsPortOf(node).ToString(CultureInfo.InvariantCulture)] : [];
+        return
+        [
+            .. ports,
+            "--bind", Host,
+            "--dir", DirectoryOf(node),
+            "--logfile", "node.log",
+            "--raft.addr", PeerAddressOf(node),
+            .. password,
+            .. NodeOptions,
+            .. metrics,
+            .. AbsoluteTlsPathOptions,
+        ];
+    }
 
     /// <summary>The command that starts this program: its executable, or dotnet and its assembly.</summary>
     public static IReadOnlyList<string> CurrentProcessCommand()

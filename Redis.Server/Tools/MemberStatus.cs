@@ -64,11 +64,13 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         string role = Info.IsLeader && !isCurrentLeader ? "deposed" // another node leads in a later term
             : Info.IsLearner ? "learner"
             : Info.Role;
-        return $"{Id,-5} {Address.PadRight(width)} {role.PadRight(roleWidth)} {(Info.IsVoting ? "yes" : "no"),-5} "
+        string vote = Info.IsVoting ? "yes" : "no";
+        long freeBytes = Info.Number("raft_disk_free_bytes");
+        string free = freeBytes >= 0 ? InfoText.HumanBytes(freeBytes) : "unknown";
+        return $"{Id,-5} {Address.PadRight(width)} {role.PadRight(roleWidth)} {vote,-5} "
             + $"{Info.Number("raft_last_applied_index"),10} {Lag(lastIndex),8} "
             + $"{InfoText.HumanBytes(Info.Number("raft_file_size")),10} {Info.Number("raft_snapshot_last_idx"),10} "
-            + $"{Info.SyncMicroseconds + " µs",10} "
-            + $"{(Info.Number("raft_disk_free_bytes") is >= 0 and long free ? InfoText.HumanBytes(free) : "unknown"),10}";
+            + $"{Info.SyncMicroseconds + " µs",10} {free,10}";
     }
 
     public JsonObject ToJson(bool isCurrentLeader, long lastIndex) => new()

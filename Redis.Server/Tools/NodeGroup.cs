@@ -10,7 +10,7 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
 
     private readonly List<LocalNode> _nodes = [];
 
-    // Those that started without a cluster. A later query that times out must not be taken for an answer.
+    // The nodes that started without a cluster. They are recorded at the start, because a later query may time out.
     private readonly List<LocalNode> _newNodes = [];
 
     public IReadOnlyList<LocalNode> Nodes => _nodes;
@@ -27,8 +27,11 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         foreach (LocalNode node in _nodes)
         {
             RaftInfo? info = null;
-            WaitFor($"node {node.Number} to answer on port {node.Port}",
-                () => (info = node.QueryInfo()) is { State: not "loading" });
+            WaitFor($"node {node.Number} to answer on port {node.Port}", () =>
+            {
+                info = node.QueryInfo();
+                return info is { State: not "loading" };
+            });
             if (info!.IsUninitialized)
                 _newNodes.Add(node);
 

@@ -18,7 +18,8 @@ internal sealed class RaftInfo
         }
         Members = [.. _fields.Where(f => f.Key.StartsWith("raft_node", StringComparison.Ordinal)
             && f.Value.Contains("id=", StringComparison.Ordinal)).Select(f => new RaftMember(f.Value))];
-        if (Number("raft_clock_unix_milliseconds") is > 0 and long time)
+        long time = Number("raft_clock_unix_milliseconds");
+        if (time > 0)
             ClockAhead = (time - Platform.UnixMilliseconds) / 1000.0;
     }
 

@@ -22,13 +22,15 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         string? lostLog = logs.Length == 0 ? OwnerNote.Read(directory)?.LogName : null;
         string? log = Choose(LogOption, options.Raft.LogFileName, logs, usual: lostLog);
         Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);
-        string? stamped = SnapshotStamp.SnapshotNameIn(directory) is { } name
-            && (snapshots.Count == 0 || snapshots.ContainsKey(name) || File.Exists(Path.Combine(directory, name)))
-            ? name : null;
+        string? stamped = SnapshotStamp.SnapshotNameIn(directory);
+        if (stamped is not null && !IsPlausible(stamped))
+            stamped = null;
 
         // Without a stamp, the default name counts unless another snapshot is newer. The others are then copies.
-        string? usual = stamped ?? (snapshots.TryGetValue(options.DbFileName, out long index)
-            && index == snapshots.Values.Max() ? options.DbFileName : null);
+        string? usual = stamped;
+        if (usual is null && IsNewest(options.DbFileName))
+            usual = options.DbFileName;
+
         string? snapshot = Choose(SnapshotOption, options.DbFileName, [.. snapshots.Keys], usual);
         doubt = log is null ? Doubt("log", LogOption, logs)
             : snapshot is null ? Doubt("snapshot", SnapshotOption, snapshots.Keys)
@@ -37,6 +39,11 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             return null;
         bool isGuess = snapshots.Count == 0 && stamped is null && options.ConfigFile is null;
         return new SurvivorFiles(snapshot, log, isGuess && !IsGiven(SnapshotOption));
+
+        bool IsPlausible(string name) =>
+            snapshots.Count == 0 || snapshots.ContainsKey(name) || File.Exists(Path.Combine(directory, name));
+
+        bool IsNewest(string name) => snapshots.TryGetValue(name, out long index) && index == snapshots.Values.Max();
 
         bool IsGiven(string option) => !options.Table.Find(option)!.IsDefault
             || arguments.Any(argument => argument.Split(' ')[0] == $"--{option}");
@@ -48,8 +55,11 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             if (IsGiven(option))
                 return exists || found.Length == 0 || configured == usual ? configured : null;
 
-            return usual ?? (options.ConfigFile is not null && found.Contains(configured) ? configured
-                : found switch { [] => configured, [var only] => only, _ => null });
+            if (usual is not null)
+                return usual;
+            if (options.ConfigFile is not null && found.Contains(configured))
+                return configured;
+            return found switch { [] => configured, [var only] => only, _ => null };
         }
 
         string Doubt(string what, string option, IEnumerable<string> found) =>
@@ -75,13 +85,14 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
     /// <summary>The node's snapshot, metadata, skips and log files in a directory.</summary>
     public string[] In(string directory) =>
     [
-        .. Directory.EnumerateFiles(directory).Where(file => Path.GetFileName(file) is var name
-            && (name == Snapshot || name == MetadataFile.FileName || name == EntryHolds.FileName
-                || name == Snapshot + SnapshotStore.DisplacedSuffix)),
+        .. Directory.EnumerateFiles(directory).Where(file => IsStateFile(Path.GetFileName(file))),
         .. LogTool.SegmentsIn(directory)
             .Where(name => Path.GetFileNameWithoutExtension(name) == Log)
             .Select(name => Path.Combine(directory, name)),
     ];
+
+    private bool IsStateFile(string name) => name == Snapshot || name == MetadataFile.FileName
+        || name == EntryHolds.FileName || name == Snapshot + SnapshotStore.DisplacedSuffix;
 
     /// <summary>
     /// The last index of each snapshot of this cluster, by name. Temporary files are left out, and so are those with a

@@ -21,8 +21,10 @@ internal sealed class SurvivorSalvage(string directory, SurvivorFiles names, Met
         string path = Path.Combine(directory, MetadataFile.FileName);
         try
         {
-            return File.Exists(path) && LogTool.ReadMetadata(path).Current is { ClusterId.Length: > 0 } saved
-                ? saved : ReadOwnerOfLog(directory);
+            if (File.Exists(path) && LogTool.ReadMetadata(path).Current is { ClusterId.Length: > 0 } saved)
+                return saved;
+
+            return ReadOwnerOfLog(directory);
         }
         catch (LogDamagedException) when (ReadOwnerOfLog(directory) is { } owner)
         {
@@ -78,7 +80,7 @@ internal sealed class SurvivorSalvage(string directory, SurvivorFiles names, Met
         return SurvivorFiles.ReadFields(file)?.Last ?? throw new SnapshotDamagedException(store.Path, "cannot be read");
     }
 
-    /// <summary>The log has the committed skips too.</summary>
+    /// <summary>Deletes the file of skipped entries if it is damaged. The log has the committed skips too.</summary>
     private static void DropDamagedSkips(ReplicaFiles files)
     {
         try

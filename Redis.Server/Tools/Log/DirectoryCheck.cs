@@ -54,17 +54,22 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
             string path = Path.Combine(directory, name);
             return new FileInfo(path).Length > 0 && IsRdbFile(path);
         })];
-        return found.Length > 1
-            ? throw new StorageException($"Several files could be the snapshot. Name one with --dbfilename: {string.Join(", ", found.Order(StringComparer.Ordinal))}.")
-            : found.FirstOrDefault(DefaultSnapshot);
+        if (found.Length > 1)
+        {
+            string list = string.Join(", ", found.Order(StringComparer.Ordinal));
+            throw new StorageException($"Several files could be the snapshot. Name one with --dbfilename: {list}.");
+        }
+
+        return found.FirstOrDefault(DefaultSnapshot);
     }
 
     /// <summary>Copies the metadata and the log of a data directory, and returns the log's name.</summary>
     /// <exception cref="StorageException">The directory does not have exactly one log.</exception>
     public static string CopyLog(string directory, string destination)
     {
-        string log = LogTool.LogsIn(directory) is [var only] ? only
-            : throw new StorageException($"There is not exactly one log in '{directory}'.");
+        if (LogTool.LogsIn(directory) is not [var log])
+            throw new StorageException($"There is not exactly one log in '{directory}'.");
+
         foreach (string name in LogTool.SegmentsIn(directory).Append(MetadataFile.FileName))
         {
             using FileStream from = new(
@@ -86,8 +91,12 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     private bool Run(string? snapshotName)
     {
         string[] logs = [];
-        Check(() => logs = LogTool.LogsIn(directory) is [_, ..] found ? found
-            : throw new StorageException($"There is no log in '{directory}'."));
+        Check(() =>
+        {
+            logs = LogTool.LogsIn(directory);
+            if (logs.Length == 0)
+                throw new StorageException($"There is no log in '{directory}'.");
+        });
         if (!_isIntact)
             return false;
 
@@ -118,8 +127,10 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     {
         string path = Path.Combine(directory, MetadataFile.FileName);
         (Metadata? found, bool hasBothCopies) = Disk.Exists(path) ? LogTool.ReadMetadata(path) : default;
-        _identity = found is { ClusterId.Length: > 0 } ? found
-            : throw new StorageException($"'{path}', which holds the node's identity and vote, is missing or empty.");
+        if (found is not { ClusterId.Length: > 0 })
+            throw new StorageException($"'{path}', which holds the node's identity and vote, is missing or empty.");
+
+        _identity = found;
         output.WriteLine(
             $"{MetadataFile.FileName}: node {found.NodeId} of cluster {found.ClusterId}, term {found.Term}.");
         if (!hasBothCopies)
@@ -156,8 +167,8 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
 
         if (_logBase.Index > (last?.Index ?? 0))
         {
-            throw new SnapshotDamagedException(path,
-                $"{(last is null ? "is missing" : $"ends with entry {last}")}, but the log begins only after entry {_logBase}");
+            string state = last is null ? "is missing" : $"ends with entry {last}";
+            throw new SnapshotDamagedException(path, $"{state}, but the log begins only after entry {_logBase}");
         }
 
         output.WriteLine(last is null ? "There is no snapshot."

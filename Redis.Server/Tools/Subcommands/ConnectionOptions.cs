@@ -32,8 +32,11 @@ internal static class ConnectionOptions
             string secret = password.Value ?? DefaultPassword(user.Value, Environment.GetEnvironmentVariable);
             // Also keep the settings as arguments, so that they can be passed on to another subcommand.
             List<string> arguments = ["--user", user.Value ?? "", "--password", secret];
-            arguments.AddRange(tls.Value ? ["--tls"] : []);
-            arguments.AddRange(insecure.Value ? ["--insecure"] : []);
+            if (tls.Value)
+                arguments.Add("--tls");
+            if (insecure.Value)
+                arguments.Add("--insecure");
+
             try
             {
                 ServerOptions options = new(modules: []);
@@ -73,10 +76,12 @@ internal static class ConnectionOptions
 
         try
         {
-            return variable("REQUIREPASS_FILE") is { Length: > 0 } file
-                ? ByteText.Decode(File.ReadAllBytes(file)).TrimStart('\uFEFF')
-                    .Replace("\r", "", StringComparison.Ordinal).TrimEnd('\n')
-                : variable("REQUIREPASS") ?? "";
+            if (variable("REQUIREPASS_FILE") is not { Length: > 0 } file)
+                return variable("REQUIREPASS") ?? "";
+
+            // Remove a byte order mark and the line ending.
+            string text = ByteText.Decode(File.ReadAllBytes(file));
+            return text.TrimStart('\uFEFF').Replace("\r", "", StringComparison.Ordinal).TrimEnd('\n');
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

@@ -36,10 +36,12 @@ internal sealed record NodeAccess(string User, string Password, Func<string, Ssl
         RespClient connection = RespDialer.Open(host, port, timeout, Tls?.Invoke(host));
         try
         {
-            if (Password.Length > 0 && connection.Call(User.Length > 0 ? ["AUTH", User, Password] : ["AUTH", Password])
-                is { IsError: true } refusal && !refusal.Text.StartsWith(NoPasswordSet, StringComparison.Ordinal))
+            if (Password.Length > 0)
             {
-                throw new NodeRefusalException($"{host}:{port}", refusal.Text);
+                string[] request = User.Length > 0 ? ["AUTH", User, Password] : ["AUTH", Password];
+                RespReply reply = connection.Call(request);
+                if (reply.IsError && !reply.Text.StartsWith(NoPasswordSet, StringComparison.Ordinal))
+                    throw new NodeRefusalException($"{host}:{port}", reply.Text);
             }
 
             return connection;

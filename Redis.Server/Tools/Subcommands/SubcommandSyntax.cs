@@ -33,9 +33,10 @@ internal sealed class SubcommandSyntax
         Invocation invocation = new(context);
         new SubcommandSyntax(program, invocation).Add(subcommand);
 
-        Cli.ParseResult result = invocation.Result = program.Parse(
+        Cli.ParseResult result = program.Parse(
             [subcommand.Name, .. Normalize(arguments, invocation)],
             new Cli.ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null });
+        invocation.Result = result;
 
         // The help of "backup list" would otherwise show the arguments of "backup", which it does not take.
         if (result.CommandResult.Parent is Cli.Parsing.CommandResult parent)
@@ -44,9 +45,10 @@ internal sealed class SubcommandSyntax
                 argument.Hidden = true;
         }
 
-        return result.Errors.Count > 0
-            ? throw invocation.Invalid(string.Join('\n', result.Errors.Select(error => error.Message).Distinct()))
-            : result.Invoke(new() { Output = context.Output, EnableDefaultExceptionHandler = false });
+        if (result.Errors.Count > 0)
+            throw invocation.Invalid(string.Join('\n', result.Errors.Select(error => error.Message).Distinct()));
+
+        return result.Invoke(new() { Output = context.Output, EnableDefaultExceptionHandler = false });
     }
 
     /// <summary>Adds a nested subcommand, such as <c>show</c> of <c>log</c>.</summary>
@@ -174,7 +176,8 @@ internal sealed class SubcommandSyntax
             if (invocation.HasValue.GetValueOrDefault(argument) && hasNext)
             {
                 // An option and its value become "option=value". Only an empty value stays a separate argument.
-                toolArguments.AddRange(arguments[++i] is "" ? [argument, ""] : [$"{argument}={arguments[i]}"]);
+                string value = arguments[++i];
+                toolArguments.AddRange(value is "" ? [argument, ""] : [$"{argument}={value}"]);
             }
             else if (argument.Split('=', 2) is [var name, ""] && invocation.HasValue.GetValueOrDefault(name))
             {
