@@ -169,8 +169,11 @@ internal sealed class Node : INode
         _ended.TrySetResult();
     }
 
-    private async Task EndedAsync() =>
-        await (await Task.WhenAny(_ended.Task, _host.Ended).ConfigureAwait(false)).ConfigureAwait(false);
+    private async Task EndedAsync()
+    {
+        Task first = await Task.WhenAny(_ended.Task, _host.Ended).ConfigureAwait(false);
+        await first.ConfigureAwait(false); // rethrows the host's failure
+    }
 
     /// <summary>The parts of a node that need no connections.</summary>
     internal sealed record State(CommandTable Table, UserDirectory Users, UserEntries UserEntries,

@@ -42,11 +42,10 @@ internal sealed class ClusterBootstrap(
 
         // Wait until the first entry is committed. After an import it must also be applied, so that the snapshot below
         // covers it.
-        while ((hasImported ? applyLoop.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L))
-            == 0)
-        {
+        long Progress() =>
+            hasImported ? applyLoop.AppliedIndex : consensus.Read((server, _) => server.Cursors.Committed, 0L);
+        while (Progress() == 0)
             await Platform.Delay(TimeSpan.FromMilliseconds(1)).ConfigureAwait(false);
-        }
 
         // Propose the cluster's feature level and the replicated options. The options must be in effect before a
         // client's first command.

@@ -196,8 +196,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         || (Group.SupportsProposalIds && Replica.TryPropose(payload, new RaftWaiter(null, 0, done), needsLeader: true));
 
     public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => Group.SupportsProposalIds
-        ? Replica.TryPropose(payload, new RaftWaiter(null, 0, done), needsLeader: false) : ProposeAsLeader(payload,
-            done);
+        ? Replica.TryPropose(payload, new RaftWaiter(null, 0, done), needsLeader: false)
+        : ProposeAsLeader(payload, done);
 
     public void ProposeAgain(RequestQueue queue, byte[] payload)
     {
@@ -255,12 +255,15 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// </summary>
     private void TickIfDue(int count = 1)
     {
-        if (State.Role == RaftRole.Leader && NextDueTime < Clock.Now
-            && Interlocked.Exchange(ref _ticking, 1) == 0
-            && !ProposeTicks(count))
-        {
+        if (State.Role != RaftRole.Leader || NextDueTime >= Clock.Now)
+            return;
+
+        bool isInFlight = Interlocked.Exchange(ref _ticking, 1) != 0;
+        if (isInFlight)
+            return;
+
+        if (!ProposeTicks(count))
             Volatile.Write(ref _ticking, 0);
-        }
     }
 
     /// <summary>Appends up to <paramref name="count"/> ticks in one step; false if none was accepted.</summary>

@@ -29,6 +29,9 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     private const string Field = "raft-group-options";
     private const byte Format = 1;
 
+    // An element of a list is at least two lengths, or a node id and a count.
+    private const int MinElementSize = 2 * sizeof(int);
+
     private readonly SortedDictionary<int, OptionValues> _configurations = [];
 
     /// <summary>Raised after an entry or a snapshot has changed the state.</summary>
@@ -136,7 +139,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         {
             ByteReader reader = Open(bytes);
             Overrides = ReadValues(ref reader);
-            for (int count = reader.Count(2 * sizeof(int)); count > 0; count--)
+            for (int count = reader.Count(MinElementSize); count > 0; count--)
                 _configurations[reader.Int()] = ReadValues(ref reader);
         }
 
@@ -178,7 +181,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     private static OptionValues ReadValues(ref ByteReader reader)
     {
         OptionValues values = NoValues;
-        for (int count = reader.Count(2 * sizeof(int)); count > 0; count--)
+        for (int count = reader.Count(MinElementSize); count > 0; count--)
             values = values.SetItem(ReadText(ref reader), ReadText(ref reader));
 
         return values;

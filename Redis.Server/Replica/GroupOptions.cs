@@ -93,10 +93,15 @@ internal sealed class GroupOptions
     {
         Affinity.Require(ThreadRole.Apply);
         OptionValues values = ValuesOf(changed.Where(option => option.Has(OptionFlags.Group)));
-        OptionValues saved = _options.Configured?.Rewritten is { } rewritten
-            ? rewritten.RemoveRange(rewritten.Keys.Where(name => rewritten[name] == _table.Find(name)!.DefaultText))
-                .SetItems(_own.Started.Where(pair => pair.Key == GroupDatabases.Name))
-            : _own.Saved;
+        OptionValues saved = _own.Saved;
+        if (_options.Configured?.Rewritten is { } rewritten)
+        {
+            IEnumerable<string> atDefault =
+                rewritten.Keys.Where(name => rewritten[name] == _table.Find(name)!.DefaultText);
+            saved = rewritten.RemoveRange(atDefault)
+                .SetItems(_own.Started.Where(pair => pair.Key == GroupDatabases.Name));
+        }
+
         if (values.IsEmpty && saved.SequenceEqual(_own.Saved))
             return false;
 
@@ -106,7 +111,10 @@ internal sealed class GroupOptions
         else
             _early.UnionWith(values.Keys);
 
-        return _table.IsMember && (CanPropose ? Propose(OnResolved) : _dataOptions.ProposeAsLeader(done));
+        if (!_table.IsMember)
+            return false;
+
+        return CanPropose ? Propose(OnResolved) : _dataOptions.ProposeAsLeader(done);
 
         void OnResolved(bool isCommitted)
         {
@@ -151,8 +159,10 @@ internal sealed class GroupOptions
     /// <summary>The number of databases that this node proposes as the leader. Thread-safe.</summary>
     private int ChooseDatabases()
     {
-        int own = _options.Data.Databases, present = _context.Options.Databases;
-        if (_next.Group.EditedDatabases is > 0 and int edited)
+        int own = _options.Data.Databases;
+        int present = _context.Options.Databases;
+        int edited = _next.Group.EditedDatabases;
+        if (edited > 0)
             return edited;
         if (own == present || Origin == MemberOrigin.Founded || !IsShared)
             return own;
@@ -169,8 +179,9 @@ internal sealed class GroupOptions
         if (Leads && next.AwaitsDefaults)
         {
             OptionValues none = GroupOptionState.NoValues;
-            _consensus.ProposeViaLeader(
-                GroupOptionState.BuildEntry(GroupOptionState.Initial, true, none, none, false), static _ => { });
+            byte[] onlyDefaults = GroupOptionState.BuildEntry(
+                GroupOptionState.Initial, isInitial: true, configuration: none, overrides: none, isRestart: false);
+            _consensus.ProposeViaLeader(onlyDefaults, static _ => { });
         }
 
         byte[] entry = _context.Version >= GroupVersion.OptionChanges
@@ -190,7 +201,9 @@ internal sealed class GroupOptions
 
             done(fate == ProposalFate.Committed);
         });
-        _proposalsInFlight += isProposed ? 1 : 0;
+        if (isProposed)
+            _proposalsInFlight++;
+
         return isProposed;
     }
 

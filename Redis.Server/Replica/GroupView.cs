@@ -110,7 +110,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public byte[]? RefusalFor(Need need)
     {
         bool forwards = ForwardsRequests && nodeStatus.Held is null;
-        if (need == Need.Member ? IsStarted : need == Need.LeaderOrProxy && forwards)
+        if (need == Need.Member && IsStarted)
+            return null;
+        if (need == Need.LeaderOrProxy && forwards)
             return null;
 
         bool willForward = need == Need.LeaderOrProxy && options.FollowerProxy;

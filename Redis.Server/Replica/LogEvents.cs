@@ -17,11 +17,13 @@ internal sealed class LogEvents(
     /// </summary>
     public void OnSynced(RaftLog log)
     {
-        if (options.Diagnostics.LatencyMonitorThreshold is > 0 and long threshold
-            && (long)log.Statistics.FsyncLast.TotalMilliseconds is long took && took >= threshold)
-        {
+        long threshold = options.Diagnostics.LatencyMonitorThreshold;
+        if (threshold <= 0)
+            return;
+
+        long took = (long)log.Statistics.FsyncLast.TotalMilliseconds;
+        if (took >= threshold)
             NoteSlowSync(took);
-        }
     }
 
     private void NoteSlowSync(long milliseconds) =>
@@ -38,10 +40,11 @@ internal sealed class LogEvents(
 
         async Task EndAsync()
         {
-            for (TimeSpan left = options.Raft.ElectionTimeout; left > TimeSpan.Zero
-                && consensus.State.Leader is 0; left -= PollInterval)
+            TimeSpan left = options.Raft.ElectionTimeout;
+            while (left > TimeSpan.Zero && consensus.State.Leader == 0)
             {
                 await Platform.Delay(PollInterval).ConfigureAwait(false);
+                left -= PollInterval;
             }
 
             fail(exception);

@@ -25,13 +25,13 @@ internal sealed class MemoryAnnouncer(
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
     public void OnTick()
     {
-        bool isEarlier = OwnMemory != options.Heap.Bytes;
-        if (isEarlier)
+        bool countsEarlierHeap = OwnMemory != options.Heap.Bytes;
+        if (countsEarlierHeap)
             _quietUntil = Platform.TickCount + (2 * (long)options.Raft.ElectionTimeout.TotalMilliseconds);
         if (context.Version < GroupVersion.MemoryBudget)
             return;
 
-        if (isEarlier || Platform.TickCount >= _quietUntil)
+        if (countsEarlierHeap || Platform.TickCount >= _quietUntil)
             UpdateWarnings();
         if (_isProposing || !Members.Differs(self.NodeId, OwnMemory))
             return;

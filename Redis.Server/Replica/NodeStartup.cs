@@ -187,7 +187,7 @@ internal sealed class NodeStartup(
         }
     }
 
-    /// <summary>It is no refusal, because operators also delete these files in order to begin anew.</summary>
+    /// <summary>Only warns, because operators also delete these files on purpose, in order to begin anew.</summary>
     private void WarnIfMemberIsLost(ReplicaFiles files)
     {
         if (files.Directory.Disk.Exists(files.Directory.PathOf(DurableNote.FileName)))
@@ -197,7 +197,7 @@ internal sealed class NodeStartup(
         }
     }
 
-    /// <summary>That is how a Redis is restored, so operators try it.</summary>
+    /// <summary>Operators try copying an old snapshot back, because that is how a Redis is restored.</summary>
     private void WarnOfCopy() => logger.LogWarning(
         "{File} is not the file that this node wrote last. Copying a snapshot back restores nothing, because the log "
         + "has the later writes, and the next snapshot replaces the copy. To return to its data, put the copy alone "

@@ -228,7 +228,12 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
         Array.ForEach(entries, visit);
         Array.ForEach(entries, static entry => PayloadBlock.Release(entry.Payload));
-        return isLoaded is { } hasRead ? !hasRead || entries.Length > 0 : null;
+        return isLoaded switch
+        {
+            null => null, // Raft is not running
+            false => true, // the entries are still being read from disk
+            true => entries.Length > 0,
+        };
     }
 
     public void Campaign() => Replica.Step(server => server.Campaign());
@@ -392,7 +397,9 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         Replica.Scrubber.Interval = _options.Raft.ScrubInterval;
         Consensus.Step(server =>
         {
-            server.Options = Consensus.RaftOptions = _coreOptions.Current;
+            RaftOptions current = _coreOptions.Current;
+            Consensus.RaftOptions = current;
+            server.Options = current;
             RaftLog log = Startup.Files!.Log!;
             log.MaxCacheBytes = _options.Raft.LogMaxCacheSize;
             log.Fsync = _options.Raft.LogFsync;

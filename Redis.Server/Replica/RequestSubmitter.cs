@@ -292,8 +292,10 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         if (groups is not null && new Envelope(request.Payload.Span).IsAsking)
             return Refusal.Ask.To(slot, leader);
 
-        return Refusal.Moved.To(slot, groups?.Serves(slot) == false && groups.Serving(slot)?.Address is { } other
-            ? HostPort.WithoutBrackets(other) : leader);
+        if (groups?.Serves(slot) == false && groups.Serving(slot)?.Address is { } other)
+            return Refusal.Moved.To(slot, HostPort.WithoutBrackets(other));
+
+        return Refusal.Moved.To(slot, leader);
     }
 
     /// <summary>

@@ -14,14 +14,15 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
     /// <inheritdoc cref="IMembershipHost.CheckVotersAsync"/>
     public async Task<string?> RunAsync(IReadOnlyList<Member> voters)
     {
-        // Nobody is asked if the present voters alone keep the limit.
-        if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0
-            || Judge([.. voters.Select(voter => voter.IsVoter ? RecordOf(voter) : 0)]) is null)
-        {
+        if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0)
             return null;
-        }
 
-        return Judge(await Task.WhenAll(voters.Select(MemoryOfAsync)).ConfigureAwait(false));
+        // The new voters need not be asked if the limit holds even when they count as having no memory.
+        long[] worstCase = [.. voters.Select(voter => voter.IsVoter ? RecordOf(voter) : 0)];
+        if (RefusalFor(worstCase) is null)
+            return null;
+
+        return RefusalFor(await Task.WhenAll(voters.Select(MemoryOfAsync)).ConfigureAwait(false));
     }
 
     /// <summary>
@@ -48,13 +49,16 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
         return LocalResult.Replied;
     }
 
-    private string? Judge(long[] voters)
+    private string? RefusalFor(long[] voters)
     {
         long memory = GroupMemory.MajorityOf(voters);
-        long limit = context.Budget.Rules.MaxMemory(memory), used = context.Budget.UsedBytes;
-        return !Members.IsTooSmall(memory) || used <= limit ? null
-            : $"a majority of the voters would then have memory for only {InfoText.HumanBytes(limit)} of data, and the "
-                + $"group holds {InfoText.HumanBytes(used)}. Give the smaller nodes more memory first";
+        long limit = context.Budget.Rules.MaxMemory(memory);
+        long used = context.Budget.UsedBytes;
+        if (!Members.IsTooSmall(memory) || used <= limit)
+            return null;
+
+        return $"a majority of the voters would then have memory for only {InfoText.HumanBytes(limit)} of data, and "
+            + $"the group holds {InfoText.HumanBytes(used)}. Give the smaller nodes more memory first";
     }
 
     private long RecordOf(Member member) => Members.ByNode.GetValueOrDefault(member.Id, Members.Effective);

@@ -35,7 +35,9 @@ internal sealed class HangWatchdog : IDisposable
     public string? Check(long ticks, TimeSpan diskWait, TimeSpan stopTime)
     {
         _silentFor = ticks == _ticks ? _silentFor + Interval : TimeSpan.Zero;
-        _stoppingFor += _isStopping ? Interval : TimeSpan.Zero;
+        if (_isStopping)
+            _stoppingFor += Interval;
+
         _ticks = ticks;
         if (_stoppingFor > stopTime && diskWait > LongestSync)
             return $"The files cannot be closed, because a write to disk has taken {(long)diskWait.TotalSeconds} s";

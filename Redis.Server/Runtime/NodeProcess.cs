@@ -219,10 +219,16 @@ internal sealed class NodeProcess(
         }
     }
 
-    private void LogMemoryLimit(ILogger logger) => logger.LogInformation(
-        "The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
-        options.Heap.Bytes >> 20, Math.Min(HeapBudget.MaxMemoryFor(options.Heap.Bytes),
-            options.Data.MaxMemory > 0 ? options.Data.MaxMemory : long.MaxValue) >> 20);
+    private void LogMemoryLimit(ILogger logger)
+    {
+        long dataLimit = HeapBudget.MaxMemoryFor(options.Heap.Bytes);
+        if (options.Data.MaxMemory > 0)
+            dataLimit = Math.Min(dataLimit, options.Data.MaxMemory);
+
+        logger.LogInformation(
+            "The memory of this process is limited: {Limit} MB of heap, {MaxMemory} MB of data (maxmemory)",
+            options.Heap.Bytes >> 20, dataLimit >> 20);
+    }
 
     private void LogStartup(ILogger logger)
     {
