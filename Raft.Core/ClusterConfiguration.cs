@@ -81,6 +81,12 @@ public sealed class ClusterConfiguration
 
     /// <summary>Id, then one byte with the role in its low four bits and the vote in its high four.</summary>
     private const int RoleSize = 4 + 1;
+    private const int RoleMask = 0x0F;
+    private const int VoteShift = 4;
+
+    // Offsets within a member, counted from its voter flag.
+    private const int AddressLengthAt = 1 + 8;
+    private const int AddressAt = AddressLengthAt + 4;
 
     private readonly Member[] _members;
     private readonly int[] _usedIds;
@@ -150,9 +156,9 @@ public sealed class ClusterConfiguration
             rest = WriteInt(rest, member.Id);
             rest[0] = member.IsVoter ? (byte)1 : (byte)0;
             BinaryPrimitives.WriteInt64LittleEndian(rest[1..], member.StoreId);
-            int count = Encoding.UTF8.GetBytes(member.Address, rest[13..]);
-            WriteInt(rest[9..], count);
-            rest = rest[(13 + count)..];
+            int count = Encoding.UTF8.GetBytes(member.Address, rest[AddressAt..]);
+            WriteInt(rest[AddressLengthAt..], count);
+            rest = rest[(AddressAt + count)..];
         }
 
         // Roles are an optional trailer, which older releases ignore. It is omitted if all members have the default.
@@ -162,7 +168,7 @@ public sealed class ClusterConfiguration
         foreach (Member member in withRoles)
         {
             rest = WriteInt(rest, member.Id);
-            rest[0] = (byte)((int)member.Role | ((int)member.Vote << 4));
+            rest[0] = (byte)((int)member.Role | ((int)member.Vote << VoteShift));
             rest = rest[1..];
         }
 
@@ -191,13 +197,14 @@ public sealed class ClusterConfiguration
             members[i] = new Member(id, isVoter, address, storeId);
         }
 
+        // The optional trailer of roles.
         for (int left = bytes.IsEmpty ? 0 : ReadCount(ref bytes, RoleSize); left > 0; left--)
         {
             int id = ReadInt(ref bytes);
             int index = Array.FindIndex(members, member => member.Id == id);
             int packed = Take(ref bytes, 1)[0];
-            MemberRole role = (MemberRole)(packed & 15);
-            MemberVote vote = (MemberVote)(packed >> 4);
+            MemberRole role = (MemberRole)(packed & RoleMask);
+            MemberVote vote = (MemberVote)(packed >> VoteShift);
             if (index < 0 || !Enum.IsDefined(role) || !Enum.IsDefined(vote))
                 throw new FormatException("The cluster configuration contains an unknown role.");
 

@@ -81,8 +81,14 @@ public sealed class PendingProposals<T>
     /// <inheritdoc cref="TryAbandon(out T)"/>
     public bool TryAbandon(out EntryId id, out T item)
     {
-        bool any = _pending.Count > 0;
-        (id, item) = any ? _pending.Take() : default;
-        return any;
+        if (_pending.Count == 0)
+        {
+            id = default;
+            item = default!;
+            return false;
+        }
+
+        (id, item) = _pending.Take();
+        return true;
     }
 }

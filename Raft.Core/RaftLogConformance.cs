@@ -24,7 +24,10 @@ public static class RaftLogConformance
         Comparison comparison = new(log, random);
         comparison.Compare("before anything was appended");
         for (int step = 1; step <= steps; step++)
-            comparison.Compare($"{comparison.Change(reopen)} (step {step})");
+        {
+            string change = comparison.Change(reopen);
+            comparison.Compare($"{change} (step {step})");
+        }
     }
 
     /// <summary>The log under test and the list that models it.</summary>
@@ -55,7 +58,10 @@ public static class RaftLogConformance
             }
 
             if (kind == 7)
-                return Reset(new EntryId(_term += 1 + random.Next(2), Last.Index + random.Next(5)));
+            {
+                _term += 1 + random.Next(2);
+                return Reset(new EntryId(_term, Last.Index + random.Next(5)));
+            }
 
             if (kind == 8 && reopen is not null)
             {
@@ -93,15 +99,16 @@ public static class RaftLogConformance
 
         private string Append(int count)
         {
-            _term += random.Next(4) == 0 ? 1 : 0;
+            if (random.Next(4) == 0)
+                _term++;
+
             for (int i = 0; i < count; i++)
             {
                 byte[] payload = new byte[random.Next(8) == 0 ? 0 : random.Next(LargestPayload)];
                 random.NextBytes(payload);
                 _time += random.Next(3);
-                LogEntry entry = new(
-                    new EntryId(_term, Last.Index + 1), (EntryType)random.Next((int)EntryType.Configuration + 1), _time,
-                    payload);
+                EntryType type = (EntryType)random.Next((int)EntryType.Configuration + 1);
+                LogEntry entry = new(new EntryId(_term, Last.Index + 1), type, _time, payload);
                 _log.Append(entry);
                 _expected.Add(entry);
             }

@@ -596,10 +596,12 @@ public sealed class RaftServer
         ArgumentNullException.ThrowIfNull(founders);
         ClusterConfiguration configuration = founders.Aggregate(
             ClusterConfiguration.Empty, static (all, founder) => all.With(founder));
-        if (configuration.Members.Count != founders.Count || !founders.Any(founder => founder.IsFullVoter)
-            || founders.Any(f => f is { Id: <= 0 } or { IsVoter: false } or { StoreId: 0 }
-                or { Vote: not MemberVote.Always })
-            || configuration.Find(NodeId)?.StoreId != _state.StoreId)
+        bool hasDistinctIds = configuration.Members.Count == founders.Count;
+        bool hasPossibleLeader = founders.Any(founder => founder.IsFullVoter);
+        bool areAllValid = founders.All(
+            founder => founder is { Id: > 0, IsVoter: true, StoreId: not 0, Vote: MemberVote.Always });
+        bool includesThisServer = configuration.Find(NodeId)?.StoreId == _state.StoreId;
+        if (!hasDistinctIds || !hasPossibleLeader || !areAllValid || !includesThisServer)
         {
             throw new ArgumentException(
                 "The founders must be voters with distinct ids and known store ids, and include this server.",

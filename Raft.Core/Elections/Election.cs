@@ -169,9 +169,9 @@ internal sealed class Election
         if (request.IsPreVote)
         {
             bool wouldGrant = request.Term > _state.Term && !mustRefuse && isUpToDate;
-            _state.Callbacks.Send(
-                from, new VoteReply(wouldGrant ? request.Term : _state.Term, IsPreVote: true, wouldGrant,
-                    _state.StoreId));
+            long replyTerm = wouldGrant ? request.Term : _state.Term;
+            _state.Callbacks.Send(from, new VoteReply(replyTerm, IsPreVote: true, wouldGrant, _state.StoreId));
+
             // The request may also affect when this server campaigns. In the last case below, the sender refused our
             // pre-vote earlier, but has now lost contact with the leader too. The sender's log is too old to get our
             // vote, so we repeat our own pre-vote.
@@ -253,11 +253,12 @@ internal sealed class Election
             _votes[from] = reply.Granted;
             CountVotes();
         }
-        else if (_state.Role == RaftRole.Candidate && !reply.IsPreVote && !reply.Granted
-            && _votes.TryAdd(from, false))
+        else if (_state.Role == RaftRole.Candidate && !reply.IsPreVote && !reply.Granted)
         {
             // A voter that sticks to its leader rejects with that leader's term, which is lower than ours.
-            CountVotes();
+            bool isFirstReply = _votes.TryAdd(from, false);
+            if (isFirstReply)
+                CountVotes();
         }
     }
 

@@ -58,8 +58,19 @@ internal sealed class Leadership
     /// <summary>
     /// Whether waiting reads may begin a round: a majority has answered the last one, or the links to it are pipelined.
     /// </summary>
-    public bool MayBeginRound => _broadcastRound <= ConfirmedRound || Pipelining.Allows(_roundDepth,
-        Round - ConfirmedRound, ReadsSince(ConfirmedRound) - ReadsSince(_broadcastRound), ReadsSince(_broadcastRound));
+    public bool MayBeginRound
+    {
+        get
+        {
+            if (_broadcastRound <= ConfirmedRound)
+                return true;
+
+            long roundsInFlight = Round - ConfirmedRound;
+            long waitingReads = ReadsSince(_broadcastRound);
+            long readsInFlight = ReadsSince(ConfirmedRound) - waitingReads;
+            return Pipelining.Allows(_roundDepth, roundsInFlight, readsInFlight, waitingReads);
+        }
+    }
 
     /// <summary>
     /// Whether TimeoutNow was sent in this term. If so, another leader may be elected at any time, and no lease is
@@ -244,6 +255,7 @@ internal sealed class Leadership
     /// <summary>For how long after the confirmed round began a majority has promised to elect nobody else.</summary>
     public TimeSpan LeaseDuration(TimeSpan own)
     {
+        // A promise for an earlier round does not count.
         foreach (Peer peer in _peers)
         {
             if (peer.Lease.Round < ConfirmedRound)

@@ -53,11 +53,16 @@ internal sealed class FollowerReads(RaftState state)
     /// </summary>
     public void RequestReadIndex()
     {
-        if (_lastRegistered > _lastSent && (!IsRequestPending
-            || Pipelining.Allows(Depth, _requests.Count, _lastSent - _lastConfirmed, _lastRegistered - _lastSent)))
+        if (_lastRegistered <= _lastSent)
+            return;
+
+        long readsInFlight = _lastSent - _lastConfirmed;
+        long waitingReads = _lastRegistered - _lastSent;
+        if (!IsRequestPending || Pipelining.Allows(Depth, _requests.Count, readsInFlight, waitingReads))
         {
             _lastSent = _lastRegistered;
-            _requests.Add((++_requestId, _lastSent));
+            _requestId++;
+            _requests.Add((_requestId, _lastSent));
             state.ProbeIdleLeader(); // a read must not wait out the idle timeout of a dead leader
             Send();
         }
@@ -89,8 +94,10 @@ internal sealed class FollowerReads(RaftState state)
 
         // A negative index confirms nothing. Wiped means that this server has lost its disk; after any other negative
         // value the request is resent.
-        _mustFail |= reply.Index == ReadIndexReply.Wiped && from == state.Leader
-            && (isAwaited || reply.ReadId == _requestId);
+        bool isReportedWiped = reply.Index == ReadIndexReply.Wiped && from == state.Leader;
+        if (isReportedWiped && (isAwaited || reply.ReadId == _requestId))
+            _mustFail = true;
+
         if (isAwaited && from == state.Leader && reply.Term == state.Term && reply.Index >= 0)
         {
             // The reply also serves earlier requests, whose own replies may be lost. It never serves a later one.

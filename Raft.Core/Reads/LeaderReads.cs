@@ -93,6 +93,7 @@ internal sealed class LeaderReads(RaftState state)
         while (_remote.Count > 0 && _remote[0].Round <= state.Leadership!.ConfirmedRound)
             Reply(_remote.Take());
 
+        // If a provisional read index has proved higher than necessary, reply again with the commit index.
         while (_provisional.Count > 0 && IndexOf(_provisional[0]) <= state.Committed)
         {
             Batch batch = _provisional.Take();

@@ -43,7 +43,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         Leadership.BeginRound(state.Now);
         foreach (Peer peer in Leadership.Peers)
         {
-            if (!SendTo(peer) && peer.IsVoter)
+            bool hasSent = SendTo(peer);
+            if (!hasSent && peer.IsVoter)
                 SendHeartbeat(peer);
         }
     }
@@ -72,8 +73,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         {
             if (peer.State == PeerState.Snapshot)
                 snapshots.Periodic(peer);
-            else if (state.Now - peer.LastSent >= HeartbeatIntervalOf(peer) && !(peer.IsWitness && SendTo(peer)))
-                SendHeartbeat(peer);
+            else if (state.Now - peer.LastSent >= HeartbeatIntervalOf(peer))
+                SendPeriodicHeartbeat(peer);
         }
     }
 
@@ -259,6 +260,14 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         return shouldQuiesce ? state.Options.IdleHeartbeatInterval : TimeSpan.Zero;
     }
 
+    /// <summary>A witness gets the entries that have waited for its heartbeat, if any, in place of it.</summary>
+    private void SendPeriodicHeartbeat(Peer peer)
+    {
+        bool hasSentEntries = peer.IsWitness && SendTo(peer);
+        if (!hasSentEntries)
+            SendHeartbeat(peer);
+    }
+
     private void SendCommitIndex(Peer peer)
     {
         // A peer that is being probed or sent a snapshot gets the commit index once normal replication resumes.
@@ -279,7 +288,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// </summary>
     private void SendAheadOfSync(Peer peer)
     {
-        long unsynced = peer.BytesInFlight + ((peer.Next - 1 - peer.Match) * StateMachineFeed.EntryOverhead);
+        long unsynced = peer.BytesInFlight + (EntriesInFlight(peer) * StateMachineFeed.EntryOverhead);
         bool canTakeCommitted = peer.Next <= state.Committed && unsynced < peer.MaxUnsyncedBytes;
         bool isLinkFree = peer.AnsweredRound >= peer.AheadOfSyncRound;
         if (canTakeCommitted && isLinkFree && Leadership.MayMarkRound && state.Log.TryPrefetch(peer.Next))
@@ -307,7 +316,10 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             SendAppend(peer, withEntries: true);
         }
 
-        return peer.State == PeerState.Snapshot ? snapshots.SendChunks(peer) || sent : sent;
+        if (peer.State == PeerState.Snapshot)
+            sent |= snapshots.SendChunks(peer);
+
+        return sent;
     }
 
     private bool CanSendEntries(Peer peer) => peer.State switch
@@ -318,8 +330,12 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         _ => false,
     };
 
+    private static long EntriesInFlight(Peer peer) => peer.Next - 1 - peer.Match;
+
+    private long UnsentEntries(Peer peer) => state.Log.Last.Index + 1 - peer.Next;
+
     private bool CanPipeline(Peer peer) =>
-        Pipelining.Allows(peer.Depth, peer.InFlight, peer.Next - 1 - peer.Match, state.Log.Last.Index + 1 - peer.Next)
+        Pipelining.Allows(peer.Depth, peer.InFlight, EntriesInFlight(peer), UnsentEntries(peer))
         && (peer.InFlight < state.Options.MaxAppendsInFlight || HasCapacity(peer));
 
     /// <summary>
@@ -349,8 +365,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// Whether enough entries are waiting to justify another message: at least twice as many as are in flight. Every
     /// message costs the peer a sync, so many small ones would saturate its disk (compare Nagle's algorithm, RFC 896).
     /// </summary>
-    private bool HasEnoughToBatch(Peer peer) =>
-        state.Log.Last.Index + 1 - peer.Next >= 2 * (peer.Next - 1 - peer.Match);
+    private bool HasEnoughToBatch(Peer peer) => UnsentEntries(peer) >= 2 * EntriesInFlight(peer);
 
     private void SendAppend(Peer peer, bool withEntries)
     {

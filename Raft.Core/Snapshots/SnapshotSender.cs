@@ -33,8 +33,10 @@ internal sealed class SnapshotSender(RaftState state)
             Leadership leadership = state.Leadership!;
             if (progress.IsOffsetKnown)
             {
-                progress.PauseUntilOffsetKnown(
-                    progress.SentRound == leadership.Round ? leadership.MarkRound(state.Now) : leadership.Round);
+                if (progress.SentRound == leadership.Round)
+                    leadership.MarkRound(state.Now);
+
+                progress.PauseUntilOffsetKnown(leadership.Round);
             }
 
             progress.OnOffsetQueried(state.Now);

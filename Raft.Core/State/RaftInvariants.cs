@@ -106,13 +106,13 @@ internal sealed class RaftInvariants(RaftServer server)
             "the peers agree with the configuration");
         Check.That(peer.Match < peer.Next, "the next index is above the match index");
         Check.That(peer.Next <= _state.Log.Last.Index + 1, "the next index is at most one past the log");
-        Check.That(peer.State == PeerState.Snapshot == peer.Snapshot is not null,
+        Check.That((peer.State == PeerState.Snapshot) == (peer.Snapshot is not null),
             "a snapshot transfer exists only in state Snapshot");
         Check.That(peer.State == PeerState.Replicate || peer.InFlight == 0,
             "messages are in flight in state Replicate only");
-        Check.That(peer.InFlight <= _state.Options.MaxAppendsInFlight
-            || (peer.Depth > 0 && peer.InFlight <= Pipelining.Headroom * Pipelining.MaxDepth)
-            || peer.AheadOfSyncRound > 0,
+        bool isWithinPipeline = peer.Depth > 0 && peer.InFlight <= Pipelining.Headroom * Pipelining.MaxDepth;
+        bool wasSentAheadOfSync = peer.AheadOfSyncRound > 0;
+        Check.That(peer.InFlight <= _state.Options.MaxAppendsInFlight || isWithinPipeline || wasSentAheadOfSync,
             "no more messages are in flight than allowed");
         if (_matches.TryGetValue(peer.Id, out (long StoreId, long Match) before) && before.StoreId == peer.StoreId)
             Check.That(peer.Match >= before.Match || peer.HasLostEntries, "the match index never decreases");
