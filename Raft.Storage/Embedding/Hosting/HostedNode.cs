@@ -24,7 +24,8 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
     public RaftNode<TResult> Create(RaftNodeOptions options, IStateMachine<TResult> stateMachine, bool stopsHost)
     {
         _stopsHost = stopsHost;
-        return _node = new RaftNode<TResult>(options, stateMachine);
+        _node = new RaftNode<TResult>(options, stateMachine);
+        return _node;
     }
 
     public Task StartingAsync(CancellationToken cancellationToken)
@@ -37,7 +38,8 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
     public Task StartAsync(CancellationToken cancellationToken)
     {
         _startRequested.TrySetResult();
-        return (_opening ??= OpenAsync()).WaitAsync(cancellationToken);
+        _opening ??= OpenAsync();
+        return _opening.WaitAsync(cancellationToken);
     }
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;

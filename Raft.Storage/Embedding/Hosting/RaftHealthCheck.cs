@@ -27,14 +27,18 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(context);
-        if (!node.Completion.IsCompleted
-            && (IsWitness ? node.IsReady : await CanReadAsync(cancellationToken).ConfigureAwait(false)))
+        if (!node.Completion.IsCompleted)
         {
-            // All nodes may report these faults at once, so they must not take a node out of service.
-            return node is RaftNode<TResult> own && string.Join(' ', FaultsOf(own)) is [_, ..] faults
-                ? HealthCheckResult.Degraded(faults) : HealthCheckResult.Healthy();
+            bool isServing = IsWitness ? node.IsReady : await CanReadAsync(cancellationToken).ConfigureAwait(false);
+            if (isServing)
+            {
+                // All nodes may report these faults at once, so they must not take a node out of service.
+                string faults = node is RaftNode<TResult> own ? string.Join(' ', FaultsOf(own)) : "";
+                return faults.Length > 0 ? HealthCheckResult.Degraded(faults) : HealthCheckResult.Healthy();
+            }
         }
 
+        // The node may also have stopped during the read.
         if (node.Completion.IsCompleted)
         {
             Exception? cause = node.Completion.Exception?.InnerException;
@@ -76,8 +80,12 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
         foreach (LimpingMember member in replica.Limping.Members)
             yield return $"It was found that {member.Describe(replica.NodeId)}.";
 
-        if (replica.State.Role == RaftRole.Leader && replica.ClusterClock.Ahead is > 0 and long ahead)
-            yield return $"Cluster time is {ahead / 1000} s ahead of the clocks.";
+        if (replica.State.Role == RaftRole.Leader)
+        {
+            long aheadMilliseconds = replica.ClusterClock.Ahead;
+            if (aheadMilliseconds > 0)
+                yield return $"Cluster time is {aheadMilliseconds / 1000} s ahead of the clocks.";
+        }
 
         foreach (string warning in node.Membership.ForeignClusterWarnings)
             yield return $"{warning}.";

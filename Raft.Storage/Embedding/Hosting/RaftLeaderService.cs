@@ -40,7 +40,9 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
             {
                 // A linearizable read returns only after the entries of earlier terms are applied here.
                 await node.ReadAsync(static () => true, ended.Token).ConfigureAwait(false);
-                await (leadership.Work?.RunAsync(WorkAsync, ended) ?? WorkAsync()).ConfigureAwait(false);
+                Task work = leadership.Work?.RunAsync(WorkAsync, ended) ?? WorkAsync();
+                await work.ConfigureAwait(false);
+
                 // The work is done. Wait for this leadership to end, so that the work is not repeated.
                 await Platform.Delay(Timeout.InfiniteTimeSpan, ended.Token).ConfigureAwait(false);
             }

@@ -222,7 +222,7 @@ internal static class NodeCodec
             PeerCodec.Begin(span, PeerFrame.VersionReport).Put(r.Replayed).Put(r.Oldest).Put(r.RetiresBefore).End());
 
     public static VersionReport ReadVersionReport(ref ByteReader reader) =>
-        new(reader.Int(), reader.Int(), reader.Int());
+        new(Replayed: reader.Int(), Oldest: reader.Int(), RetiresBefore: reader.Int());
 
     public static string ReadAddress(ref ByteReader reader) => Text(ref reader);
 
@@ -237,6 +237,8 @@ internal static class NodeCodec
     public static MembershipFrame ReadMembershipRequest(ref ByteReader reader, PeerFrame kind)
     {
         CheckMagic(reader.Long());
+
+        // A Question has one byte here: 1 for a join, 0 for a removal. A NamedJoin has none.
         (MembershipChange change, MemberRole role) = kind switch
         {
             PeerFrame.ChangeRequest => ((MembershipChange)reader.Byte(), (MemberRole)reader.Byte()),

@@ -421,6 +421,7 @@ internal sealed class NodeMember
         if (_hasRecovered)
             return true;
 
+        // A node that started with an empty log must reach the commit index that it sees once it is a member.
         if (_recoveryIndex == 0 && server.Configuration.Find(server.NodeId) is not null)
             _recoveryIndex = server.Cursors.Committed;
 

@@ -549,7 +549,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         try
         {
             await Platform.CancelAsync(_ownReads).ConfigureAwait(false);
-            _loop.LimitStop(_options.Timeout - await _drain.RunAsync(cancellation).ConfigureAwait(false));
+            TimeSpan drainTime = await _drain.RunAsync(cancellation).ConfigureAwait(false);
+            _loop.LimitStop(_options.Timeout - drainTime);
             lock (_opening)
                 _member.Dispose();
 
@@ -665,6 +666,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             : _requests.ProposeAsync<TResult>(payload.Span, token, cancellation);
     }
 
+    /// <summary>Adapts a read without an argument. Null stays null, so that QueueReadAsync rejects it.</summary>
     private static Func<Func<T>, T> Invoker<T>(Func<T>? read) => read is null ? null! : static function => function();
 
     private ValueTask<T> QueueReadAsync<TArgument, T>(
@@ -726,9 +728,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         // Reject an empty token. Otherwise unrelated entries whose token was left unset would be treated as retries of
         // one another.
-        return given == Guid.Empty || TokenEntry.IsReserved(given)
-            ? throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token))
-            : given;
+        if (given == Guid.Empty || TokenEntry.IsReserved(given))
+            throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token));
+
+        return given;
     }
 
     /// <summary>Opens the log and starts Raft, once the node has a cluster id and a node id.</summary>

@@ -115,8 +115,12 @@ internal sealed class DeterminismCheck<TResult>
     /// <exception cref="InvalidOperationException">States differ.</exception>
     public void Verify(bool isEnabled)
     {
-        foreach (int number in _hasDeploy ? _stopped.Keys.ToArray() : [])
-            OnDeploy(number);
+        if (_hasDeploy)
+        {
+            // Save the final states too, so that the newest build can restore them.
+            foreach (int number in _stopped.Keys.ToArray())
+                OnDeploy(number);
+        }
 
         string? failure = null;
         if (isEnabled)
@@ -228,11 +232,10 @@ internal sealed class DeterminismCheck<TResult>
         {
             // After a forced recovery (one node continues without the lost majority), nodes may have applied different
             // entries at one index, so there is no single log to replay.
-            if (!_entries.TryAdd(entry.Index, (entry with { Payload = entry.Payload.ToArray() }, activeVersion))
-                && _entries[entry.Index].Entry.Id != entry.Id)
-            {
+            LogEntry copy = entry with { Payload = entry.Payload.ToArray() };
+            bool isNew = _entries.TryAdd(entry.Index, (copy, activeVersion));
+            if (!isNew && _entries[entry.Index].Entry.Id != entry.Id)
                 GiveUp("a recovery has replaced entries");
-            }
         }
     }
 
@@ -246,6 +249,7 @@ internal sealed class DeterminismCheck<TResult>
         if (retired == 0)
             return Replay(states, newest, newest.Build.Create(newest.Node), after: 0);
 
+        // The earlier builds check the retired entries. The newest one continues from a state saved after those.
         List<FinalState> earlier = states.FindAll(state => state.Options.OldestApplicationVersion < oldest);
         if (earlier.Count > 0 && Replay(earlier) is { } failure)
             return failure;
@@ -253,10 +257,13 @@ internal sealed class DeterminismCheck<TResult>
         FinalState? start = states.Where(state => state.Index >= retired && state.Snapshot is not null)
             .MinBy(state => state.Index);
         if (start is null)
+        {
             _gaps.Add($"no state was saved from which a build without the versions before {oldest} could replay");
+            return null;
+        }
 
-        return start is not null && TryRestore(newest, start) is { } restored
-            ? Replay(states, newest, restored, after: start.Index) : null;
+        IStateMachine<TResult>? restored = TryRestore(newest, start);
+        return restored is null ? null : Replay(states, newest, restored, after: start.Index);
     }
 
     private string? Replay(List<FinalState> states, FinalState newest, IStateMachine<TResult> replayed, long after)
@@ -291,11 +298,11 @@ internal sealed class DeterminismCheck<TResult>
 
         // Without a digest of its own, a typed state is compared only by its public properties.
         bool mayHideFields = replayed.CaptureDigest() is null;
-        if (state.Build == newest.Build || (isComparable && !mayHideFields)
-            || TryRestore(newest, state) is not { } restored)
-        {
+        if (state.Build == newest.Build || (isComparable && !mayHideFields))
             return false;
-        }
+
+        if (TryRestore(newest, state) is not { } restored)
+            return false;
 
         if (DeployDigestOf(restored) is not { } before || DeployDigestOf(replayed) is not { } after)
         {

@@ -102,7 +102,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         options = _settings(options);
         TestBuild<TResult> build = _builds[node];
         options = build.Settings?.Invoke(options) ?? options;
-        IStateMachine<TResult> machine = _machines[node] = build.Create(node);
+        IStateMachine<TResult> machine = build.Create(node);
+        _machines[node] = machine;
         options = options with
         {
             Transport = _network.At(options.Address),
@@ -229,11 +230,19 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     /// <summary>
     /// Whether a node has joined. A node that has failed counts as joined, so that the test can inspect its Completion.
     /// </summary>
-    private bool HasJoined(int node) => this[node].Completion.IsCompleted
-        || (this[node] is { Member.IsBootstrapping: false, Status: { Leader: not 0 } status }
-            && _options[node].Members.Append(_options[node].Address).All(
-                address =>
-                    status.Configuration.Members.Any(member => member.Address == address && member.HasIntendedRole())));
+    private bool HasJoined(int node)
+    {
+        if (this[node].Completion.IsCompleted)
+            return true;
+
+        if (this[node] is not { Member.IsBootstrapping: false, Status: { Leader: not 0 } status })
+            return false;
+
+        return _options[node].Members.Append(_options[node].Address).All(IsMemberWithItsRole);
+
+        bool IsMemberWithItsRole(string address) =>
+            status.Configuration.Members.Any(member => member.Address == address && member.HasIntendedRole());
+    }
 
     /// <summary>Whether a node is the leader, and a majority of the voters follows it and can reach it.</summary>
     private bool HasMajority(int node)

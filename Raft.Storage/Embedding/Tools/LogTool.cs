@@ -147,8 +147,10 @@ public static class LogTool
         byte[] payload = [];
         for (; reader.TryRead(offset, out LogRecord record); offset += record.Size)
         {
+            bool removesEntries = record.Kind is RecordKind.Truncate or RecordKind.Reset;
+
             // The description to print after the record's columns; null omits the record.
-            string? text = !isSearch || record.Kind is RecordKind.Truncate or RecordKind.Reset ? "" : null;
+            string? text = isSearch && !removesEntries ? null : "";
             if (record.Kind == RecordKind.Application)
             {
                 ReadOnlySpan<byte> bytes = reader.Payload(record);
@@ -157,8 +159,8 @@ public static class LogTool
                 {
                     if (payload.Length < record.PayloadLength)
                         payload = new byte[record.PayloadLength];
-                    bytes = payload.AsSpan(0, file.Read(payload.AsSpan(0, record.PayloadLength),
-                        offset + LogRecord.HeadSize));
+                    int count = file.Read(payload.AsSpan(0, record.PayloadLength), offset + LogRecord.HeadSize);
+                    bytes = payload.AsSpan(0, count);
                 }
 
                 text = describe(bytes);

@@ -20,7 +20,8 @@ internal sealed class ChunkStream(long limit = long.MaxValue) : StreamBase
     public override int Read(Span<byte> buffer)
     {
         int count = (int)Math.Clamp(_length - Position, 0, buffer.Length);
-        for (buffer = buffer[..count]; !buffer.IsEmpty;)
+        buffer = buffer[..count];
+        while (!buffer.IsEmpty)
         {
             Span<byte> part = Advance(buffer.Length);
             part.CopyTo(buffer);
@@ -51,9 +52,11 @@ internal sealed class ChunkStream(long limit = long.MaxValue) : StreamBase
     /// <summary>The first position at which the contents differ; null if they are equal.</summary>
     public long? FindMismatch(ChunkStream other)
     {
-        foreach ((int index, (byte[] own, byte[] others)) in _chunks.Zip(other._chunks).Index())
+        int chunks = Math.Min(_chunks.Count, other._chunks.Count);
+        for (int index = 0; index < chunks; index++)
         {
-            if (own.AsSpan().CommonPrefixLength(others) is < ChunkSize and int common)
+            int common = _chunks[index].AsSpan().CommonPrefixLength(other._chunks[index]);
+            if (common < ChunkSize)
                 return ((long)index * ChunkSize) + common;
         }
 

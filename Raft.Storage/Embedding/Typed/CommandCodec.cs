@@ -50,7 +50,7 @@ internal sealed class CommandCodec<TCommand>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
     private readonly ValueCodec<TCommand> _codec = new(serializer, owner, logger, hasOlderReaders);
-    private readonly ValueCodec<TCommand> _newest = new(serializer, owner, logger);
+    private readonly ValueCodec<TCommand> _newest = new(serializer, owner, logger); // disregards older readers
 
     /// <exception cref="SerializationException">The command would not arrive as it is.</exception>
     public byte[] Encode(TCommand command, NodeMember member)
@@ -86,6 +86,7 @@ internal sealed class CommandCodec<TCommand>(
         }
         catch (SerializationException exception) when (_codec.Image is null && TypedEntry.ProtocolOf(entry) == 0)
         {
+            // A custom serializer, and an entry in the form of release 0.3.0: the timer is set all the same.
             ReportLoss(name, exception.Message);
             return serializer.ToBytes(command);
         }
@@ -99,6 +100,8 @@ internal sealed class CommandCodec<TCommand>(
     public TCommand Decode(ReadOnlyMemory<byte> entry)
     {
         ReadOnlySpan<byte> span = entry.Span;
+
+        // An image includes the entry's first byte as its marker. Any other command follows that byte.
         if (_codec.IsImage(span))
             return Decode(span, entry);
         if (span is [TypedEntry.PlainCommand or TypedEntry.Command, ..] && !_codec.IsImage(span[1..]))

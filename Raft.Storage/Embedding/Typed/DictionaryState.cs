@@ -37,6 +37,8 @@ internal sealed record DictionaryState(
     // A command is its kind (1 byte), the expected version (8), the key's length (4), the key, and for Set the value.
     private const byte SetKind = 1;
     private const byte RemoveKind = 2;
+    private const int ExpectedVersionAt = 1;
+    private const int KeyLengthAt = 9;
     private const int HeaderSize = 13;
     private const byte SnapshotFormat = 1;
 
@@ -49,8 +51,8 @@ internal sealed record DictionaryState(
         int keyLength = StrictUtf8.Encoding.GetByteCount(key);
         byte[] command = new byte[HeaderSize + keyLength];
         command[0] = removes ? RemoveKind : SetKind;
-        BinaryPrimitives.WriteInt64LittleEndian(command.AsSpan(1), expectedVersion);
-        BinaryPrimitives.WriteInt32LittleEndian(command.AsSpan(9), keyLength);
+        BinaryPrimitives.WriteInt64LittleEndian(command.AsSpan(ExpectedVersionAt), expectedVersion);
+        BinaryPrimitives.WriteInt32LittleEndian(command.AsSpan(KeyLengthAt), keyLength);
         StrictUtf8.Encoding.GetBytes(key, command.AsSpan(HeaderSize));
         return command;
     }
@@ -72,7 +74,7 @@ internal sealed record DictionaryState(
     /// <exception cref="ArgumentException">The key is not UTF-8.</exception>
     public static string KeyOf(ReadOnlySpan<byte> command, out int length)
     {
-        length = command.Length < HeaderSize ? -1 : BinaryPrimitives.ReadInt32LittleEndian(command[9..]);
+        length = command.Length < HeaderSize ? -1 : BinaryPrimitives.ReadInt32LittleEndian(command[KeyLengthAt..]);
         return length < 0 || length > command.Length - HeaderSize || command[0] is not (SetKind or RemoveKind)
             ? throw new InvalidDataException("The entry was not proposed by a RaftDictionary.")
             : StrictUtf8.Encoding.GetString(command.Slice(HeaderSize, length));
@@ -80,7 +82,7 @@ internal sealed record DictionaryState(
 
     /// <summary>Where the value of a valid command begins.</summary>
     public static int ValueOffset(ReadOnlySpan<byte> command) =>
-        HeaderSize + BinaryPrimitives.ReadInt32LittleEndian(command[9..]);
+        HeaderSize + BinaryPrimitives.ReadInt32LittleEndian(command[KeyLengthAt..]);
 
     public DictionaryChange? Find(string key) =>
         Items.TryGetValue(new DictionaryChange(key, null, 0), out DictionaryChange? item) ? item : null;
@@ -111,7 +113,7 @@ internal sealed record DictionaryState(
     public DictionaryState Apply(ReadOnlySpan<byte> command, long term = 0)
     {
         string key = KeyOf(command, out int keyLength);
-        long expected = BinaryPrimitives.ReadInt64LittleEndian(command[1..]);
+        long expected = BinaryPrimitives.ReadInt64LittleEndian(command[ExpectedVersionAt..]);
         long current = Find(key)?.Version ?? 0; // 0 if the key is absent
         bool removes = command[0] == RemoveKind;
         if ((expected != AnyVersion && expected != current) || (removes && current == 0))
@@ -140,7 +142,7 @@ internal sealed record DictionaryState(
         {
             writer.Write(change.Key);
             writer.Write(change.Version);
-            writer.Write(change.Value?.Length ?? -1);
+            writer.Write(change.Value?.Length ?? -1); // -1 marks a removal
             writer.Write(change.Value ?? []);
         }
     }

@@ -58,7 +58,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public async Task<RaftDictionaryItem<TValue>?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return (await ReadAsync(cancellationToken).ConfigureAwait(false)).Find(key) is { } item ? Decode(item) : null;
+        DictionaryState state = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        return state.Find(key) is { } item ? Decode(item) : null;
     }
 
     /// <summary>
@@ -82,9 +83,9 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         string prefix = "", bool local = false, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(prefix);
-        DictionaryState state = await (local
-            ? Node.ReadLocalAsync(() => _state, cancellationToken) : ReadAsync(cancellationToken))
-            .ConfigureAwait(false);
+        Task<DictionaryState> reading =
+            local ? Node.ReadLocalAsync(() => _state, cancellationToken) : ReadAsync(cancellationToken);
+        DictionaryState state = await reading.ConfigureAwait(false);
         return new([.. state.StartingWith(prefix).Select(Decode)], state.Version);
     }
 
@@ -226,7 +227,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         {
             byte[] entry = Node.Member.Upgrades.ExpectsImages
                 ? _values.Encode(value, header)
-                    : _values.EncodeForUpgrade(value, header, Node.Member.Protocol.Required);
+                : _values.EncodeForUpgrade(value, header, Node.Member.Protocol.Required);
             return Node.ProposeEntryAsync(entry, token: null, cancellation);
         }
         catch (SerializationException exception)
@@ -241,7 +242,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         {
             // Take the signal before reading the state, so that a change in between is not missed.
             Task changed = _changed.Next;
-            if (_state is var state && state.Version > version)
+            DictionaryState state = _state;
+            if (state.Version > version)
                 return state;
 
             if (Node.Completion.IsCompleted)

@@ -99,7 +99,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         get
         {
             // The program may keep the payload, so it never sees pooled memory.
-            if (Current is var entry && !MemoryMarshal.TryGetArray(entry.Payload, out _))
+            LogEntry entry = Current;
+            if (!MemoryMarshal.TryGetArray(entry.Payload, out _))
                 _entry = entry with { Payload = entry.Payload.ToArray() };
 
             return Current;
@@ -225,8 +226,12 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         TState state = State;
         if (IsStateImmutable)
         {
-            return digest => (_states.TryCaptureDigest(state, long.MaxValue)
-                ?? throw new SerializationException("The state cannot be written for a digest."))(digest);
+            return digest =>
+            {
+                Action<Stream> writeState = _states.TryCaptureDigest(state, long.MaxValue)
+                    ?? throw new SerializationException("The state cannot be written for a digest.");
+                writeState(digest);
+            };
         }
 
         if (_states.TryCaptureDigest(state, MaxMutableDigestBytes) is not { } write)
@@ -306,7 +311,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     void INodeBound<TResult>.OnSkipped(in LogEntry entry)
     {
-        if (entry.Payload.Span is [TypedEntry.Tick or TypedEntry.ImageTick] && _timers.Fire(entry.Time) is { } timer)
+        if (entry.Payload.Span is not [TypedEntry.Tick or TypedEntry.ImageTick])
+            return;
+
+        if (_timers.Fire(entry.Time) is { } timer)
             Logger.LogWarning("The timer '{Timer}' is dropped with entry {Entry}", timer.Name, entry.Id);
     }
 
@@ -343,6 +351,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     Action<Stream>? IStateMachine<TResult>.Capture() => IsStateImmutable ? CaptureSnapshot() : null;
 
+    // Here and below, + combines two functions into one, which writes the timers and then the state.
     Action<Stream>? IStateMachine<TResult>.CaptureDigest() =>
         CaptureDigest() is { } writeState ? _timers.Capture(_commands.DigestOf) + writeState : null;
 

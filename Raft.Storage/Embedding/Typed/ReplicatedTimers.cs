@@ -49,7 +49,8 @@ internal sealed class ReplicatedTimers
         {
             Cancel(name);
             _latestEntryTime = entryTime;
-            Timer timer = new(name, entryTime + delay, ++_sequence, command);
+            _sequence++;
+            Timer timer = new(name, entryTime + delay, _sequence, command);
             _byName.Add(name, timer);
             _byDueTime.Add(timer);
             if (_byDueTime.Min!.Sequence == timer.Sequence)
@@ -68,8 +69,11 @@ internal sealed class ReplicatedTimers
     {
         lock (_lock)
         {
-            return _byDueTime.Min is { } timer && timer.Due <= entryTime && Cancel(timer.Name)
-                ? (timer.Name, timer.Command) : null;
+            if (_byDueTime.Min is not { } timer || timer.Due > entryTime)
+                return null;
+
+            bool isRemoved = Cancel(timer.Name);
+            return isRemoved ? (timer.Name, timer.Command) : null;
         }
     }
 
@@ -111,7 +115,7 @@ internal sealed class ReplicatedTimers
         {
             Clear();
 
-            // With an entry time of 0, the delay is the saved due time.
+            // Each timer is its name, its due time and its command. With an entry time of 0, the delay is the due time.
             for (int left = reader.ReadInt32(); left > 0; left--)
                 Set(reader.ReadString(), entryTime: 0, reader.ReadInt64(), reader.ReadBytes(reader.ReadInt32()));
         }
@@ -126,7 +130,8 @@ internal sealed class ReplicatedTimers
             {
                 RaftLeadership leadership = await node.LeadAsync().ConfigureAwait(false);
                 Task changed = _earliestChanged.Next;
-                if (DueTicks(node.Member, out TimeSpan sleep) is { Length: > 0 } ticks)
+                ReadOnlyMemory<byte>[] ticks = DueTicks(node.Member, out TimeSpan sleep);
+                if (ticks.Length > 0)
                 {
                     await Task.WhenAll(node.ProposeEach(ticks)).ConfigureAwait(false);
                 }
@@ -148,7 +153,11 @@ internal sealed class ReplicatedTimers
     private ReadOnlyMemory<byte>[] DueTicks(NodeMember member, out TimeSpan sleep)
     {
         (int due, sleep) = FindDue(member.Time);
-        return due == 0 ? [] : [.. Enumerable.Repeat<ReadOnlyMemory<byte>>(new[] { TickKind(member) }, due)];
+        if (due == 0)
+            return [];
+
+        ReadOnlyMemory<byte> tick = new[] { TickKind(member) };
+        return [.. Enumerable.Repeat(tick, due)];
     }
 
     private static byte TickKind(NodeMember member)

@@ -20,11 +20,13 @@ internal sealed class ResultCodec<TResult>(
     private static ReadOnlySpan<byte> LostMarker => "\0RFTLOST\u0001"u8;
 
     // A custom serializer need not support results, so it makes no copies.
-    private ImageFormat Copier => field ??= new ImageFormat(
-        (serializer as JsonRaftSerializer ?? new JsonRaftSerializer(BuiltInJson.Fallback))
-            .Describe(typeof(TResult), owner, ImagePurpose.Copy), typeof(TResult), logger);
+    private JsonRaftSerializer JsonForCopies =>
+        serializer as JsonRaftSerializer ?? new JsonRaftSerializer(BuiltInJson.Fallback);
 
-    /// <summary>Returns a result that later commands do not change, and through which the state cannot be.</summary>
+    private ImageFormat Copier => field ??= new ImageFormat(
+        JsonForCopies.Describe(typeof(TResult), owner, ImagePurpose.Copy), typeof(TResult), logger);
+
+    /// <summary>Returns a result that shares nothing mutable with the state, copying it if necessary.</summary>
     public TResult Detach(TResult result)
     {
         if (!RuntimeHelpers.IsReferenceOrContainsReferences<TResult>() || result is null or string)
@@ -41,7 +43,7 @@ internal sealed class ResultCodec<TResult>(
         }
     }
 
-    /// <summary>Serializes a result for snapshots that members with a protocol read.</summary>
+    /// <summary>Serializes a result for snapshots, in a form that members with the given protocol can read.</summary>
     public byte[] Write(TResult result, int protocol)
     {
         try

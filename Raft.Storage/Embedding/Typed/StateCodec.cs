@@ -106,6 +106,9 @@ internal sealed class StateCodec<TState>(
         {
             // Only a small state is always read back, because that takes a second copy.
             Image?.TryOut(state, MaxTrialBytes);
+
+            // The output of a custom serializer, or the JSON for an earlier release, is buffered and read back first.
+            // Null means that the state is written as an image, straight to the snapshot.
             using ChunkStream? verified = Image is null ? WriteCustom(state)
                 : hasOlderReaders ? WriteForUpgrade(state, mayFail: isBackup)
                 : null;
@@ -155,7 +158,11 @@ internal sealed class StateCodec<TState>(
     /// <summary>Runs a trial after each of the first commands, and then at doubling intervals.</summary>
     public void OnApplied(TState state)
     {
-        if (_isLarge || (++_commands > FirstTrials && !BitOperations.IsPow2(_commands)))
+        if (_isLarge)
+            return;
+
+        _commands++;
+        if (_commands > FirstTrials && !BitOperations.IsPow2(_commands))
             return;
 
         string? loss = TryOut(state, MaxTrialBytes, out _isLarge);
@@ -273,7 +280,8 @@ internal sealed class StateCodec<TState>(
 
     private void Report(string? loss)
     {
-        if (Interlocked.Exchange(ref _loss, loss) != loss && loss is not null)
+        string? previous = Interlocked.Exchange(ref _loss, loss);
+        if (previous != loss && loss is not null)
         {
             logger().LogError(
                 "A snapshot would not restore the state, so the node takes none and its log grows: {Loss}", loss);

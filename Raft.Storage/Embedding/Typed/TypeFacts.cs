@@ -42,13 +42,20 @@ internal static class TypeFacts
         RuntimeFeature.IsDynamicCodeSupported ? type.GetFields(Declared) : type.GetFields(Declared).Where(IsCompiled);
 
     /// <summary>The name in the source: for a generated field, that of its property or parameter.</summary>
+    /// <remarks>The compiler puts that name in angle brackets, as in <c>&lt;Name&gt;k__BackingField</c>.</remarks>
     public static string SourceName(this FieldInfo field) =>
         field.Name[0] == '<' && field.Name.LastIndexOf('>') is > 1 and int end ? field.Name[1..end] : field.Name;
 
     /// <summary>The automatic property that a field belongs to, or else the field.</summary>
-    public static MemberInfo Declaration(this FieldInfo field) => (field.Name[0] != '<' ? null : Array.Find(
-        field.DeclaringType!.GetProperties(Declared | BindingFlags.Static),
-        property => property.Name == field.SourceName())) ?? (MemberInfo)field;
+    public static MemberInfo Declaration(this FieldInfo field)
+    {
+        if (field.Name[0] != '<')
+            return field;
+
+        PropertyInfo[] properties = field.DeclaringType!.GetProperties(Declared | BindingFlags.Static);
+        PropertyInfo? owner = Array.Find(properties, property => property.Name == field.SourceName());
+        return owner ?? (MemberInfo)field;
+    }
 
     /// <summary>An attribute of a field or of its automatic property.</summary>
     public static T? Attribute<T>(this FieldInfo field)

@@ -132,6 +132,7 @@ internal sealed class ValueCodec<T>(
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
+            // Only a JsonException is reported. Any other failure of the strict reader just ends these checks.
             _hasWarned = exception is not JsonException || Image!.Warn(
                 $"A value of release 0.4.0 or earlier is read only in part. {exception.Message} If a member was "
                 + "renamed, give the new one the old name in [JsonPropertyName].");

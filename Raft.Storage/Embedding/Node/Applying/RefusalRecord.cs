@@ -18,6 +18,8 @@ internal sealed class RefusalRecord
 {
     private const string FileName = ReplicaFiles.RefusalsName;
 
+    private const int StoreIdAt = sizeof(uint);
+    private const int AppliedIndexAt = StoreIdAt + sizeof(long);
     private const int HeaderSize = sizeof(uint) + (2 * sizeof(long));
     private const int AppendedSize = 2 * sizeof(long);
     private const int MinPruneCount = 1024;
@@ -25,7 +27,7 @@ internal sealed class RefusalRecord
     private readonly HashSet<long> _refused = [];
     private readonly ReplicaFiles _files;
     private readonly ILogger _logger;
-    private long _through;
+    private long _through; // up to this index, an entry that is not listed was applied
     private long _length; // of the file; 0 if it must be written anew
     private int _pruneAt = MinPruneCount;
     private bool _hasWarned;
@@ -41,6 +43,8 @@ internal sealed class RefusalRecord
         using IDiskFile file = files.Directory.Disk.Open(Path, DiskOpen.Read);
         Span<byte> bytes = new byte[file.Length];
         bytes = bytes[..file.Read(bytes, 0)];
+
+        // Take the appended refusals off the end: each is an index (8 bytes) and its check value (8).
         List<long> appended = [];
         for (; bytes.Length >= HeaderSize + AppendedSize && LongAt(bytes[^8..]) == CheckOf(LongAt(bytes[^16..]));
             bytes = bytes[..^AppendedSize])
@@ -48,13 +52,13 @@ internal sealed class RefusalRecord
             appended.Add(LongAt(bytes[^16..]));
         }
 
-        if (bytes.Length < HeaderSize || BinaryPrimitives.ReadUInt32LittleEndian(bytes) != Crc32C.Of(bytes[4..])
-            || LongAt(bytes[4..]) != files.Identity.StoreId)
+        if (bytes.Length < HeaderSize || BinaryPrimitives.ReadUInt32LittleEndian(bytes) != Crc32C.Of(bytes[StoreIdAt..])
+            || LongAt(bytes[StoreIdAt..]) != files.Identity.StoreId)
         {
             return;
         }
 
-        _through = LongAt(bytes[12..]);
+        _through = LongAt(bytes[AppliedIndexAt..]);
         _length = file.Length;
         _refused.UnionWith(appended);
         for (bytes = bytes[HeaderSize..]; bytes.Length >= sizeof(long); bytes = bytes[sizeof(long)..])
@@ -127,6 +131,7 @@ internal sealed class RefusalRecord
 
     private static long LongAt(ReadOnlySpan<byte> bytes) => BinaryPrimitives.ReadInt64LittleEndian(bytes);
 
+    /// <summary>The value that marks an appended index, and ties it to this directory.</summary>
     private long CheckOf(long index) => ~(index ^ _files.Identity.StoreId) ^ 0x5246_5452_4546_5553;
 
     private bool WasApplied(long index) => index <= _through && !_refused.Contains(index) && !_refused.Contains(-index);
@@ -138,11 +143,11 @@ internal sealed class RefusalRecord
         _pruneAt = Math.Max(MinPruneCount, 2 * _refused.Count);
 
         Span<byte> bytes = new byte[HeaderSize + (_refused.Count * sizeof(long))];
-        new ByteWriter(bytes[4..HeaderSize]).Put(_files.Identity.StoreId).Put(_through).End();
+        new ByteWriter(bytes[StoreIdAt..HeaderSize]).Put(_files.Identity.StoreId).Put(_through).End();
         foreach ((int position, long index) in _refused.Index())
             BinaryPrimitives.WriteInt64LittleEndian(bytes[(HeaderSize + (position * sizeof(long)))..], index);
 
-        BinaryPrimitives.WriteUInt32LittleEndian(bytes, Crc32C.Of(bytes[4..]));
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes, Crc32C.Of(bytes[StoreIdAt..]));
         Write(bytes, 0);
     }
 

@@ -129,6 +129,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// </summary>
     public void OnCovered(IEnumerable<Request> proposals, bool keepPlace)
     {
+        // Go from the newest proposal to the oldest. One is overtaken if a later one may have taken effect.
         bool isOvertaken = !keepPlace;
         foreach (Request proposal in proposals.Reverse())
         {
@@ -139,7 +140,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             }
             else if (isOvertaken)
             {
-                proposal.HasToken = false;
+                proposal.HasToken = false; // a proposal without a token is not repeated
             }
         }
     }
@@ -221,6 +222,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         JoinUnlessStuck();
         Replica.Snapshots.JoinWriter();
         _durable?.Dispose();
+
+        // Remember the instance, so that PrepareReplay can warn if a later node gets it.
         if (AppliedIndex > 0 && _durable is null && _typed is null && _machine is not NoState)
             Used.AddOrUpdate(_machine, null);
 

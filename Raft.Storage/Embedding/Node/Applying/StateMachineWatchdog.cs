@@ -83,7 +83,11 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
             description, (now - _since) / 1000);
 
         // A large state takes long to save on every node, which is no reason to change the leader.
-        if (_activity is StateMachineActivity.Applying or StateMachineActivity.Reading && server.TransferLeadership(0))
+        if (_activity is not (StateMachineActivity.Applying or StateMachineActivity.Reading))
+            return;
+
+        bool isTransferring = server.TransferLeadership(target: 0); // 0 selects the most up-to-date voter
+        if (isTransferring)
             logger.LogWarning("Transferring leadership, because the state machine does not return");
     }
 }

@@ -139,7 +139,8 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         {
             int length = item.Length;
             // The limit applies to the backlog before this entry, so a single large entry always passes.
-            if (Interlocked.Add(ref _pendingBytes, length) - length > _owner._maxPendingBytes)
+            long backlog = Interlocked.Add(ref _pendingBytes, length) - length;
+            if (backlog > _owner._maxPendingBytes)
                 End($"the reader is more than {_owner._maxPendingBytes} bytes behind");
             else if (!_channel.Writer.TryWrite(item))
                 End($"the reader is {MaxPendingEntries} entries behind");

@@ -277,7 +277,12 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
     {
         try
         {
-            return TryBegin() && TrySetValue(_read!(_argument!)) && Queue is not null;
+            if (!TryBegin())
+                return false;
+
+            T value = _read!(_argument!);
+            bool isAnswered = TrySetValue(value);
+            return isAnswered && Queue is not null;
         }
         catch (Exception exception)
         {

@@ -139,8 +139,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         bool submitsNow;
         lock (_lock)
         {
-            Stack<Request> pool = CollectionsMarshal.GetValueRefOrAddDefault(
-                _idleReads, typeof(ReadRequest<TArgument, T>), out _) ??= new();
+            ref Stack<Request>? pool =
+                ref CollectionsMarshal.GetValueRefOrAddDefault(_idleReads, typeof(ReadRequest<TArgument, T>), out _);
+            pool ??= new();
             request = TakeIdle<ReadRequest<TArgument, T>>(pool) ?? new() { Pool = pool };
             request.IsLocal = isLocal;
             task = request.Prepare(read, argument);
@@ -258,7 +259,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private TRequest? TakeIdle<TRequest>(Stack<Request> pool)
         where TRequest : Request
     {
-        _idleCount -= pool.TryPop(out Request? idle) ? 1 : 0;
+        if (pool.TryPop(out Request? idle))
+            _idleCount--;
+
         return (TRequest?)idle;
     }
 
@@ -300,7 +303,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             return false; // the retry timer is set
 
         bool isAlone = _byDeadline.Count == 1 && !_wasConcurrent;
-        if (++_batchLength >= BatchSize || isAlone)
+        _batchLength++;
+        if (_batchLength >= BatchSize || isAlone)
             return true;
 
         if (!_isSubmitScheduled)
@@ -334,7 +338,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             if (_reads.Count > 0)
                 _member.Read(server, _reads);
 
-            for (_blockedBy = null; _proposals.TryPeek(out Request? request); _proposals.Dequeue())
+            // A proposal is dequeued only after it has been handled, so a blocked one stays at the head.
+            _blockedBy = null;
+            for (; _proposals.TryPeek(out Request? request); _proposals.Dequeue())
             {
                 if (request.Verdict != Verdict.Pending)
                     continue; // expired or cancelled
@@ -403,10 +409,15 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
                     request.Lose();
             }
 
+            if (_isStopped || _byDeadline.First?.Value is not { } next)
+            {
+                _isDeadlineTimerSet = false;
+                return;
+            }
+
             // Timers count whole milliseconds; rounding down would make the deadline timer fire early, again and again.
-            _isDeadlineTimerSet = !_isStopped && _byDeadline.First?.Value is { } next && _deadlineTimer.Change(
-                TimeSpan.FromMilliseconds(Math.Ceiling((next.Deadline - now).TotalMilliseconds)),
-                Timeout.InfiniteTimeSpan);
+            TimeSpan delay = TimeSpan.FromMilliseconds(Math.Ceiling((next.Deadline - now).TotalMilliseconds));
+            _isDeadlineTimerSet = _deadlineTimer.Change(delay, Timeout.InfiniteTimeSpan);
         }
     }
 

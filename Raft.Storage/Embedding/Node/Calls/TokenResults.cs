@@ -98,6 +98,7 @@ internal sealed class TokenResults<TResult>(IResultFormat<TResult>? format)
             return;
 
         using BinaryReader reader = new(written, System.Text.Encoding.UTF8, leaveOpen: true);
+        // Each item is the token (16 bytes), its expiry time, the result's length and the result.
         for (int left = reader.ReadInt32(); left > 0; left--)
         {
             Guid token = new(reader.ReadBytes(16));

@@ -76,8 +76,12 @@ internal sealed class DurableState<TResult>(
 
         // The entry at the checkpoint must have the checkpoint's term, and earlier entries cannot have a higher term. A
         // mismatch means that a forced recovery has replaced committed entries.
-        return entry.Index == _checkpoint.Index ? entry.Term == _checkpoint.Term || ThrowMismatch(entry)
-            : entry.Term <= _checkpoint.Term || ThrowMismatch(entry);
+        bool isAtCheckpoint = entry.Index == _checkpoint.Index;
+        bool matches = isAtCheckpoint ? entry.Term == _checkpoint.Term : entry.Term <= _checkpoint.Term;
+        if (!matches)
+            throw Mismatch($"it ends with entry {_checkpoint}, but the log has entry {entry}");
+
+        return true;
     }
 
     /// <summary>
@@ -142,9 +146,6 @@ internal sealed class DurableState<TResult>(
         $"The state machine's database does not match the log: {reason}. Move the database aside, and the node "
         + "rebuilds it from its snapshot and log. Keep the old one: it may have writes that they lack.");
 
-    private bool ThrowMismatch(EntryId entry) =>
-        throw Mismatch($"it ends with entry {_checkpoint}, but the log has entry {entry}");
-
     private void Store(EntryId last)
     {
         long store = _files!.Identity.StoreId;
@@ -160,6 +161,7 @@ internal sealed class DurableState<TResult>(
         Volatile.Write(ref _checkpointIndex, last.Index);
     }
 
+    /// <summary>Parses "store:term:index[:version]". False also if the store id is not this directory's.</summary>
     private bool TryParse(string checkpoint, out EntryId last, out int active)
     {
         last = default;

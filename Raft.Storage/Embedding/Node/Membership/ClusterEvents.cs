@@ -90,8 +90,14 @@ internal sealed class ClusterEvents
     private static ClusterChanges Compare(ClusterEvent before, ClusterEvent after)
     {
         bool hasSameLeader = before.Leader == after.Leader && (after.Leader == 0 || before.Term == after.Term);
-        return (hasSameLeader ? ClusterChanges.None : ClusterChanges.Leader)
-            | (before.Role == after.Role ? ClusterChanges.None : ClusterChanges.Role)
-            | (before.Members.SequenceEqual(after.Members) ? ClusterChanges.None : ClusterChanges.Members);
+        ClusterChanges changes = ClusterChanges.None;
+        if (!hasSameLeader)
+            changes |= ClusterChanges.Leader;
+        if (before.Role != after.Role)
+            changes |= ClusterChanges.Role;
+        if (!before.Members.SequenceEqual(after.Members))
+            changes |= ClusterChanges.Members;
+
+        return changes;
     }
 }

@@ -18,8 +18,10 @@ internal sealed class MembershipCalls<TResult>(
             Task<RaftLeadership> elected = member.Leadership.Leadership;
             await Task.WhenAny(elected, Platform.Share(node.Completion)).WaitAsync(cancellationToken)
                 .ConfigureAwait(false);
-            RaftLeadership leadership =
-                node.Completion.IsCompleted ? throw failures.Stopped() : await elected.ConfigureAwait(false);
+            if (node.Completion.IsCompleted)
+                throw failures.Stopped();
+
+            RaftLeadership leadership = await elected.ConfigureAwait(false);
 
             // The entries of earlier leaders precede the first one of this term (Raft paper, section 8).
             if (member.Replica.Loop.LastApplied.Term >= leadership.Term
@@ -137,11 +139,14 @@ internal sealed class MembershipCalls<TResult>(
         }
         while (await MayRetryAsync(deadline).ConfigureAwait(false));
 
-        throw node.Completion.IsCompleted ? failures.Stopped() : new RaftUnavailableException(
-            $"The versions before {version} are not retired yet. " + (oldest.Member == 0
-                ? $"Version {node.ActiveVersion} is still active; the leader logs what the next one waits for."
-                : $"Node {oldest.Member} has not reported its snapshot. It may still be writing it, have failed to, "
-                    + "be down, or run an earlier release of Raft.Storage."));
+        if (node.Completion.IsCompleted)
+            throw failures.Stopped();
+
+        string obstacle = oldest.Member == 0
+            ? $"Version {node.ActiveVersion} is still active; the leader logs what the next one waits for."
+            : $"Node {oldest.Member} has not reported its snapshot. It may still be writing it, have failed to, "
+                + "be down, or run an earlier release of Raft.Storage.";
+        throw new RaftUnavailableException($"The versions before {version} are not retired yet. {obstacle}");
     }
 
     public Task RemoveAsync(int nodeId, CancellationToken cancellationToken) =>
@@ -157,7 +162,10 @@ internal sealed class MembershipCalls<TResult>(
     {
         using CallDrain.Scope call = drain.Enter();
         node.EnsureRunning();
-        if (request.NodeId == node.NodeId ? request.TakesVote : request.Change == MembershipChange.TransferLeadership)
+        bool mayEndOwnLeadership = request.NodeId == node.NodeId
+            ? request.TakesVote
+            : request.Change == MembershipChange.TransferLeadership;
+        if (mayEndOwnLeadership)
             member.Leadership.Work.ExemptCaller();
 
         // The member that the request is about is contacted last, because it may be down.
@@ -184,11 +192,12 @@ internal sealed class MembershipCalls<TResult>(
             cancellationToken.ThrowIfCancellationRequested(); // otherwise the node has stopped
         }
 
-        if (reply?.Status == MembershipStatus.Done
-            || (request.Change == MembershipChange.Remove && request.NodeId == node.NodeId && member.WasRemoved))
-        {
+        if (reply?.Status == MembershipStatus.Done)
             return;
-        }
+
+        bool isOwnRemoval = request.Change == MembershipChange.Remove && request.NodeId == node.NodeId;
+        if (isOwnRemoval && member.WasRemoved)
+            return;
 
         if (reply is null)
             throw client.MayTakeEffect ? failures.OutcomeUnknown(subject) : failures.Unavailable(reason);

@@ -47,9 +47,14 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     /// </summary>
     public MembershipPhase Phase
     {
-        get => !_member.Replica.IsStarted || _member.IsBootstrapping ? MembershipPhase.Joining
-            : _member.Replica.Loop.IsInstallingSnapshot || _member.Replica.Digests.IsDiverged ? MembershipPhase.Loading
-            : MembershipPhase.Member;
+        get
+        {
+            if (!_member.Replica.IsStarted || _member.IsBootstrapping)
+                return MembershipPhase.Joining;
+            if (_member.Replica.Loop.IsInstallingSnapshot || _member.Replica.Digests.IsDiverged)
+                return MembershipPhase.Loading;
+            return MembershipPhase.Member;
+        }
         set => _ = value;
     }
 
@@ -221,9 +226,12 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     private async Task ReportCommitAsync(EntryId entry, Action<ProposalFate> done)
     {
         long deadline = Platform.TickCount + (long)Cluster.Options.RequestTimeout.TotalMilliseconds;
-        ProposalFate? fate;
-        while ((fate = _member.Inspect(FateOf, ProposalFate.Unknown)) is null && Platform.TickCount < deadline)
+        ProposalFate? fate = _member.Inspect(FateOf, ProposalFate.Unknown);
+        while (fate is null && Platform.TickCount < deadline)
+        {
             await Platform.Delay(CommitPollInterval).ConfigureAwait(false);
+            fate = _member.Inspect(FateOf, ProposalFate.Unknown);
+        }
 
         done(fate ?? ProposalFate.Unknown);
 

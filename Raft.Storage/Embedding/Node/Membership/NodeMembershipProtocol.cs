@@ -83,8 +83,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             // A node refuses a connection from a peer that has the same node id as the node itself. The error names the
             // id of the refusing node. If that is the expected id, the refusal still proves that the expected node is
             // at the address.
-            return exception.Message == NodeGate.WrongNodeError(nodeId)
-                ? true : throw new IOException(LinkFailures.ReasonOf(exception), exception);
+            if (exception.Message == NodeGate.WrongNodeError(nodeId))
+                return true;
+
+            throw new IOException(LinkFailures.ReasonOf(exception), exception);
         }
     }
 
@@ -133,9 +135,9 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         if (question == StateRequest)
         {
             BootstrapState state = membership().BootstrapState;
-            return new NodeAnswer(
-                NodeReply.State, string.Join('\n', state.Instance, state.Phase, state.ClusterId, state.ClusterName),
-                membership().Readiness is { Role: RaftRole.Leader, NotReadyReason: null } ? 1 : 0);
+            string text = string.Join('\n', state.Instance, state.Phase, state.ClusterId, state.ClusterName);
+            bool isReadyLeader = membership().Readiness is { Role: RaftRole.Leader, NotReadyReason: null };
+            return new NodeAnswer(NodeReply.State, text, isReadyLeader ? 1 : 0);
         }
 
         if (CheckCompatibility(question) is { } refusal)
@@ -166,10 +168,13 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     private static NodeAnswer AnswerForUnknown(RaftServer server, MembershipFrame question)
     {
         int id = question.Number;
-        return !server.Configuration.UsedIds.Contains(id) ? new(NodeReply.Refused, $"there never was a node {id}")
-            : question.Change != MembershipChange.Remove ? new(NodeReply.Refused, $"node {id} was removed")
-            : server.ConfigurationAt(server.Cursors.Committed).HasRemoved(id) ? new(NodeReply.Done)
-            : new(NodeReply.Retry, InDoubt);
+        if (!server.Configuration.UsedIds.Contains(id))
+            return new(NodeReply.Refused, $"there never was a node {id}");
+        if (question.Change != MembershipChange.Remove)
+            return new(NodeReply.Refused, $"node {id} was removed");
+        if (server.ConfigurationAt(server.Cursors.Committed).HasRemoved(id))
+            return new(NodeReply.Done);
+        return new(NodeReply.Retry, InDoubt);
     }
 
     /// <summary>Stops a joining node that offers too little. The version never falls, so retries would fail.</summary>
@@ -208,12 +213,15 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             if (question.Offer < required && question.Role != MemberRole.Witness)
                 return new(NodeReply.VersionRequired, Number: required);
         }
-        else if (question.Text.Length > 0 ? question.Text != clusterId : protocol.Required > NodeCodec.HeadersVersion)
+        else
         {
-            // The cluster id (Text) differs, or is missing although all members are new enough to send it. This happens
-            // when the sender belongs to another cluster, and this node now has the address of one of that cluster's
+            // The cluster id (Text) may differ, or be missing although all members are new enough to send it. This
+            // happens when the sender belongs to another cluster, and this node now has the address of one of its
             // former members. Node ids repeat between clusters, so the request would affect the wrong node.
-            return new(NodeReply.Retry, "it belongs to another cluster");
+            bool hasClusterId = question.Text.Length > 0;
+            bool isForeign = hasClusterId ? question.Text != clusterId : protocol.Required > NodeCodec.HeadersVersion;
+            if (isForeign)
+                return new(NodeReply.Retry, "it belongs to another cluster");
         }
 
         if (clusterId.Length == 0)

@@ -94,6 +94,8 @@ internal static class NodeBackup
         }
 
         files.MetadataFile.Update(saved => saved with { Term = last.Term });
+
+        // Earlier releases know neither application versions nor restored terms, and must refuse such a directory.
         if (version > 0)
         {
             files.RequireProtocol(NodeCodec.ApplicationVersionsVersion);

@@ -38,12 +38,13 @@ internal sealed class StateMachineSnapshots<TResult>(
         // The view writes a frozen copy of the state, on any thread. It is null if the state machine cannot make one.
         (Action<Stream>? view, StagingDirectory? files) =
             durable is null ? (machine.Capture(), null) : durable.Capture();
-        Action<Stream> writeState =
-            (isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null) ?? view ?? machine.Save;
+        Action<Stream>? writeBackup = isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null;
+        Action<Stream> writeState = writeBackup ?? view ?? machine.Save;
         int active = version.Active;
         if (!isBackup)
             version.InSnapshot = active;
 
+        // Choose the simplest layout that holds all there is to store.
         NodeSnapshotContent content = active > 0 ? NodeSnapshotContent.VersionProposalsResultsAndState
             : proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
             : results.HasResults ? NodeSnapshotContent.ResultsAndState

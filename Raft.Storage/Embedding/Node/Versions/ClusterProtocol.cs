@@ -60,9 +60,8 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     }
 
     /// <summary>Whether this node, or a member that it is connected to, is known to prevent the upgrade.</summary>
-    public bool IsUpgradeBlocked(ClusterConfiguration members, int version) => Range.Announced < version
-        // ProtocolOf is 0 for a member that is not connected.
-        || members.Members.Any(member => network.ProtocolOf(member.Id) is > 0 and int spoken && spoken < version);
+    public bool IsUpgradeBlocked(ClusterConfiguration members, int version) =>
+        Range.Announced < version || members.Members.Any(member => IsConnectedBelow(member.Id, version));
 
     /// <summary>
     /// Whether the cluster may be about to adopt the newest form of commands, so that a proposal should wait for it.
@@ -75,22 +74,24 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     {
         Member[] others = [.. server.Configuration.Members.Where(member => member.Id != server.NodeId)];
         if (offered < NodeCodec.ContentVersion
-            || others.Any(member => LastSpoken(member.Id) is > 0 and < NodeCodec.ContentVersion))
+            || others.Any(member => RefreshSpoken(member.Id) is > 0 and < NodeCodec.ContentVersion))
         {
             return false;
         }
 
-        if (server.Leader == 0 || isBootstrapping
-            || (_required == 0 && server.Configuration.Members.Count(member => member.IsVoter) < initialVoters))
-        {
+        if (server.Leader == 0 || isBootstrapping)
             return true;
-        }
+
+        // A new cluster chooses its protocol once its initial members have joined.
+        if (_required == 0 && server.Configuration.Members.Count(member => member.IsVoter) < initialVoters)
+            return true;
 
         // A member that is down during a rolling upgrade prevents it, whatever it spoke.
         if (_required > 0 && others.Any(member => network.ProtocolOf(member.Id) == 0))
             return false;
 
-        return Platform.Time.GetElapsedTime(_expectedSince ??= Platform.Time.GetTimestamp()) < UpgradeDelay;
+        _expectedSince ??= Platform.Time.GetTimestamp();
+        return Platform.Time.GetElapsedTime(_expectedSince.Value) < UpgradeDelay;
     }
 
     /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>
@@ -107,13 +108,17 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
             _notified.ForgetRemoved(server.Configuration);
         }
 
-        foreach (Member member in _required < offered ? server.Configuration.Members : [])
-            LastSpoken(member.Id);
-
-        if (_required < offered && server.Role == RaftRole.Leader && !isBootstrapping
-            && CommonVersion(server) is >= NodeCodec.EscapesVersion and int common)
+        if (_required < offered)
         {
-            Require(common);
+            foreach (Member member in server.Configuration.Members)
+                RefreshSpoken(member.Id);
+        }
+
+        if (_required < offered && server.Role == RaftRole.Leader && !isBootstrapping)
+        {
+            int common = CommonVersion(server);
+            if (common >= NodeCodec.EscapesVersion)
+                Require(common);
         }
 
         if (_required == 0)
@@ -146,8 +151,21 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
         logger.LogInformation("All members speak protocol {Version}; older releases are refused from now on", version);
     }
 
-    private int LastSpoken(int member) =>
-        network.ProtocolOf(member) is > 0 and int spoken ? _spoken[member] = spoken : _spoken.GetValueOrDefault(member);
+    private bool IsConnectedBelow(int member, int version)
+    {
+        int spoken = network.ProtocolOf(member); // 0 if it is not connected
+        return spoken > 0 && spoken < version;
+    }
+
+    /// <summary>Records a connected member's version. Returns the last one recorded; 0 if there is none.</summary>
+    private int RefreshSpoken(int member)
+    {
+        int spoken = network.ProtocolOf(member);
+        if (spoken > 0)
+            _spoken[member] = spoken;
+
+        return _spoken.GetValueOrDefault(member);
+    }
 
     private int CommonVersion(RaftServer server) => server.Configuration.Members
         .Where(member => member.Id != server.NodeId).Select(member => network.ProtocolOf(member.Id))

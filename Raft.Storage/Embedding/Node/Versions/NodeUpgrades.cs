@@ -81,7 +81,8 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
 
         // Members must learn of the protocol before the entry, which an earlier release would take for a command.
         _protocol.Update(server, isBootstrapping: false);
-        if (versions.FindNext(server, Protocol.Required, isNewCluster) is not (> 0 and int next))
+        int next = versions.FindNext(server, Protocol.Required, isNewCluster);
+        if (next <= 0)
             return;
 
         // A full disk must not stop reads, and a version below this node's offer would defer them for ever.
@@ -101,9 +102,11 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
         if (options.ApplicationVersion == 0 || Versions is not { } versions)
             return;
 
+        // Another node leads, so this one will not raise the version.
         if (versions.DefersCalls && server.Leader != 0 && server.Role != RaftRole.Leader)
             versions.ReleaseCalls();
 
+        // Report, once, that this build has replayed the log.
         if (versions.Reports.Own.Replayed == 0 && member.CheckRecovery(server))
         {
             versions.Reports.Own = versions.Reports.Own with { Replayed = options.ApplicationVersion };
@@ -145,6 +148,7 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
         if (!_protocol.AllowsEscapes && TokenEntry.IsEscaped(entry.Span))
             return EntryFit.AwaitsUpgrade;
 
+        // If the entry is too new, try to upgrade the cluster now, and then check again.
         if (Entries?.ProtocolOf(entry.Span[header..]) > Protocol.Required)
             UpdateProtocol(server);
 

@@ -120,7 +120,8 @@ internal sealed class VersionCoordinator(
             }
 
             // Members that were restarted together end their replays at about the same time. A slow one holds no calls.
-            if (Platform.ElapsedSince(_awaitsReplaysSince ??= Platform.Timestamp) > server.Options.ElectionTimeout)
+            _awaitsReplaysSince ??= Platform.Timestamp;
+            if (Platform.ElapsedSince(_awaitsReplaysSince.Value) > server.Options.ElectionTimeout)
                 ReleaseCalls();
 
             if (_obstacle != (member.Id, version))
@@ -132,6 +133,7 @@ internal sealed class VersionCoordinator(
         return true;
     }
 
+    /// <summary>Releases the deferred calls, and logs a new obstacle. Returns 0: no version to append.</summary>
     private int WaitFor(int member, int? offer)
     {
         ReleaseCalls();

@@ -76,6 +76,10 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     public Version CompiledFor(Type owner)
     {
         Assembly library = typeof(ImageFormat).Assembly;
+
+        // The release is the version of this library that the program's assembly references. For one of the library's
+        // own state machines, the program is the entry assembly. A native program, or one without such a reference,
+        // gets the newest rules.
         return ActsAsCompiledFor ?? (!RuntimeFeature.IsDynamicCodeSupported ? null
             : (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
                 .FirstOrDefault(used => used.Name == library.GetName().Name)?.Version) ?? Releases.CheckedCallbacks;
