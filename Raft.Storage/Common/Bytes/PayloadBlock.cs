@@ -41,9 +41,13 @@ public sealed class PayloadBlock : MemoryManager<byte>
 
     /// <summary>Returns an empty block with one reference, which the caller owns.</summary>
     /// <param name="capacity">The minimum size. A block is never smaller than <see cref="StandardCapacity"/>.</param>
-    public static PayloadBlock Rent(int capacity = StandardCapacity) => new(
-        capacity <= StandardCapacity && Pool.TryDequeue(out byte[]? idle)
-            ? idle : BufferPool.Allocate(Math.Max(capacity, StandardCapacity)));
+    public static PayloadBlock Rent(int capacity = StandardCapacity)
+    {
+        if (capacity <= StandardCapacity && Pool.TryDequeue(out byte[]? idle))
+            return new PayloadBlock(idle);
+
+        return new PayloadBlock(BufferPool.Allocate(Math.Max(capacity, StandardCapacity)));
+    }
 
     /// <summary>Adds a reference to the block that backs the memory. Does nothing for other memory.</summary>
     public static void Retain(ReadOnlyMemory<byte> memory)
@@ -60,8 +64,11 @@ public sealed class PayloadBlock : MemoryManager<byte>
     }
 
     /// <summary>Adds a reference. The block must still be referenced, by the caller or by someone else.</summary>
-    public void Retain() =>
-        Invariant.Check(Interlocked.Increment(ref _references) > 1, "a released block is not used again");
+    public void Retain()
+    {
+        int references = Interlocked.Increment(ref _references);
+        Invariant.Check(references > 1, "a released block is not used again");
+    }
 
     /// <summary>Releases a reference.</summary>
     /// <exception cref="InvalidOperationException">The block was released more often than it was retained.</exception>

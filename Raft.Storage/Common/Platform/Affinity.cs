@@ -49,7 +49,9 @@ public static class Affinity
             return default;
 
         int outer = _roles;
-        _roles = Bit(role) | (role == ThreadRole.Consensus ? outer : outer & Bit(ThreadRole.Consensus));
+        // Consensus is added to the outer roles. Any other role replaces them, except for Consensus.
+        int kept = role == ThreadRole.Consensus ? outer : outer & Bit(ThreadRole.Consensus);
+        _roles = Bit(role) | kept;
         return new Scope(outer);
     }
 

@@ -14,13 +14,12 @@ internal static partial class LibC
     /// <summary>POSIX_FADV_DONTNEED for <see cref="Advise"/>: drops clean pages from the page cache.</summary>
     public const int DoNotNeed = 4;
 
-    // In this order: LOCK_EX, LOCK_NB, O_RDONLY, O_CLOEXEC, EINTR and POLLIN.
-    private const int LockExclusively = 2;
-    private const int DoNotWait = 4;
-    private const int OpenReadOnly = 0;
-    private const int CloseOnExec = 0x80000;
-    private const int Interrupted = 4;
-    private const short PollIn = 1;
+    private const int LockExclusively = 2; // LOCK_EX
+    private const int DoNotWait = 4; // LOCK_NB
+    private const int OpenReadOnly = 0; // O_RDONLY
+    private const int CloseOnExec = 0x80000; // O_CLOEXEC
+    private const int Interrupted = 4; // EINTR
+    private const short PollIn = 1; // POLLIN
 
     [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
     public static partial int SyncFileRange(SafeFileHandle file, long offset, long length, uint flags);
@@ -125,8 +124,10 @@ internal static partial class LibC
         if (milliseconds != Timeout.Infinite && !IsSetWithin(eventFile, milliseconds))
             return false;
 
-        return Uninterrupted(static file => Read(file, out _, sizeof(ulong)), eventFile) >= 0
-            ? true : throw LastError("read", "eventfd");
+        if (Uninterrupted(static file => Read(file, out _, sizeof(ulong)), eventFile) < 0)
+            throw LastError("read", "eventfd");
+
+        return true;
     }
 
     /// <summary>Creates an exception from the errno of the last call.</summary>

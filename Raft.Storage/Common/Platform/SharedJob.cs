@@ -91,6 +91,7 @@ internal sealed class SharedJob : IDisposable
 
     private void Run()
     {
+        // A signal during the work changes the state from Running to Signalled, and the loop then repeats.
         do
         {
             Interlocked.Exchange(ref _state, Running);

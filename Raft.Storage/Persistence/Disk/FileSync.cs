@@ -57,8 +57,13 @@ public static class FileSync
     internal static void Sync(SafeFileHandle file, string path)
     {
         if (OperatingSystem.IsWindows())
+        {
             RandomAccess.FlushToDisk(file); // FlushFileBuffers, whose failure .NET does report
-        else if ((OperatingSystem.IsMacOS() ? LibC.FullSync(file) : LibC.Sync(file)) != 0)
+            return;
+        }
+
+        nint result = OperatingSystem.IsMacOS() ? LibC.FullSync(file) : LibC.Sync(file);
+        if (result != 0)
             throw LibC.LastError("fsync", path);
     }
 }

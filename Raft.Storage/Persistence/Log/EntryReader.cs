@@ -58,7 +58,8 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         LogPosition position = entries.PositionAt(index);
         if (_background is null || (_background.IsDone && _background.Position != position))
         {
-            BackgroundRead started = _background = new BackgroundRead(SegmentOf(position, index), position, size);
+            BackgroundRead started = new(SegmentOf(position, index), position, size);
+            _background = started;
             schedule(() => started.Run(onRead));
         }
 

@@ -147,14 +147,15 @@ internal sealed class EntryTable
 
         RemoveChunks(0, (int)wholeChunks);
         long firstLeft = (_firstChunk + wholeChunks) << ChunkBits;
-        for (long index = Math.Max(Math.Max(_firstCached, Base.Index + 1), firstLeft); index <= through.Index; index++)
+        long firstCachedLeft = Math.Max(Math.Max(_firstCached, Base.Index + 1), firstLeft);
+        for (long index = firstCachedLeft; index <= through.Index; index++)
             Uncache(index, _chunks[0]);
 
         _firstChunk += wholeChunks;
         if (through.Index == Last.Index)
             _terms.Clear();
-        else if (RunOf(through.Index + 1) is var run and > 0)
-            _terms.RemoveRange(0, run);
+        else
+            _terms.RemoveRange(0, RunOf(through.Index + 1));
 
         Base = through;
         _firstCached = Math.Max(_firstCached, through.Index + 1);
@@ -179,9 +180,10 @@ internal sealed class EntryTable
             && PositionAt(_firstCached) < durable)
         {
             Uncache(_firstCached, ChunkOf(_firstCached));
+            _firstCached++;
 
             // Slot 0 starts a new chunk, so the previous chunk has no cached entries left.
-            if (Slot(++_firstCached) == 0)
+            if (Slot(_firstCached) == 0)
                 RecycleEntries(ChunkOf(_firstCached - 1));
         }
     }

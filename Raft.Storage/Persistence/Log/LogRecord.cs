@@ -58,6 +58,15 @@ internal readonly record struct LogRecord(
 
     private const int CrcSize = 4;
 
+    // The offsets of the header's fields.
+    private const int PayloadLengthAt = 4;
+    private const int PositionAt = 8;
+    private const int DurableAt = 16;
+    private const int TermAt = 24;
+    private const int IndexAt = 32;
+    private const int TimeAt = 40;
+    private const int KindAt = 48;
+
     public bool IsEntry => Kind <= RecordKind.Configuration;
 
     public long Size => HeadSize + (long)PayloadLength;
@@ -67,12 +76,12 @@ internal readonly record struct LogRecord(
     /// <summary>Writes the header except for the durable position and the CRC, which <see cref="Seal"/> adds.</summary>
     public void Write(Span<byte> header)
     {
-        BinaryPrimitives.WriteInt32LittleEndian(header[4..], PayloadLength);
-        BinaryPrimitives.WriteUInt64LittleEndian(header[8..], Position.Packed);
-        BinaryPrimitives.WriteInt64LittleEndian(header[24..], Id.Term);
-        BinaryPrimitives.WriteInt64LittleEndian(header[32..], Id.Index);
-        BinaryPrimitives.WriteInt64LittleEndian(header[40..], Time);
-        BinaryPrimitives.WriteInt32LittleEndian(header[48..], (byte)Kind);
+        BinaryPrimitives.WriteInt32LittleEndian(header[PayloadLengthAt..], PayloadLength);
+        BinaryPrimitives.WriteUInt64LittleEndian(header[PositionAt..], Position.Packed);
+        BinaryPrimitives.WriteInt64LittleEndian(header[TermAt..], Id.Term);
+        BinaryPrimitives.WriteInt64LittleEndian(header[IndexAt..], Id.Index);
+        BinaryPrimitives.WriteInt64LittleEndian(header[TimeAt..], Time);
+        BinaryPrimitives.WriteInt32LittleEndian(header[KindAt..], (byte)Kind);
     }
 
     /// <summary>Completes a header in place with the durable position and the CRC.</summary>
@@ -82,7 +91,7 @@ internal readonly record struct LogRecord(
     /// <param name="salt">The segment's checksum seed.</param>
     public static void Seal(Span<byte> header, LogPosition durable, ReadOnlySpan<byte> separatePayload, uint salt)
     {
-        BinaryPrimitives.WriteUInt64LittleEndian(header[16..], durable.Packed);
+        BinaryPrimitives.WriteUInt64LittleEndian(header[DurableAt..], durable.Packed);
         uint crc = Crc32C.Append(Crc32C.Append(salt, header[CrcSize..]), separatePayload);
         BinaryPrimitives.WriteUInt32LittleEndian(header, crc);
     }
@@ -91,8 +100,8 @@ internal readonly record struct LogRecord(
     /// Reads the position and payload length of a header that this process wrote, without validation.
     /// </summary>
     public static (LogPosition Position, int PayloadLength) Peek(ReadOnlySpan<byte> header) => (
-        LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(header[8..])),
-        BinaryPrimitives.ReadInt32LittleEndian(header[4..]));
+        LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(header[PositionAt..])),
+        BinaryPrimitives.ReadInt32LittleEndian(header[PayloadLengthAt..]));
 
     /// <summary>
     /// Parses a header, and returns false if it is not valid for this position. The CRC is not checked.
@@ -100,18 +109,18 @@ internal readonly record struct LogRecord(
     public static bool TryRead(ReadOnlySpan<byte> header, LogPosition expected, out LogRecord record)
     {
         record = default;
-        if (BinaryPrimitives.ReadUInt64LittleEndian(header[8..]) != expected.Packed)
+        if (BinaryPrimitives.ReadUInt64LittleEndian(header[PositionAt..]) != expected.Packed)
             return false;
 
-        int kind = BinaryPrimitives.ReadInt32LittleEndian(header[48..]);
+        int kind = BinaryPrimitives.ReadInt32LittleEndian(header[KindAt..]);
         record = new LogRecord(
             expected,
-            LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(header[16..])),
-            new EntryId(BinaryPrimitives.ReadInt64LittleEndian(header[24..]),
-                BinaryPrimitives.ReadInt64LittleEndian(header[32..])),
-            BinaryPrimitives.ReadInt64LittleEndian(header[40..]),
+            LogPosition.Unpack(BinaryPrimitives.ReadUInt64LittleEndian(header[DurableAt..])),
+            new EntryId(BinaryPrimitives.ReadInt64LittleEndian(header[TermAt..]),
+                BinaryPrimitives.ReadInt64LittleEndian(header[IndexAt..])),
+            BinaryPrimitives.ReadInt64LittleEndian(header[TimeAt..]),
             (RecordKind)kind,
-            BinaryPrimitives.ReadInt32LittleEndian(header[4..]));
+            BinaryPrimitives.ReadInt32LittleEndian(header[PayloadLengthAt..]));
         return IsKnown(kind) && record.PayloadLength >= 0 && record.Durable <= expected
             && record.Id is { Term: >= 0, Index: >= 0 };
     }

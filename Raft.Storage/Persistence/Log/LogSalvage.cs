@@ -23,6 +23,8 @@ internal sealed class LogSalvage(RaftLog target)
     {
         RecordReader reader = new(file, header.Sequence, header.Salt);
         long offset = SegmentFile.HeaderSize;
+
+        // TryFind returns the default record if it has abandoned its scan.
         while (reader.TryFind(offset, static _ => true, out LogRecord record) && record != default)
         {
             if (record.Position.Offset != offset)

@@ -213,9 +213,14 @@ internal sealed class LogSyncer : IDisposable
         // The timer is set only if it is not running, and not for every sync.
         TimeSpan now = BootClock.Now;
         if (now >= _markDueAt)
+        {
             MarkIdle();
+        }
         else if (now >= _markTimerAt)
-            _job!.SignalAt(_markTimerAt = _markDueAt);
+        {
+            _markTimerAt = _markDueAt;
+            _job!.SignalAt(_markTimerAt);
+        }
     }
 
     private void Drain()
@@ -423,11 +428,17 @@ internal sealed class LogSyncer : IDisposable
         // Preallocating with zeros shortens syncs but doubles the bytes written, so skip it at high write rates.
         bool preallocate =
             _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_segmentStarted).TotalSeconds;
+
+        // The share to fill rises from 0 at a quarter of this segment to 1 at three quarters. It is rounded to chunks.
         double share = (2.0 * _written.Offset / _options.BytesOf(_segment.Sequence)) - 0.5;
         long due = ((long)(share * _options.BytesOf(next) / SegmentFile.FillChunk) + 1) * SegmentFile.FillChunk;
         bool completes = !preallocate || due >= _options.BytesOf(next);
-        if ((completes || due > _nextFilled) && _segments.Find(next) is null
-            && Interlocked.Exchange(ref _isPreparing, 1) == 0)
+        bool hasMoreToDo = completes || due > _nextFilled;
+        if (!hasMoreToDo || _segments.Find(next) is not null)
+            return;
+
+        bool wasPreparing = Interlocked.Exchange(ref _isPreparing, 1) != 0;
+        if (!wasPreparing)
         {
             _nextFilled = due;
             Prepare(next, preallocate, completes ? null : due);

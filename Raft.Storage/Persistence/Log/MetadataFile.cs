@@ -292,6 +292,8 @@ public sealed class MetadataFile : IDisposable
         bool hasFirst = TryLoad(file, 0, out ulong firstGeneration, out Metadata? first);
         bool hasSecond = TryLoad(file, CopyOffset, out ulong secondGeneration, out Metadata? second);
         generation = Math.Max(firstGeneration, secondGeneration);
+
+        // A copy that cannot be read is null, and has generation 0.
         Metadata newest = (firstGeneration >= secondGeneration ? first ?? second : second)
             ?? throw new LogDamagedException(file.Path, 0, "neither copy of term and vote can be read.");
         return (newest, hasFirst && hasSecond && firstGeneration == secondGeneration);

@@ -387,7 +387,10 @@ public sealed class RaftLog : IRaftLog, IDisposable
         {
             long count = (fitting + most + 1) / 2;
             bool fits = _writer.BytesBetween(_entries.PositionAt(last - count + 1), end) <= bytes;
-            (fitting, most) = fits ? (count, most) : (fitting, count - 1);
+            if (fits)
+                fitting = count;
+            else
+                most = count - 1;
         }
 
         return fitting;
@@ -399,12 +402,17 @@ public sealed class RaftLog : IRaftLog, IDisposable
     {
         _writer.EndSegment(segment);
         _syncer.Signal();
+
+        // Binary search for the last entry in that segment or an earlier one.
         long low = Base.Index;
         long high = Last.Index;
         while (low < high)
         {
             long middle = low + ((high - low + 1) / 2);
-            (low, high) = _entries.PositionAt(middle).Segment <= segment ? (middle, high) : (low, middle - 1);
+            if (_entries.PositionAt(middle).Segment <= segment)
+                low = middle;
+            else
+                high = middle - 1;
         }
 
         return low;

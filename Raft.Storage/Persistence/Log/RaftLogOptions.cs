@@ -70,8 +70,13 @@ public sealed record RaftLogOptions
     internal int FirstSegmentBytes { get; init; } = MaxSegmentBytes;
 
     /// <summary>The size of a file, given its sequence number. Recovery does not depend on it.</summary>
-    internal int BytesOf(uint segment) =>
-        (int)Math.Min(SegmentBytes, (long)FirstSegmentBytes << (int)(2 * Math.Min(segment - 1, 15)));
+    internal int BytesOf(uint segment)
+    {
+        const uint maxQuadruplings = 15; // enough to take any first size to MaxSegmentBytes
+        int quadruplings = (int)Math.Min(segment - 1, maxQuadruplings);
+        long grown = (long)FirstSegmentBytes << (2 * quadruplings);
+        return (int)Math.Min(SegmentBytes, grown);
+    }
 
     internal void Validate()
     {

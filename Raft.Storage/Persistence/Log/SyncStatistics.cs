@@ -119,8 +119,10 @@ public sealed class SyncStatistics
         }
 
         _current = (_current.Time + elapsed, _current.Count + 1);
-        TimeSpan total = _previous.Time + _current.Time, average = total / (_previous.Count + _current.Count);
+        TimeSpan total = _previous.Time + _current.Time;
+        TimeSpan average = total / (_previous.Count + _current.Count);
         Volatile.Write(ref _recentTicks, average.Ticks);
-        Volatile.Write(ref _slowAt, average > SlowAverage && total >= SlowTotal ? Platform.Timestamp : 0);
+        bool isSlow = average > SlowAverage && total >= SlowTotal;
+        Volatile.Write(ref _slowAt, isSlow ? Platform.Timestamp : 0);
     }
 }

@@ -24,8 +24,15 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
         byte[] buffer = new byte[64 * 1024];
         long length = 0;
         uint crc = 0;
-        for (int count; (count = file.Read(buffer, length)) > 0; length += count)
+        while (true)
+        {
+            int count = file.Read(buffer, length);
+            if (count <= 0)
+                break;
+
             crc = Crc32C.Append(crc, buffer.AsSpan(0, count));
+            length += count;
+        }
 
         return new SnapshotChecksum(file.Path, length, crc);
     }
@@ -56,8 +63,10 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
             _sentBytes = end;
         }
 
-        // The file is damaged if it is too long, ends too early, or has been read in full and has the wrong CRC.
-        if (end > length || end < Math.Min(offset + buffer.Length, length) || (_sentBytes == length && _sentCrc != crc))
+        bool isTooLong = end > length;
+        bool endsTooEarly = end < Math.Min(offset + buffer.Length, length);
+        bool hasWrongCrc = _sentBytes == length && _sentCrc != crc;
+        if (isTooLong || endsTooEarly || hasWrongCrc)
             Damage ??= new FileDamage(path, Mismatch);
 
         if (_sentBytes >= length)
@@ -100,12 +109,14 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
                 file.EvictFromCache(offset, evictionBytes);
 
             long end = Math.Min(offset + FileDamage.SliceBytes, length);
-            for (int count; offset < end; offset += count)
+            while (offset < end)
             {
-                if ((count = file.Read(buffer, offset)) == 0)
+                int count = file.Read(buffer, offset);
+                if (count == 0)
                     return Mismatch;
 
                 actualCrc = Crc32C.Append(actualCrc, buffer.AsSpan(0, count));
+                offset += count;
             }
 
             return offset >= length && actualCrc != crc ? Mismatch : null;

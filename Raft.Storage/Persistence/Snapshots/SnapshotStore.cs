@@ -203,7 +203,8 @@ public sealed class SnapshotStore : IDisposable
                 _chunk = new byte[maxBytes];
 
             Span<byte> buffer = _chunk.AsSpan(0, maxBytes);
-            return _chunk.AsMemory(0, _checksum?.ReadChunk(_latest, buffer, offset) ?? _latest.Read(buffer, offset));
+            int count = _checksum?.ReadChunk(_latest, buffer, offset) ?? _latest.Read(buffer, offset);
+            return _chunk.AsMemory(0, count);
         }
     }
 
@@ -226,7 +227,8 @@ public sealed class SnapshotStore : IDisposable
             if (offset == 0)
             {
                 _receiving?.Content.Dispose();
-                string temporary = $"{Path}.{++_receptionCount}{ReceivedSuffix}";
+                _receptionCount++;
+                string temporary = $"{Path}.{_receptionCount}{ReceivedSuffix}";
                 _receiving = new Reception(snapshot,
                     new SnapshotStream(this, snapshot.Last, temporary, _directory, reserve: 0));
             }
@@ -406,7 +408,8 @@ public sealed class SnapshotStore : IDisposable
         {
             // A deleted file may keep its name until its last reader closes it. The next replacement needs this name
             // again, so rename the file to a unique name before deleting it.
-            string obsolete = $"{Path}.{++_displacementCount}{FormerSuffix}";
+            _displacementCount++;
+            string obsolete = $"{Path}.{_displacementCount}{FormerSuffix}";
             disk.Rename(displaced, obsolete);
             disk.Delete(obsolete);
         }

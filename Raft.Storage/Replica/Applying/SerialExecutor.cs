@@ -90,7 +90,10 @@ internal sealed class SerialExecutor : IDisposable
     public void SignalInline()
     {
         if (Interlocked.Exchange(ref _state, Signalled) == Idle)
-            _job!.TryRun(_runInline ??= () => Run(isInline: true));
+        {
+            _runInline ??= () => Run(isInline: true);
+            _job!.TryRun(_runInline);
+        }
     }
 
     /// <summary>After <see cref="Dispose"/>: waits for the dedicated thread to end. False after the timeout.</summary>
@@ -110,7 +113,10 @@ internal sealed class SerialExecutor : IDisposable
         {
             int before = Interlocked.Exchange(ref _state, Running);
             Invariant.Check(before != Idle, "only the thread that owns the executor drains it");
-            bool hasRunTooLong = isInline && ++drains > MaxInlineDrains;
+            if (isInline)
+                drains++;
+
+            bool hasRunTooLong = drains > MaxInlineDrains;
             if (hasRunTooLong || !_drain(isInline))
             {
                 HandOver(); // the state stays Running, and the dedicated thread owns it now

@@ -12,6 +12,10 @@ namespace Raft.Storage.Digests;
 internal static class DigestCodec
 {
     private const int DigestSize = 1 + 8 + 16 + 8;
+
+    // The values of a digest's flag.
+    private const byte Absent = 0;
+    private const byte Unconfirmed = 1;
     private const byte Confirmed = 2;
 
     /// <summary>Writes a frame that has no fields.</summary>
@@ -47,6 +51,7 @@ internal static class DigestCodec
         Write(queue, PeerFrame.DigestVerdict, body);
     }
 
+    /// <summary>Reads the fields in the order of <see cref="WriteVerdict"/>. Drops an unconfirmed digest.</summary>
     public static DigestVerdict ReadVerdict(ref ByteReader reader) => new(
         new StateComparison((ComparisonOutcome)reader.Byte(), reader.Long(), ReadIds(ref reader), ReadIds(ref reader)),
         ReadDigest(ref reader) is (var digest, IsConfirmed: true) ? digest : null, new TimeSpan(reader.Long()));
@@ -54,9 +59,11 @@ internal static class DigestCodec
     public static (ComputedDigest? Digest, bool IsConfirmed) ReadDigest(ref ByteReader reader)
     {
         byte flag = reader.Byte();
+
+        // Version, value and cost are present even if the flag says that there is no digest.
         ComputedDigest digest = new(
             reader.Long(), new UInt128((ulong)reader.Long(), (ulong)reader.Long()), new TimeSpan(reader.Long()));
-        return (flag != 0 ? digest : null, flag == Confirmed);
+        return (flag != Absent ? digest : null, flag == Confirmed);
     }
 
     private static int[] ReadIds(ref ByteReader reader)
@@ -80,9 +87,9 @@ internal static class DigestCodec
     private static ByteWriter Put(ByteWriter writer, ComputedDigest? digest, bool isConfirmed)
     {
         (long version, UInt128 value, TimeSpan cost) = digest.GetValueOrDefault();
-        int status = 0;
+        int status = Absent;
         if (digest is not null)
-            status = isConfirmed ? Confirmed : 1;
+            status = isConfirmed ? Confirmed : Unconfirmed;
         return writer.Put((byte)status).Put(version)
             .Put((long)(ulong)(value >> 64)).Put((long)(ulong)value).Put(cost.Ticks);
     }
