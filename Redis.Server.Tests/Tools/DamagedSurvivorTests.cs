@@ -2,6 +2,7 @@ using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Tools;
@@ -55,6 +56,34 @@ internal sealed class DamagedSurvivorTests : IDisposable
 
         Assert.That(Run(ExitCode.DataDamaged, "recover", "--yes", "--dir", _directory.Path), Does.Contain("backup"));
         Assert.That(Directory.GetFileSystemEntries(_directory.Path), Is.EquivalentTo(before));
+    }
+
+    [Test]
+    public void Skip_InAShortLog_WarnsAndKeepsTheEvidence()
+    {
+        CopySurvivor();
+        Inflict("cut last segment");
+        Dictionary<string, byte[]> before =
+            Directory.GetFiles(_directory.Path, "redisraft.db.*").ToDictionary(path => path, File.ReadAllBytes);
+
+        string output = Run(ExitCode.Success, "skip", "5", "--force", "--dir", _directory.Path);
+
+        Assert.That(before.Keys.Where(path => !File.ReadAllBytes(path).SequenceEqual(before[path])), Is.Empty);
+        Assert.That(output, Does.Contain("WARNING"));
+    }
+
+    [Test]
+    public void Restore_WarnsOnlyOfAShortLog([Values] bool isShort)
+    {
+        CopySurvivor();
+        if (isShort)
+            Inflict("no last segment");
+
+        using StringWriter output = new();
+        using PointInTimeBackup backup = new(SimulatedTools.Context with { Output = output }, default);
+        backup.AddSource(_directory.Path, downloads: null!);
+
+        Assert.That($"{output}", isShort ? Does.Contain("WARNING").And.Contain("is missing") : Is.Empty);
     }
 
     private static string KeyOf(int write) => $"write-{write:D2}";

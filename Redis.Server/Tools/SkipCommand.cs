@@ -1,6 +1,8 @@
 using System.Globalization;
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Driver;
+using Raft.Storage.Log;
 using Redis.Server.Tools.Log;
 using Redis.Server.Tools.Subcommands;
 
@@ -50,7 +52,7 @@ internal static class SkipCommand
             return ExitCode.CommandFailed;
         }
 
-        if (Describe(directory, logName, index) is not { } entry)
+        if (Describe(directory, logName, index, output) is not { } entry)
         {
             output.WriteLine($"The log in '{directory}' has no entry {index}.");
             return ExitCode.CommandFailed;
@@ -70,13 +72,35 @@ internal static class SkipCommand
     }
 
     /// <summary>The entry's commands; null if the log does not have it.</summary>
-    private static string? Describe(string path, string logName, long index)
+    private static string? Describe(string path, string logName, long index, TextWriter output)
     {
         using DataDirectory directory = DataDirectory.Open(path, new PosixDisk());
         using MetadataFile metadata = MetadataFile.Open(directory);
         string clusterId = metadata.Current.ClusterId;
         int nodeId = metadata.Current.NodeId;
         RaftLogOptions options = new() { ClusterId = clusterId, NodeId = nodeId, FileName = logName };
+        LossCheck check = new(directory.Disk, path, logName);
+        LogRecovery records = LogRecovery.Inspect(directory.Disk, path, logName);
+        if (check.Find(metadata.Current, records, hasSnapshot: false) is not { } loss)
+            return ReadEntry(directory, options, index);
+
+        // Opening the log would remove evidence of the loss. The skip is not refused, because recover may need it.
+        output.WriteLine($"WARNING: {loss.Text} This node cannot start, so only recover will use the skip.");
+        DirectoryInfo scratch = Directory.CreateTempSubdirectory("redis-raft-skip-");
+        try
+        {
+            DirectoryCheck.CopyLog(path, scratch.FullName);
+            using DataDirectory copy = DataDirectory.Open(scratch.FullName, directory.Disk);
+            return ReadEntry(copy, options, index);
+        }
+        finally
+        {
+            scratch.Delete(recursive: true);
+        }
+    }
+
+    private static string? ReadEntry(DataDirectory directory, RaftLogOptions options, long index)
+    {
         using RaftLog log = RaftLog.Open(directory, options with { NotedKind = EntryPayload.Version });
         NewerEntries.Check(log);
         if (log.Slice(index, 1, long.MaxValue).Span is not [var entry])

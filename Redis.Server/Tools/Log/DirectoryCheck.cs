@@ -63,13 +63,21 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         return found.FirstOrDefault(DefaultSnapshot);
     }
 
-    /// <summary>Copies the metadata and the log of a data directory, and returns the log's name.</summary>
+    /// <summary>The name of the log in a data directory.</summary>
     /// <exception cref="StorageException">The directory does not have exactly one log.</exception>
-    public static string CopyLog(string directory, string destination)
+    public static string FindLog(string directory)
     {
         if (LogTool.LogsIn(directory) is not [var log])
             throw new StorageException($"There is not exactly one log in '{directory}'.");
 
+        return log;
+    }
+
+    /// <summary>Copies the metadata and the log of a data directory, and returns the log's name.</summary>
+    /// <exception cref="StorageException">The directory does not have exactly one log.</exception>
+    public static string CopyLog(string directory, string destination)
+    {
+        string log = FindLog(directory);
         foreach (string name in LogTool.SegmentsIn(directory).Append(MetadataFile.FileName))
         {
             using FileStream from = new(

@@ -1,5 +1,6 @@
 using Raft.Core;
 using Raft.Storage;
+using Raft.Storage.Driver;
 using Redis.Server.Tools.Log;
 
 namespace Redis.Server.Modules.Backups;
@@ -36,12 +37,16 @@ internal sealed class DirectoryHistory : IHistorySource
                     snapshot, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
             }
 
-            string logName = DirectoryCheck.CopyLog(path, scratch);
+            // The evidence of a loss must not be newer than the copy either.
+            string logName = DirectoryCheck.FindLog(path);
+            LossCheck check = new(new PosixDisk(), path, logName);
+            DirectoryCheck.CopyLog(path, scratch);
             _copy = DataDirectory.Open(scratch, new PosixDisk());
             using MetadataFile metadata = MetadataFile.Open(_copy);
             _groupId = metadata.Current.ClusterId;
             _log = RaftLog.Open(_copy,
-                new RaftLogOptions { ClusterId = _groupId, NodeId = metadata.Current.NodeId, FileName = logName });
+                new RaftLogOptions { ClusterId = _groupId, NodeId = metadata.Current.NodeId, FileName = logName },
+                found => KnownLoss = check.Find(metadata.Current, found, _snapshot is not null)?.Text, observer: null);
         }
         catch
         {
@@ -49,6 +54,9 @@ internal sealed class DirectoryHistory : IHistorySource
             throw;
         }
     }
+
+    /// <summary>Describes what the directory has lost; null if nothing is known to be missing.</summary>
+    public string? KnownLoss { get; private set; }
 
     public static bool IsDataDirectory(string path) => File.Exists(Path.Combine(path, MetadataFile.FileName));
 

@@ -17,7 +17,11 @@ internal sealed class PointInTimeBackup(ToolContext context, CancellationToken s
     {
         if (DirectoryHistory.IsDataDirectory(path))
         {
-            _sources.Add(new DirectoryHistory(path, NewDirectory($"source{_sources.Count}"), stop));
+            DirectoryHistory directory = new(path, NewDirectory($"source{_sources.Count}"), stop);
+            _sources.Add(directory);
+            if (directory.KnownLoss is { } loss)
+                context.Report($"WARNING: {loss} This directory may lack acknowledged writes.");
+
             return;
         }
 
