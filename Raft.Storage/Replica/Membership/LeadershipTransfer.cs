@@ -67,12 +67,12 @@ internal sealed class LeadershipTransfer(MembershipContext context)
     {
         Acknowledgers acknowledgers = context.Replica.Acknowledgers;
         if (target != 0 && acknowledgers.StateOf(server, target) == DiskState.Stalled)
-            return $"the disk of node {target} has stalled";
+            return $"node {target} acknowledges no entries: its disk may have stalled";
 
         if (!acknowledgers.Successors(server).Any())
             return NoSuccessor;
 
-        return acknowledgers.CanElect(server) ? null : "no majority could save its votes: a disk has stalled";
+        return acknowledgers.CanElect(server) ? null : "no majority acknowledges entries: a disk may have stalled";
     }
 
     private async Task<string?> PauseAndRunAsync(LeaderWork work, int target, TimeSpan patience)

@@ -136,7 +136,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
     {
         string lost = string.Join(", ", findings.Keys.Where(id => findings[id] is Finding.Silent or Finding.BadDisk));
         string cause = findings.ContainsValue(Finding.BadDisk)
-            ? "would not acknowledge writes, and a disk has stalled or is full. Repair or remove those first"
+            ? "would not acknowledge writes now. Check those for a stalled or full disk, or a long transfer"
             : "would not answer. Start or remove those first";
         return $"without node {string.Join(", ", losing)} there would be no majority: "
             + $"of {findings.Count} voting members {lost} {cause}";

@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Peers;
 internal static class StopCheck
 {
     private const string Refusal = "must not be stopped";
-    private const string DiskNote = "; not counted because of a stalled or full disk: node ";
+    private const string DiskNote = "; not counted because of a stalled or full disk, or a long transfer: node ";
 
     /// <summary>
     /// The voters that cannot stand in for the node that is to stop, because their disks are in a worse state. If all
