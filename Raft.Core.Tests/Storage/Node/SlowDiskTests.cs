@@ -115,7 +115,47 @@ internal sealed class SlowDiskTests
             cluster.RunFor(25);
         }
 
-        Assert.That(cluster.Leader.Id, Is.Not.EqualTo(slow));
+        Assert.That(cluster[1].IsLeader, "a disk that is two seconds behind only slows the callers");
+    }
+
+    /// <summary>The leader's disk has half of its rate for a while, as during a snapshot.</summary>
+    [Test]
+    [LongInGate]
+    public void ABulkLoadOnEqualDisks_DeposesNobody()
+    {
+        using SimulatedNodes<long> cluster = StartWithSmallQueues(snapshotInterval: 100_000_000);
+        long term = TermOf(cluster[1]);
+        cluster[2].DiskRate = 1_000_000;
+        cluster[3].DiskRate = 1_000_000;
+        byte[] entry = [.. Increment, .. new byte[50_000]];
+        for (int count = 1; count <= 200; count++)
+        {
+            cluster[1].DiskRate = count < 80 ? 500_000 : 1_000_000;
+            Assert.That(cluster[3].Propose(entry), Is.EqualTo(count));
+        }
+
+        Assert.That(TermOf(cluster.Leader), Is.EqualTo(term));
+    }
+
+    [Test]
+    public void AHungStateMachine_HandsOverOnlyToAWorkingDisk()
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness: false);
+        cluster[1].Propose(Increment);
+        _ = cluster[1].Begin(
+            node => node.ReadAsync(() => Platform.TryWait(new Completion().Task, TimeSpan.FromMinutes(1))));
+        cluster.RunFor(100);
+        cluster[2].SyncTime = Timeout.InfiniteTimeSpan;
+        cluster[3].SyncTime = Timeout.InfiniteTimeSpan;
+        _ = cluster[1].Begin(node => node.ProposeAsync(Increment));
+
+        cluster.RunFor(22_000);
+
+        Assert.That(cluster[1].Messages, Has.Some.Contains("The state machine has been"));
+        Assert.That(cluster[1].Messages, Has.None.Contains("Transferring leadership"));
+        cluster[3].SyncTime = TimeSpan.Zero;
+        cluster.RunFor(22_000);
+        Assert.That(cluster[3].IsLeader);
     }
 
     [Test]

@@ -157,7 +157,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             new VersionCoordinator(options, _loop.Version, _member.Network.OfferOf, reports, _logger);
         _member.Replica.Snapshots.IsRequested = () => retirement.NeedsSnapshot;
         _member.Replica.Snapshots.Reported = retirement.OnSnapshot;
-        _member.Replica.Housekeeping += _loop.Watchdog.Check;
+        _member.Replica.Housekeeping += server => _loop.Watchdog.Check(server, _member.Replica.Acknowledgers);
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
         _drain = new CallDrain(_member, _requests, options.Timeout);

@@ -79,6 +79,26 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
         .ThenByDescending(peer => peer.Match)
         .Select(peer => peer.Id);
 
+    /// <summary>Begins a transfer of leadership, unless no successor could be elected.</summary>
+    /// <param name="server">This member.</param>
+    /// <param name="target">The only successor to consider; 0 for the best one.</param>
+    public bool TryTransfer(RaftServer server, int target = 0)
+    {
+        if (target == 0 && server.Status().IsTransferring)
+            return true;
+
+        if (!CanElect(server))
+            return false;
+
+        foreach (int successor in Successors(server).Where(voter => target == 0 || voter == target))
+        {
+            if (server.TransferLeadership(successor))
+                return true;
+        }
+
+        return false;
+    }
+
     /// <summary>Records how far a member has synced its log, by its own reply or the leader's.</summary>
     public void OnSynced(RaftServer server, int member, long synced)
     {

@@ -17,10 +17,11 @@ internal sealed class DiskStallPolicy
     // The election timeouts for which a stall is tolerated if it delays nobody.
     private const int HarmlessTimeouts = 5;
 
-    // The election timeouts for which a leader may have too large a backlog. Its clients are slowed meanwhile.
-    private const int BacklogTimeouts = 2;
+    // The election timeouts by which a leader's disk may be behind. Its clients can wait as long for one write.
+    private const int BacklogTimeouts = 3;
 
-    private long? _backlogSince;
+    // Where the backlog ended at some moment. It counts bytes written, because a snapshot advances the synced index.
+    private (long End, long Since)? _timedBacklog;
 
     // A measurement of how long the other voters take to sync the log up to an index.
     private (long Term, long Index) _target;
@@ -36,14 +37,14 @@ internal sealed class DiskStallPolicy
         }
 
         _measuredSince = null;
-        _backlogSince = null;
+        _timedBacklog = null;
         ReportLongSync(server, log, isUrgent: server.Cursors.Last > server.Cursors.Synced);
     }
 
     private void JudgeLeader(RaftServer server, RaftLog log, LogBacklog backlog)
     {
         TimeSpan running = log.Statistics.Running;
-        TimeSpan backlogTime = TimeOverLimit(backlog);
+        TimeSpan backlogTime = MeasureBacklog(server, log, backlog);
         bool isSuspect = running > server.Options.HeartbeatInterval || backlog.IsOverLimit;
         if (!isSuspect && _measuredSince is null)
             return;
@@ -74,16 +75,21 @@ internal sealed class DiskStallPolicy
             server.DiskStalled($"a write to disk has taken {running.TotalMilliseconds:0} ms so far");
     }
 
-    private TimeSpan TimeOverLimit(LogBacklog backlog)
+    /// <summary>
+    /// How long a committed entry has waited for the leader's disk in too large a backlog. The age of the backlog
+    /// itself says nothing: under a bulk load, a disk that is as fast as the others never catches up.
+    /// </summary>
+    private TimeSpan MeasureBacklog(RaftServer server, RaftLog log, LogBacklog backlog)
     {
-        if (!backlog.IsOverLimit)
+        long written = log.Syncer.Written;
+        if (!backlog.IsOverLimit || written >= _timedBacklog?.End)
         {
-            _backlogSince = null;
+            _timedBacklog = null;
             return TimeSpan.Zero;
         }
 
-        _backlogSince ??= Platform.Timestamp;
-        return Platform.ElapsedSince(_backlogSince.Value);
+        _timedBacklog ??= (written + log.UnwrittenBytes - server.WaitingBytes, Platform.Timestamp);
+        return Platform.ElapsedSince(_timedBacklog.Value.Since);
     }
 
     /// <summary>

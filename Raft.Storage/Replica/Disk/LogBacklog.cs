@@ -19,7 +19,7 @@ internal sealed class LogBacklog
     private long _largestEntry;
     private volatile bool _isFull;
 
-    /// <summary>Whether the backlog is above <see cref="LimitOf"/>. If that lasts, a leader gives way.</summary>
+    /// <summary>Whether the backlog is above <see cref="LimitOf"/>. A leader may then give way.</summary>
     public bool IsOverLimit { get; private set; }
 
     /// <summary>Whether it is above twice the limit. A leader then defers proposals. Thread-safe.</summary>

@@ -132,7 +132,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
             if (host.IsSupportedBy(member))
                 HoldCodec.Write(links.LinkTo(member)?.Queue, poll);
             else if (own.Held is not null && _attempt is null && links.LinkTo(member)?.Queue is not null)
-                server.TransferLeadership(member); // a member of an earlier release is never held
+                replica.Acknowledgers.TryTransfer(server, member); // a member of an earlier release is never held
         }
 
         own.OnPoll(server, poll);
@@ -227,7 +227,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         }
         else if (own.Held is { } held && (!report.IsHeld || index > held.Index))
         {
-            server.TransferLeadership(member);
+            replica.Acknowledgers.TryTransfer(server, member);
         }
     }
 

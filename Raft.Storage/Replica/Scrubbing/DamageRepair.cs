@@ -57,12 +57,12 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
 
         // If the repair takes too long, transfer leadership, so that followers can get an intact copy of the damaged
         // data from the new leader. Transfer only once, or leadership would circulate forever if all members had
-        // damage. Target 0 lets Raft choose the successor.
+        // damage.
         bool needsRepair = snapshot is not null || neededIndex > 0;
         bool isTransferDue = needsRepair && !_hasTransferred && now - _foundAt > TransferDelay;
         if (isTransferDue && !replica.Snapshots.IsInProgress && replica.State.Role == RaftRole.Leader)
         {
-            replica.Step(server => _hasTransferred = server.TransferLeadership(0));
+            replica.Step(server => _hasTransferred = replica.Acknowledgers.TryTransfer(server));
             if (_hasTransferred)
                 logger.LogWarning("This node cannot replace its damaged files yet, so it transfers leadership");
         }

@@ -194,12 +194,18 @@ public sealed class SlowDiskTests
             Assert.That(TimeOf(_cluster[2], "INCR c"), Is.LessThan(Milliseconds(500)));
     }
 
-    [Test]
+    /// <summary>At the lower rate, a write at the slow leader itself can time out (see docs/limits.md).</summary>
     [LongInGate]
-    public void ADiskSlowerThanTheClients_DoesNotFillTheHeap([Values(1, 2)] int slow, [Values(1, 3)] int writer)
+    [TestCase(1, 1, 500_000)]
+    [TestCase(1, 3, 500_000)]
+    [TestCase(2, 1, 500_000)]
+    [TestCase(2, 3, 500_000)]
+    [TestCase(1, 3, 150_000)]
+    [TestCase(2, 3, 150_000)]
+    public void ADiskSlowerThanTheClients_DoesNotFillTheHeap(int slow, int writer, int rate)
     {
         Start(new ClusterSettings { QueueBytes = 500_000 });
-        _cluster[slow].DiskRate = 500_000;
+        _cluster[slow].DiskRate = rate;
         string write = $"SET k {new string('v', 50_000)}";
         for (int i = 0; i < 120; i++)
         {
@@ -208,7 +214,8 @@ public sealed class SlowDiskTests
             _cluster.RunFor(10);
         }
 
-        Assert.That(_cluster.Leader.Id, Is.Not.EqualTo(slow));
+        bool givesWay = slow == 1 && rate == 150_000;
+        Assert.That(_cluster[1].IsLeader, Is.EqualTo(!givesWay));
     }
 
     /// <summary>Node 2 is told to campaign, and can reach only node 3.</summary>

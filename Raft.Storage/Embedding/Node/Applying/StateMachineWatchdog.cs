@@ -1,6 +1,7 @@
 using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Raft.Core;
+using Raft.Storage.Driver;
 
 namespace Raft.Storage.Node;
 
@@ -61,7 +62,7 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
     /// If the current step has exceeded the timeout, logs a warning and transfers leadership, and repeats both after
     /// each further timeout. Called under the consensus lock.
     /// </summary>
-    public void Check(RaftServer server)
+    public void Check(RaftServer server, Acknowledgers acknowledgers)
     {
         Affinity.Require(ThreadRole.Consensus);
         long now = Platform.TickCount;
@@ -86,7 +87,7 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
         if (_activity is not (StateMachineActivity.Applying or StateMachineActivity.Reading))
             return;
 
-        bool isTransferring = server.TransferLeadership(target: 0); // 0 selects the most up-to-date voter
+        bool isTransferring = acknowledgers.TryTransfer(server);
         if (isTransferring)
             logger.LogWarning("Transferring leadership, because the state machine does not return");
     }
