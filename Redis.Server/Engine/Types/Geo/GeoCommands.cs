@@ -71,11 +71,10 @@ internal static class GeoCommands
             return;
         }
 
-        if ((args.Count == 5 && !GeoArguments.TryParseUnit(context, args[4], out unit))
-            || !context.TryRead(args[1], out SortedSetValue? set))
-        {
+        if (args.Count == 5 && !GeoArguments.TryParseUnit(context, args[4], out unit))
             return;
-        }
+        if (!context.TryRead(args[1], out SortedSetValue? set))
+            return;
 
         if (set != null && set.TryGetScore(args[2], out double a) && set.TryGetScore(args[3], out double b))
             GeoArguments.ReplyDistance(context.Reply, Distance(context, a, b) / unit);
@@ -127,11 +126,15 @@ internal static class GeoCommands
             GeoArguments.TryParsePoint(context, args, i, out GeoPoint point);
             double score = GeoHash.Encode(point).FirstScore;
             bool exists = set.TryGetScore(args[i + 2], out double old);
-            if (exists ? options.OnlyNew || old == score : options.OnlyExisting)
+            if (exists && (options.OnlyNew || old == score))
+                continue;
+            if (!exists && options.OnlyExisting)
                 continue;
             set.Set(args[i + 2], score, context.Options);
-            added += exists ? 0 : 1;
-            updated += exists ? 1 : 0;
+            if (exists)
+                updated++;
+            else
+                added++;
         }
 
         return (added, updated);

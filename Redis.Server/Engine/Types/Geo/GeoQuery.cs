@@ -124,19 +124,21 @@ internal ref struct GeoQuery
     private bool TryReadFlag(ReadOnlySpan<byte> word)
     {
         if (Ascii.EqualsIgnoreCase(word, "withdist"u8))
-            return WithDistance = true;
-        if (Ascii.EqualsIgnoreCase(word, "withhash"u8))
-            return WithHash = true;
-        if (Ascii.EqualsIgnoreCase(word, "withcoord"u8))
-            return WithPoint = true;
-        if (Ascii.EqualsIgnoreCase(word, "any"u8))
-            return IsAny = true;
-        if (_kind == GeoQueryKind.SearchStore && Ascii.EqualsIgnoreCase(word, "storedist"u8))
-            return StoresDistance = true;
-        bool isAscending = Ascii.EqualsIgnoreCase(word, "asc"u8);
-        if (!isAscending && !Ascii.EqualsIgnoreCase(word, "desc"u8))
+            WithDistance = true;
+        else if (Ascii.EqualsIgnoreCase(word, "withhash"u8))
+            WithHash = true;
+        else if (Ascii.EqualsIgnoreCase(word, "withcoord"u8))
+            WithPoint = true;
+        else if (Ascii.EqualsIgnoreCase(word, "any"u8))
+            IsAny = true;
+        else if (_kind == GeoQueryKind.SearchStore && Ascii.EqualsIgnoreCase(word, "storedist"u8))
+            StoresDistance = true;
+        else if (Ascii.EqualsIgnoreCase(word, "asc"u8))
+            Order = 1;
+        else if (Ascii.EqualsIgnoreCase(word, "desc"u8))
+            Order = -1;
+        else
             return false;
-        Order = isAscending ? 1 : -1;
         return true;
     }
 
@@ -152,7 +154,7 @@ internal ref struct GeoQuery
             && (Ascii.EqualsIgnoreCase(word, "store"u8) || Ascii.EqualsIgnoreCase(word, "storedist"u8)))
         {
             StoreKeyIndex = at + 1;
-            StoresDistance = word.Length > 5; // STOREDIST rather than STORE
+            StoresDistance = Ascii.EqualsIgnoreCase(word, "storedist"u8);
             return 2;
         }
 

@@ -70,7 +70,8 @@ internal static class GeoSearchCommands
 
     private static void Run(CommandContext context, CommandArgs args, GeoQueryKind kind)
     {
-        if (!context.TryRead(args[kind == GeoQueryKind.SearchStore ? 2 : 1], out SortedSetValue? source)
+        int sourceIndex = kind == GeoQueryKind.SearchStore ? 2 : 1;
+        if (!context.TryRead(args[sourceIndex], out SortedSetValue? source)
             || !GeoQuery.TryRead(context, args, kind, source, out GeoQuery query))
         {
             return;
@@ -151,8 +152,11 @@ internal static class GeoSearchCommands
 
         int Compare(GeoMatch a, GeoMatch b) => order * a.Distance.CompareTo(b.Distance);
 
-        int CompareStable(GeoMatch a, GeoMatch b) =>
-            Compare(a, b) is not 0 and int difference ? difference : a.DiscoveryOrder - b.DiscoveryOrder;
+        int CompareStable(GeoMatch a, GeoMatch b)
+        {
+            int byDistance = Compare(a, b);
+            return byDistance != 0 ? byDistance : a.DiscoveryOrder - b.DiscoveryOrder;
+        }
     }
 
     private static void Reply(CommandContext context, GeoQuery query, ReadOnlySpan<GeoMatch> matches)

@@ -80,7 +80,9 @@ internal readonly record struct GeoShape
         }
 
         distance = Distance(Centre, point, Trigonometry);
-        return Polygon?.Contains(point) ?? (!_isCircle || distance <= _width);
+        if (Polygon is not null)
+            return Polygon.Contains(point);
+        return !_isCircle || distance <= _width;
     }
 
     /// <summary>
@@ -144,7 +146,9 @@ internal readonly record struct GeoShape
 
         step -= 2;
         if (latitude is > 66 or < -66)
-            step -= latitude is > 80 or < -80 ? 2 : 1;
+            step--;
+        if (latitude is > 80 or < -80)
+            step--;
 
         return Math.Clamp(step, 1, GeoHash.MaxStep);
     }

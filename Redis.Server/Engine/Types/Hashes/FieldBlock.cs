@@ -25,12 +25,9 @@ internal static class FieldBlock
         // Encode the request again with the block moved to the end, and parse the result.
         using RespWriter frame = new();
         frame.ArrayHeader(args.Count);
-        foreach ((int from, int to) in (ReadOnlySpan<(int, int)>)[(0, start), (end, args.Count), (start, end)])
-        {
-            for (int i = from; i < to; i++)
-                frame.BulkString(args[i]);
-        }
-
+        WriteArguments(frame, args, 0, start);
+        WriteArguments(frame, args, end, args.Count);
+        WriteArguments(frame, args, start, end);
         handler(context, RequestParser.ArgsOf(frame.Written));
     };
 
@@ -45,14 +42,20 @@ internal static class FieldBlock
         while (start < args.Count && !args.Is(start, "fields"u8))
             start++;
 
-        if (start + 1 >= args.Count || !Numbers.TryParseInteger(args[start + 1], out long count) || count < 1
-            || count > (args.Count - start - 2) / wordsPerField)
-        {
+        if (start + 1 >= args.Count || !Numbers.TryParseInteger(args[start + 1], out long count))
             return false;
-        }
+        int firstField = start + 2;
+        if (count < 1 || count > (args.Count - firstField) / wordsPerField)
+            return false;
 
-        end = start + 2 + ((int)count * wordsPerField);
+        end = firstField + ((int)count * wordsPerField);
         return true;
+    }
+
+    private static void WriteArguments(RespWriter frame, CommandArgs args, int start, int end)
+    {
+        for (int i = start; i < end; i++)
+            frame.BulkString(args[i]);
     }
 
     /// <summary>Whether an argument is an option. Any other word after the block is an excess field.</summary>

@@ -41,7 +41,10 @@ internal static class HashAccess
             hash?.Unflatten();
         // Older nodes remove all expired fields at once. Replicas must agree, so do the same until all are upgraded.
         int budget = context.Version >= GroupVersion.BoundedFieldExpiry ? ExpiriesPerWrite : int.MaxValue;
-        if (hash?.Expiry == null || hash.RemoveExpired(context.ExpiryCutoff, budget, context.Keyspace, key) == 0)
+        if (hash?.Expiry == null)
+            return true;
+        int removed = hash.RemoveExpired(context.ExpiryCutoff, budget, context.Keyspace, key);
+        if (removed == 0)
             return true;
 
         // The budget may have left expired fields behind. Command handlers treat every stored field as live, so remove

@@ -123,8 +123,12 @@ internal static class HashCommands
             return;
         int removed = 0;
         for (int index = 2; index < args.Count && hash is { Count: > 0 }; index++)
-            // AddChangedField lists a removed field for the keyspace notification, and returns its second argument.
-            removed += context.Keyspace.AddChangedField(args[index], hash.Remove(args[index])) ? 1 : 0;
+        {
+            if (!hash.Remove(args[index]))
+                continue;
+            context.Keyspace.AddChangedField(args[index]);
+            removed++;
+        }
         if (removed > 0)
             HashAccess.OnFieldsRemoved(context, args[1], hash!, "hdel"u8);
         context.Reply.Integer(removed);
@@ -141,8 +145,10 @@ internal static class HashCommands
         if (!HashAccess.TryRead(context, args[1], out HashValue? hash))
             return;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
-        context.Reply.Integer(hash != null && hash.TryGet(args[2], context.ExpiryCutoff, out PackedElement value)
-            ? value.AsText(scratch).Length : 0);
+        if (hash != null && hash.TryGet(args[2], context.ExpiryCutoff, out PackedElement value))
+            context.Reply.Integer(value.AsText(scratch).Length);
+        else
+            context.Reply.Integer(0);
     }
 
     private static void HExists(CommandContext context, CommandArgs args)

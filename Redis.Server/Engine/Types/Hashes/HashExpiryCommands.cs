@@ -84,12 +84,14 @@ internal static class HashExpiryCommands
         }
 
         bool isChanged = false;
+        // HPERSIST key FIELDS numfields field …: the fields begin at index 4.
         context.Reply.ArrayHeader(args.Count - 4);
         for (int index = 4; index < args.Count; index++)
         {
             bool exists = hash != null && hash.Contains(args[index], context.ExpiryCutoff);
             bool isCleared = exists && hash!.ClearExpiry(args[index]);
-            isChanged |= context.Keyspace.AddChangedField(args[index], isCleared);
+            context.Keyspace.AddChangedField(args[index], isCleared);
+            isChanged |= isCleared;
             context.Reply.Integer(
                 !exists ? NoField
                 : isCleared ? Updated
@@ -136,7 +138,7 @@ internal static class HashExpiryCommands
     {
         if (!hash.Contains(field, context.ExpiryCutoff))
             return NoField;
-        long current = hash.Expiry?.TimeOf(field) ?? -1;
+        long current = hash.Expiry?.TimeOf(field) ?? NoExpiry;
         // A field without an expiry compares as expiring later than any time.
         bool isMet = condition switch
         {
@@ -177,8 +179,14 @@ internal static class HashExpiryCommands
                 context.Reply.Integer(NoField);
                 continue;
             }
-            long time = hash.Expiry?.TimeOf(args[index]) ?? -1;
-            context.Reply.Integer(time < 0 ? NoExpiry : (Math.Max(time - from, 0) + unit - 1) / unit);
+            long time = hash.Expiry?.TimeOf(args[index]) ?? NoExpiry;
+            if (time < 0)
+            {
+                context.Reply.Integer(NoExpiry);
+                continue;
+            }
+            long milliseconds = Math.Max(time - from, 0);
+            context.Reply.Integer((milliseconds + unit - 1) / unit);
         }
     }
 

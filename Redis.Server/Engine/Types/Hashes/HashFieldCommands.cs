@@ -41,14 +41,16 @@ internal static class HashFieldCommands
 
         bool isDeleted = false;
 
-        // HGETDEL key FIELDS numfields field …: the fields begin at index 4. If a field was removed, AddChangedField
-        // lists it in the keyspace notification and returns true.
+        // HGETDEL key FIELDS numfields field …: the fields begin at index 4.
         context.Reply.ArrayHeader(args.Count - 4);
         for (int index = 4; index < args.Count; index++)
         {
             HashCommands.ReplyField(context, hash, args[index]);
-            isDeleted |=
-                context.Keyspace.AddChangedField(args[index], hash is { Count: > 0 } && hash.Remove(args[index]));
+            if (hash is { Count: > 0 } && hash.Remove(args[index]))
+            {
+                context.Keyspace.AddChangedField(args[index]);
+                isDeleted = true;
+            }
         }
 
         if (isDeleted)
@@ -76,10 +78,18 @@ internal static class HashFieldCommands
         for (int index = fields + 2; index < args.Count; index++)
         {
             HashCommands.ReplyField(context, hash, args[index]);
-            if (hash is { Count: > 0 } && hash.Contains(args[index], context.ExpiryCutoff))
+            if (hash is not { Count: > 0 } || !hash.Contains(args[index], context.ExpiryCutoff))
+                continue;
+            if (persists)
             {
-                isChanged |= persists ? context.Keyspace.AddChangedField(args[index], hash.ClearExpiry(args[index]))
-                    : expires && Expire(context, hash, args[index], time);
+                bool isCleared = hash.ClearExpiry(args[index]);
+                context.Keyspace.AddChangedField(args[index], isCleared);
+                isChanged |= isCleared;
+            }
+            else if (expires)
+            {
+                Expire(context, hash, args[index], time);
+                isChanged = true;
             }
         }
 
@@ -116,16 +126,14 @@ internal static class HashFieldCommands
         context.Reply.Integer(1);
     }
 
-    /// <summary>
-    /// Sets a field's expiry, or deletes the field if that time has passed. Always returns true, for "changed".
-    /// </summary>
-    private static bool Expire(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time)
+    /// <summary>Sets a field's expiry, or deletes the field if that time has passed.</summary>
+    private static void Expire(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time)
     {
         if (time > context.ExpiryCutoff)
             hash.SetExpiry(field, time);
         else if (hash.Count > 0)
             hash.Remove(field);
-        return context.Keyspace.AddChangedField(field);
+        context.Keyspace.AddChangedField(field);
     }
 
     private static void NotifyExpiry(CommandContext context, ReadOnlySpan<byte> key, HashValue hash, long time)
@@ -180,9 +188,8 @@ internal static class HashFieldCommands
             {
                 if (options.Condition != Condition.None)
                     return Fail(context, "ERR Only one of FXX or FNX arguments can be specified"u8);
-                options = options
-                    with
-                { Condition = args.Is(index, "fnx"u8) ? Condition.NoneExists : Condition.AllExist };
+                Condition condition = args.Is(index, "fnx"u8) ? Condition.NoneExists : Condition.AllExist;
+                options = options with { Condition = condition };
             }
             else if (!isExpiry && !args.Is(index, "keepttl"u8))
             {
@@ -197,12 +204,11 @@ internal static class HashFieldCommands
             {
                 options = options with { KeepsExpiry = true };
             }
-            else if (++index == args.Count)
-            {
-                return Fail(context, "ERR missing expire time"u8);
-            }
             else
             {
+                index++;
+                if (index == args.Count)
+                    return Fail(context, "ERR missing expire time"u8);
                 if (!HashExpiryCommands.TryParseTime(context, args, index, from, unit, out long time))
                     return false;
                 options = options with { Time = time };
@@ -220,9 +226,15 @@ internal static class HashFieldCommands
     {
         if (numFieldsIndex + 2 >= args.Count)
             return Fail(context, WrongArity);
-        return context.TryInteger(
-                args[numFieldsIndex], 1, int.MaxValue, out long pairs, "ERR invalid number of fields"u8)
-            && (pairs * 2 == args.Count - numFieldsIndex - 1 || Fail(context, WrongArity));
+        if (!context.TryInteger(args[numFieldsIndex], 1, int.MaxValue, out long pairs,
+            "ERR invalid number of fields"u8))
+        {
+            return false;
+        }
+
+        if (pairs * 2 != args.Count - numFieldsIndex - 1)
+            return Fail(context, WrongArity);
+        return true;
     }
 
     private static bool Fail(CommandContext context, ReadOnlySpan<byte> error)

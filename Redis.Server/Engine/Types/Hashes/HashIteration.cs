@@ -89,7 +89,8 @@ internal static class HashIteration
     {
         ReplyHeader(context.Reply, count, hasValues);
         DeterministicRandom random = context.Step.RandomForReply;
-        for (int firstLive = 0; count > 0 && !context.Reply.IsMuted; count--)
+        int firstLive = 0;
+        for (long left = count; left > 0 && !context.Reply.IsMuted; left--)
             ReplyField(context.Reply, RandomField(context, hash, random, ref firstLive), hasValues);
     }
 
@@ -213,8 +214,12 @@ internal static class HashIteration
         context.Reply.EndDeferred(headerOffset, '*', count);
     }
 
-    private static void ReplyHeader(RespWriter reply, long count, bool hasValues) =>
-        reply.ArrayHeader((int)Math.Min(hasValues && reply.Version == 2 ? count * 2 : count, int.MaxValue));
+    private static void ReplyHeader(RespWriter reply, long count, bool hasValues)
+    {
+        // RESP2 lists fields and values in one flat array. RESP3 nests each pair.
+        long length = hasValues && reply.Version == 2 ? count * 2 : count;
+        reply.ArrayHeader((int)Math.Min(length, int.MaxValue));
+    }
 
     private static void ReplyField(RespWriter reply, HashField field, bool hasValue)
     {

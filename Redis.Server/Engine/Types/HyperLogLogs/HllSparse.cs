@@ -15,6 +15,15 @@ internal static class HllSparse
     private const int MaxValueRun = 4;
     private const int MaxShortZeros = 64;
 
+    private const byte ValuesOpcode = 0x80;
+    private const byte LongZerosOpcode = 0x40;
+
+    // The bits xx of 1vvvvvxx.
+    private const int LengthMask = 3;
+
+    // A value between two long runs of zeros.
+    private const int MaxSplitSize = 5;
+
     // The number of runs to check for merging after a change, starting with the run before the changed one.
     private const int MergeWindow = 5;
 
@@ -33,7 +42,7 @@ internal static class HllSparse
             return 1;
         }
 
-        destination[0] = (byte)(0x40 | ((length - 1) >> 8));
+        destination[0] = (byte)(LongZerosOpcode | ((length - 1) >> 8));
         destination[1] = (byte)(length - 1);
         return 2;
     }
@@ -64,7 +73,7 @@ internal static class HllSparse
         if (run.Value >= value)
             return HllChange.None;
 
-        Span<byte> replacement = stackalloc byte[5];
+        Span<byte> replacement = stackalloc byte[MaxSplitSize];
         int size = Split(run, index, value, replacement);
         int growth = size - run.Size;
         if (growth > 0 && end + growth > maxLength)
@@ -121,7 +130,7 @@ internal static class HllSparse
 
     private static int WriteValues(Span<byte> destination, byte value, int length)
     {
-        destination[0] = (byte)(0x80 | ((value - 1) << 2) | (length - 1));
+        destination[0] = (byte)(ValuesOpcode | ((value - 1) << 2) | (length - 1));
         return 1;
     }
 
@@ -132,15 +141,15 @@ internal static class HllSparse
         {
             byte run = bytes[position];
             // Skip runs of zeros, which take one or two bytes.
-            if (run < 0x80)
+            if (run < ValuesOpcode)
             {
-                position += run >= 0x40 ? 2 : 1;
+                position += run >= LongZerosOpcode ? 2 : 1;
                 continue;
             }
 
             if (position + 1 < end && CanJoin(run, bytes[position + 1]))
             {
-                bytes[position + 1] = (byte)(run + (bytes[position + 1] & 3) + 1);
+                bytes[position + 1] = (byte)(run + (bytes[position + 1] & LengthMask) + 1);
                 bytes.AsSpan(position + 1, end - position - 1).CopyTo(bytes.AsSpan(position));
                 end--;
                 continue;
@@ -152,7 +161,7 @@ internal static class HllSparse
 
     /// <summary>Whether two opcodes 1vvvvvxx have the same value v, and their combined length fits in xx.</summary>
     private static bool CanJoin(byte left, byte right) =>
-        (left & ~3) == (right & ~3) && (left & 3) + (right & 3) + 2 <= MaxValueRun;
+        (left & ~LengthMask) == (right & ~LengthMask) && (left & LengthMask) + (right & LengthMask) + 2 <= MaxValueRun;
 
     /// <summary>Enumerates runs. A truncated two-byte run of zeros is still reported with a size of two.</summary>
     internal ref struct Runs(ReadOnlySpan<byte> bytes)
@@ -173,8 +182,10 @@ internal static class HllSparse
             byte b = _bytes[_position];
             Current = b switch
             {
-                >= 0x80 => new Run(_position, 1, _first, (b & 3) + 1, (byte)(((b >> 2) & 31) + 1)),
-                >= 0x40 => new Run(_position, 2, _first,
+                // 1vvvvvxx
+                >= ValuesOpcode => new Run(_position, 1, _first, (b & LengthMask) + 1, (byte)(((b >> 2) & 31) + 1)),
+                // 01xxxxxx xxxxxxxx. A missing second byte counts as 0.
+                >= LongZerosOpcode => new Run(_position, 2, _first,
                     (((b & 63) << 8) | (_position + 1 < _bytes.Length ? _bytes[_position + 1] : 0)) + 1, 0),
                 _ => new Run(_position, 1, _first, b + 1, 0),
             };

@@ -14,6 +14,9 @@ namespace Redis.Server.Engine.Types;
 /// </remarks>
 internal static class HyperLogLogCommands
 {
+    // The work of computing an estimate, apart from reading the registers.
+    private const int EstimateCost = 100;
+
     private static ReadOnlySpan<byte> NotHyperLogLog => "WRONGTYPE Key is not a valid HyperLogLog string value."u8;
 
     private static ReadOnlySpan<byte> Corrupted => "INVALIDOBJ Corrupted HLL object detected"u8;
@@ -88,7 +91,7 @@ internal static class HyperLogLogCommands
 
         if (!HyperLogLog.TryGetCached(value, out ulong cardinality))
         {
-            context.Request.Work += Math.Min(value.Length, WorkCost.Registers) + 100;
+            context.Request.Work += Math.Min(value.Length, WorkCost.Registers) + EstimateCost;
             if (!HyperLogLog.TryCount(value, out cardinality))
             {
                 context.Reply.Error(Corrupted);
@@ -125,10 +128,10 @@ internal static class HyperLogLogCommands
             return;
         }
 
-        HyperLogLogEditor editor = new(
-            value.IsNone ? HyperLogLog.Create()
-                : context.Keyspace.BufferForWrite(value, 0, value.Length)[..value.Length],
-                context.Options.HllSparseMaxBytes);
+        Span<byte> destination = value.IsNone
+            ? HyperLogLog.Create()
+            : context.Keyspace.BufferForWrite(value, 0, value.Length)[..value.Length];
+        HyperLogLogEditor editor = new(destination, context.Options.HllSparseMaxBytes);
         if (anyDense && !editor.TryMakeDense())
         {
             context.Reply.Error(Corrupted);
@@ -149,9 +152,11 @@ internal static class HyperLogLogCommands
 
     public static void PfDebug(CommandContext context, CommandArgs args)
     {
-        if (!TryWrite(context, args[2], out RedisValue value, out int entry, "ERR The specified key does not exist"u8)
-            || value.IsNone)
+        if (!TryWrite(context, args[2], out RedisValue value, out int entry))
+            return;
+        if (value.IsNone)
         {
+            context.Reply.Error("ERR The specified key does not exist"u8);
             return;
         }
 
@@ -271,21 +276,14 @@ internal static class HyperLogLogCommands
 
     /// <summary>
     /// Finds a HyperLogLog for writing, and its position in the key table (<paramref name="entry"/>, negative if
-    /// absent). Returns false after replying with an error if the key holds something else. If the key is absent,
-    /// returns true, and also replies with <paramref name="errorIfAbsent"/> unless that argument is empty.
+    /// absent). Returns false after replying with an error if the key holds something else.
     /// </summary>
-    private static bool TryWrite(
-        CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry,
-        ReadOnlySpan<byte> errorIfAbsent = default)
+    private static bool TryWrite(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry)
     {
         if (!context.TryWriteString(key, out value, out entry))
             return false;
         if (value.IsNone)
-        {
-            if (!errorIfAbsent.IsEmpty)
-                context.Reply.Error(errorIfAbsent);
             return true;
-        }
 
         if (!IsValid(context, value.IsInteger ? default : value.Buffer[..value.Length]))
             return false;

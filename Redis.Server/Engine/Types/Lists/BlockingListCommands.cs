@@ -86,11 +86,10 @@ internal static class BlockingListCommands
 
     private static void Move(CommandContext context, CommandArgs args, ListEnd from, ListEnd to)
     {
-        if (!TimeoutArgument.TryParse(context, args[^1], out long deadline)
-            || ListPops.TryMove(context, args[1], args[2], from, to))
-        {
+        if (!TimeoutArgument.TryParse(context, args[^1], out long deadline))
             return;
-        }
+        if (ListPops.TryMove(context, args[1], args[2], from, to))
+            return;
 
         if (!context.State.Waiting.TryWait(args, 1, 1, RedisType.List, deadline))
             context.Reply.Null();

@@ -143,8 +143,11 @@ internal static class ListCommands
         }
         PackedElement pivot = PackedElement.FromText(args[3]);
         QuickListCursor cursor = list.First;
-        for (; cursor.IsValid && !cursor.Element.Equals(pivot); context.Request.Work += ListSearch.StepCost)
+        while (cursor.IsValid && !cursor.Element.Equals(pivot))
+        {
             cursor = cursor.Next();
+            context.Request.Work += ListSearch.StepCost;
+        }
         if (!cursor.IsValid)
         {
             context.Reply.Integer(-1);
@@ -177,9 +180,12 @@ internal static class ListCommands
         }
         bool isForward = maxCount >= 0;
         // The number of matches still to remove: the absolute value of the count, or all for a count of 0.
-        ulong left = maxCount == 0 ? ulong.MaxValue
-            : isForward ? (ulong)maxCount
-            : 0 - (ulong)maxCount;
+        ulong left = maxCount switch
+        {
+            0 => ulong.MaxValue,
+            > 0 => (ulong)maxCount,
+            < 0 => 0 - (ulong)maxCount,
+        };
         PackedElement element = PackedElement.FromText(args[3]);
         QuickListCursor cursor = list.At(isForward ? ListEnd.Head : ListEnd.Tail);
         long removed = 0;

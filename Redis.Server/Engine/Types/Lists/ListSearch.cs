@@ -75,7 +75,12 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
         for (long index = 0; index < toScan && found < wanted; index++)
         {
             context.Request.Work += StepCost;
-            if (cursor.Element.Equals(element) && --toSkip < 0)
+            bool isMatch = cursor.Element.Equals(element);
+            if (isMatch && toSkip > 0)
+            {
+                toSkip--;
+            }
+            else if (isMatch)
             {
                 reply.Integer(isForward ? index : length - 1 - index);
                 found++;

@@ -180,6 +180,7 @@ internal static class SetCommands
         }
         if (!ScanOptions.TryParseOptions(context, args, 3, RedisType.Set, cursor, out ScanOptions options))
             return;
+        // In log entries of release 0.1.0, scripts must get that release's cursors (ScanBuckets).
         List<int> found = CollectionScan.Collect(options, context.Reply.UsesRedis70Format ? set.ScanBuckets : set.Scan,
             out cursor);
         CollectionScan.ReplyCursor(context, cursor);

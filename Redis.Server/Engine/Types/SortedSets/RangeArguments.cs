@@ -62,8 +62,9 @@ internal static class RangeArguments
             NumberStyles.AllowExponent;
         // The strict parser above rejects out-of-range numbers, but strtod accepts them, so try .NET's parser. That
         // parser also accepts words such as "Infinity", so first reject a text that ends in a letter.
-        return !text.IsEmpty && !char.IsAsciiLetter((char)text[^1])
-            && double.TryParse(text, Style, CultureInfo.InvariantCulture, out score) && !double.IsNaN(score);
+        if (text.IsEmpty || char.IsAsciiLetter((char)text[^1]))
+            return false;
+        return double.TryParse(text, Style, CultureInfo.InvariantCulture, out score) && !double.IsNaN(score);
     }
 
     private static bool TryMember(ReadOnlySpan<byte> text, bool isStart, out LexBound bound)

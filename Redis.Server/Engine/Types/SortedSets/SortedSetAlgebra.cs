@@ -33,7 +33,10 @@ internal static class SortedSetAlgebra
         long count = 0;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (SortedSetSourceCursor cursor = query.Sources[0].Walk(); count < query.Limit && cursor.MoveNext();)
-            count += TryIntersect(context, query, cursor.Member.AsText(scratch), cursor.Score, out _) ? 1 : 0;
+        {
+            if (TryIntersect(context, query, cursor.Member.AsText(scratch), cursor.Score, out _))
+                count++;
+        }
         context.Reply.Integer(count);
     }
 
@@ -172,7 +175,9 @@ internal static class SortedSetAlgebra
             if (!isLookup || !IsInLaterInput(context, sources, member))
                 Add(result, member, cursor.Score, context);
         }
-        for (int other = 1; !isLookup && other < sources.Length && result.Count > 0; other++)
+        if (isLookup)
+            return result;
+        for (int other = 1; other < sources.Length && result.Count > 0; other++)
         {
             for (SortedSetSourceCursor cursor = sources[other].Walk(); cursor.MoveNext();)
             {
@@ -212,6 +217,7 @@ internal static class SortedSetAlgebra
     /// </summary>
     private static void SortBySize(SortedSetSource[] sources)
     {
+        // Array.Sort is not stable, so each key has the size in its high half and the position in its low half.
         long[] order = new long[sources.Length];
         for (int index = 0; index < sources.Length; index++)
             order[index] = ((long)sources[index].Count << 32) | (uint)index;

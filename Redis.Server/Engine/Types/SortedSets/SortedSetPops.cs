@@ -30,10 +30,14 @@ internal static class SortedSetPops
         pop = default;
         if (!context.TryInteger(args[at], 1, long.MaxValue, out long keys, "ERR numkeys should be greater than 0"u8))
             return false;
-        // The index of the MIN or MAX argument; 0 if the keys leave no argument for it.
-        int endIndex = keys >= args.Count - at - 1 ? 0 : at + (int)keys + 1;
-        bool isMax = endIndex > 0 && args.Is(endIndex, "max"u8);
-        if (endIndex == 0 || (!isMax && !args.Is(endIndex, "min"u8)))
+        if (keys >= args.Count - at - 1)
+        {
+            context.Reply.Error(Errors.Syntax);
+            return false;
+        }
+        int endIndex = at + (int)keys + 1; // the MIN or MAX argument
+        bool isMax = args.Is(endIndex, "max"u8);
+        if (!isMax && !args.Is(endIndex, "min"u8))
         {
             context.Reply.Error(Errors.Syntax);
             return false;

@@ -39,11 +39,12 @@ internal ref struct ProducerArguments
         hasFailed = false;
         bool isAutomatic = args.Is(index, "idmpauto"u8);
         int operands = isAutomatic ? 1 : 2;
-        if (context.Version < GroupVersion.Redis88 || !(isAutomatic || args.Is(index, "idmp"u8))
-            || index + operands >= args.Count)
-        {
+        if (context.Version < GroupVersion.Redis88)
             return false;
-        }
+        if (!isAutomatic && !args.Is(index, "idmp"u8))
+            return false;
+        if (index + operands >= args.Count)
+            return false;
 
         hasFailed = true;
         if (IsSpecified)
@@ -56,11 +57,17 @@ internal ref struct ProducerArguments
         _isAutomatic = isAutomatic;
         Name = args[index + 1];
         Id = isAutomatic ? default : args[index + 2];
-        if (Name.IsEmpty || (Id.IsEmpty && !isAutomatic))
+        if (Name.IsEmpty)
         {
-            context.Reply.Error(isAutomatic ? "ERR syntax error, IDMPAUTO requires a non-empty producer ID"u8
-                : Name.IsEmpty ? "ERR syntax error, IDMP requires a non-empty producer ID"u8
-                : "ERR syntax error, IDMP requires a non-empty idempotent ID"u8);
+            context.Reply.Error(isAutomatic
+                ? "ERR syntax error, IDMPAUTO requires a non-empty producer ID"u8
+                : "ERR syntax error, IDMP requires a non-empty producer ID"u8);
+            return false;
+        }
+
+        if (Id.IsEmpty && !isAutomatic)
+        {
+            context.Reply.Error("ERR syntax error, IDMP requires a non-empty idempotent ID"u8);
             return false;
         }
 

@@ -33,12 +33,12 @@ internal static class StreamAdd
         int at = 2;
         while (at < args.Count && args[at] is not [(byte)'*'])
         {
-            if (options.TryRead(context, args, ref at, out bool hasFailed)
-                || (!hasFailed && addition.Producer.TryRead(context, args, ref at, out hasFailed)))
-            {
+            if (options.TryRead(context, args, ref at, out bool hasFailed))
                 continue;
-            }
-
+            if (hasFailed)
+                return;
+            if (addition.Producer.TryRead(context, args, ref at, out hasFailed))
+                continue;
             if (hasFailed)
                 return;
             if (!args.Is(at, "nomkstream"u8))
@@ -60,7 +60,8 @@ internal static class StreamAdd
         if (!options.TryFinish(context, out StreamTrim rule))
             return;
         addition.Trim = options.IsSpecified ? rule : null;
-        if (args.Count - at < 3 || (args.Count - at) % 2 == 0)
+        int fieldsAndValues = args.Count - at - 1;
+        if (fieldsAndValues < 2 || fieldsAndValues % 2 != 0)
             context.Reply.Error("ERR wrong number of arguments for 'xadd' command"u8);
         else if (addition.Given == Given.All && addition.Id == StreamId.Min)
             context.Reply.Error("ERR The ID specified in XADD must be greater than 0-0"u8);
@@ -129,16 +130,16 @@ internal static class StreamAdd
     private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,
         ProducerArguments producer)
     {
-        StreamId earlier = default;
+        if (producers is null)
+            return context.Request.IsFromSource;
+        bool exists = producers.TryFind(producer.Name, producer.Id, context.Now, out StreamId earlier);
 
         // LegacyId is the IDMPAUTO id as release 0.2.0 computed it, which the stream may still hold.
-        bool exists = producers is not null
-            && (producers.TryFind(producer.Name, producer.Id, context.Now, out earlier)
-                || (!producer.LegacyId.IsEmpty
-                    && producers.TryFind(producer.Name, producer.LegacyId, context.Now, out earlier)));
+        if (!exists && !producer.LegacyId.IsEmpty)
+            exists = producers.TryFind(producer.Name, producer.LegacyId, context.Now, out earlier);
         if (exists)
         {
-            producers!.Duplicates++;
+            producers.Duplicates++;
             context.Reply.StreamId(earlier);
         }
 

@@ -7,6 +7,8 @@ namespace Redis.Server.Engine.Types;
 internal struct StreamClaim
 {
     private const long UnchangedCount = -1;
+    private const long DefaultAutoClaimCount = 100;
+    private const long MaxAutoClaimCount = long.MaxValue / 16;
 
     private long _minIdle;
     private long _deliveryTime;
@@ -59,7 +61,7 @@ internal struct StreamClaim
     {
         claim = new StreamClaim { _deliveryTime = context.Now, _deliveryCount = UnchangedCount };
         start = default;
-        maxCount = 100;
+        maxCount = DefaultAutoClaimCount;
         if (!context.TryInteger(args[4], long.MinValue, long.MaxValue, out claim._minIdle,
             "ERR Invalid min-idle-time argument for XAUTOCLAIM"u8)
             || !StreamArguments.TryStart(context, args[5], out start))
@@ -78,9 +80,11 @@ internal struct StreamClaim
                 context.Reply.Error(Errors.Syntax);
                 return false;
             }
-            else if (!context.TryInteger(args[++i], 1, long.MaxValue / 16, out maxCount, "ERR COUNT must be > 0"u8))
+            else
             {
-                return false;
+                i++;
+                if (!context.TryInteger(args[i], 1, MaxAutoClaimCount, out maxCount, "ERR COUNT must be > 0"u8))
+                    return false;
             }
         }
 
@@ -95,16 +99,17 @@ internal struct StreamClaim
         bool isPending = group.TryFindPending(id, out PendingEntry pending);
 
         // A pending entry must have been idle long enough. Any other entry can be claimed only with FORCE.
-        if (isPending ? !pending.IsIdle(context.Now, _minIdle) : !_isForced)
+        bool isClaimable = isPending ? pending.IsIdle(context.Now, _minIdle) : _isForced;
+        if (!isClaimable)
             return false;
         if (!isPending)
             pending = new PendingEntry(id, consumer, context.Now, 1);
 
         // The delivery count is RETRYCOUNT if given. Otherwise it is incremented, except with JUSTID.
-        group.SetPending(id, consumer, _deliveryTime,
-            _deliveryCount != UnchangedCount ? _deliveryCount
-            : _repliesWithIds ? pending.DeliveryCount
-            : pending.NextCount(context.Version));
+        long deliveryCount = _deliveryCount;
+        if (deliveryCount == UnchangedCount)
+            deliveryCount = _repliesWithIds ? pending.DeliveryCount : pending.NextCount(context.Version);
+        group.SetPending(id, consumer, _deliveryTime, deliveryCount);
         consumer.ActiveTime = context.Now;
         return true;
     }
@@ -131,13 +136,15 @@ internal struct StreamClaim
         }
         else if (hasValue && args.Is(index, "idle"u8))
         {
-            return TryNumber(context, args[++index], "ERR Invalid IDLE option argument for XCLAIM"u8, out long idle)
-                && SetTime(context.Now, unchecked(context.Now - idle));
+            if (!TryNumber(context, args[++index], "ERR Invalid IDLE option argument for XCLAIM"u8, out long idle))
+                return false;
+            SetTime(context.Now, unchecked(context.Now - idle));
         }
         else if (hasValue && args.Is(index, "time"u8))
         {
-            return TryNumber(context, args[++index], "ERR Invalid TIME option argument for XCLAIM"u8, out long time)
-                && SetTime(context.Now, time);
+            if (!TryNumber(context, args[++index], "ERR Invalid TIME option argument for XCLAIM"u8, out long time))
+                return false;
+            SetTime(context.Now, time);
         }
         else if (hasValue && args.Is(index, "retrycount"u8))
         {
@@ -169,12 +176,8 @@ internal struct StreamClaim
         context.TryInteger(text, long.MinValue, long.MaxValue, out number, error);
 
     /// <summary>
-    /// Sets the delivery time, and always returns true. A negative or future time is replaced by the current time,
-    /// because the client's clock may differ.
+    /// Sets the delivery time. A negative or future time is replaced by the current time, because the client's clock
+    /// may differ.
     /// </summary>
-    private bool SetTime(long now, long time)
-    {
-        _deliveryTime = time < 0 || time > now ? now : time;
-        return true;
-    }
+    private void SetTime(long now, long time) => _deliveryTime = time < 0 || time > now ? now : time;
 }

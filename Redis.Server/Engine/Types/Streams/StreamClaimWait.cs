@@ -24,12 +24,12 @@ internal static class StreamClaimWait
         for (int i = 0; i < read.KeyCount; i++)
         {
             // CLAIM applies only to the streams that are read with the id ">".
-            if (args[read.FirstId + i] is not [(byte)'>']
-                || context.Databases[database].Peek(args[read.FirstKey + i]).Object is not StreamValue stream
-                || stream.FindGroup(args[read.Group]) is not { } group)
-            {
+            if (args[read.FirstId + i] is not [(byte)'>'])
                 continue;
-            }
+            if (context.Databases[database].Peek(args[read.FirstKey + i]).Object is not StreamValue stream)
+                continue;
+            if (stream.FindGroup(args[read.Group]) is not { } group)
+                continue;
 
             List<StreamId> oldest = StreamDelivery.FindClaimable(context, stream, group, minIdle: 0, maxCount: 1);
             if (oldest.Count == 0)

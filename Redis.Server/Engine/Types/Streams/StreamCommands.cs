@@ -82,15 +82,18 @@ internal static class StreamCommands
         const int first = 2;
         int count = args.Count - first;
         Span<StreamId> ids = count <= 16 ? stackalloc StreamId[16] : new StreamId[count];
-        if (!context.TryWrite(args[1], out StreamValue? stream)
-            || (stream is not null && !StreamArguments.TryIds(context, args, first, ids[..count])))
-        {
+        if (!context.TryWrite(args[1], out StreamValue? stream))
             return;
-        }
+        if (stream is not null && !StreamArguments.TryIds(context, args, first, ids[..count]))
+            return;
 
         int deleted = 0;
         for (int i = 0; i < count && stream is not null; i++)
-            deleted += stream.Delete(ids[i]) ? 1 : 0;
+        {
+            if (stream.Delete(ids[i]))
+                deleted++;
+        }
+
         if (deleted > 0)
             context.Keyspace.SignalModified(args[1], EventClass.Stream, "xdel"u8);
         context.Reply.Integer(deleted);

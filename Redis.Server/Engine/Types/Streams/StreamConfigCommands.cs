@@ -68,12 +68,11 @@ internal static class StreamConfigCommands
                 return;
             }
 
-            if (!(isDuration
+            bool isValid = isDuration
                 ? TryRead(context, args[i + 1], "IDMP-DURATION", StreamProducers.MaxDuration, "seconds", ref duration)
-                : TryRead(context, args[i + 1], "IDMP-MAXSIZE", StreamProducers.MaxSizeLimit, "entries", ref maxSize)))
-            {
+                : TryRead(context, args[i + 1], "IDMP-MAXSIZE", StreamProducers.MaxSizeLimit, "entries", ref maxSize);
+            if (!isValid)
                 return;
-            }
         }
 
         if (args.Count == 2)
@@ -83,7 +82,11 @@ internal static class StreamConfigCommands
         }
 
         StreamProducers producers = stream.GetOrCreateProducers();
-        producers.Configure(duration > 0 ? duration : producers.Duration, maxSize > 0 ? maxSize : producers.MaxSize);
+        if (duration == 0)
+            duration = producers.Duration;
+        if (maxSize == 0)
+            maxSize = producers.MaxSize;
+        producers.Configure(duration, maxSize);
         context.Reply.Ok();
     }
 

@@ -68,11 +68,14 @@ internal static class StreamDeleteCommands
 
             // For XACKDEL, an entry that was pending counts as deleted even if it no longer exists.
             bool canDelete = StreamDeletion.TryDelete(context, args[1], stream, ids[i], references, out bool isDeleted);
-            context.Reply.Integer(
-                !canDelete ? StillNeeded
-                : isDeleted || group is not null ? Deleted
-                : NotFound);
-            deleted += isDeleted ? 1 : 0;
+            if (!canDelete)
+                context.Reply.Integer(StillNeeded);
+            else if (isDeleted || group is not null)
+                context.Reply.Integer(Deleted);
+            else
+                context.Reply.Integer(NotFound);
+            if (isDeleted)
+                deleted++;
         }
 
         if (deleted > 0)

@@ -143,8 +143,8 @@ internal static class StreamDelivery
         int count = 0;
         if (after.TryNext(out StreamId first))
         {
-            for (StreamGroup.PendingCursor cursor = group.PendingOf(consumer, first, StreamId.Max); count < maxCount
-                && cursor.MoveNext(); count++)
+            StreamGroup.PendingCursor cursor = group.PendingOf(consumer, first, StreamId.Max);
+            for (; count < maxCount && cursor.MoveNext(); count++)
             {
                 PendingEntry pending = cursor.Current;
                 StreamCursor entry = stream.Range(pending.Id, pending.Id);

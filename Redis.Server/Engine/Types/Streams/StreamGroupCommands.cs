@@ -40,9 +40,13 @@ internal static class StreamGroupCommands
             return;
         if (!context.TryWrite(args[2], out StreamValue? stream))
             return;
-        if (stream is null && !makesStream && !FailMissingKey(context))
+        if (stream is null && !makesStream)
+        {
+            FailMissingKey(context);
             return;
+        }
 
+        // The longest form is XGROUP CREATE key group id MKSTREAM ENTRIESREAD n.
         if (args.Count > 8)
         {
             FailSyntax(context, args);
@@ -77,6 +81,7 @@ internal static class StreamGroupCommands
             return;
         }
 
+        // The longest form is XGROUP SETID key group id ENTRIESREAD n.
         if (args.Count > 7)
         {
             FailSyntax(context, args);
@@ -94,9 +99,15 @@ internal static class StreamGroupCommands
 
     private static void Destroy(CommandContext context, CommandArgs args)
     {
-        if (!context.TryWrite(args[2], out StreamValue? stream) || (stream is null && !FailMissingKey(context)))
+        if (!context.TryWrite(args[2], out StreamValue? stream))
             return;
-        bool isRemoved = stream!.RemoveGroup(args[3]);
+        if (stream is null)
+        {
+            FailMissingKey(context);
+            return;
+        }
+
+        bool isRemoved = stream.RemoveGroup(args[3]);
         context.Reply.Integer(isRemoved);
         if (!isRemoved)
             return;
@@ -120,9 +131,14 @@ internal static class StreamGroupCommands
         if (!TryGroup(context, args, out _, out StreamGroup group))
             return;
         StreamConsumer? consumer = group.FindConsumer(args[4]);
-        context.Reply.Integer(consumer is null ? 0 : group.RemoveConsumer(consumer));
-        if (consumer is not null)
-            context.Keyspace.Notify(EventClass.Stream, "xgroup-delconsumer"u8, args[2]);
+        if (consumer is null)
+        {
+            context.Reply.Integer(0);
+            return;
+        }
+
+        context.Reply.Integer(group.RemoveConsumer(consumer));
+        context.Keyspace.Notify(EventClass.Stream, "xgroup-delconsumer"u8, args[2]);
     }
 
     private static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context, "XGROUP");
@@ -132,11 +148,10 @@ internal static class StreamGroupCommands
         const int first = 3;
         int count = args.Count - first;
         Span<StreamId> ids = count <= 16 ? stackalloc StreamId[16] : new StreamId[count];
-        if (!TryFindGroup(context, args, out _, out StreamGroup? group)
-            || (group is not null && !StreamArguments.TryIds(context, args, first, ids[..count])))
-        {
+        if (!TryFindGroup(context, args, out _, out StreamGroup? group))
             return;
-        }
+        if (group is not null && !StreamArguments.TryIds(context, args, first, ids[..count]))
+            return;
 
         int acknowledged = 0;
         for (int i = 0; i < count && group is not null; i++)
@@ -165,10 +180,16 @@ internal static class StreamGroupCommands
     {
         stream = null!;
         group = null!;
-        if (!context.TryWrite(args[2], out StreamValue? found) || (found is null && !FailMissingKey(context)))
+        if (!context.TryWrite(args[2], out StreamValue? found))
             return false;
-        stream = found!;
-        group = found!.FindGroup(args[3])!;
+        if (found is null)
+        {
+            FailMissingKey(context);
+            return false;
+        }
+
+        stream = found;
+        group = found.FindGroup(args[3])!;
         if (group is not null)
             return true;
         context.Reply.NoGroupFor(args[2], args[3]);
@@ -209,18 +230,16 @@ internal static class StreamGroupCommands
     /// Caps ENTRIESREAD at the number of entries ever added, as Redis 8 does. Earlier versions of Redis accept any
     /// value, and so does this server when it emulates their replies.
     /// </summary>
-    private static long ClampEntriesRead(CommandContext context, StreamValue stream, long entriesRead) =>
-        context.UsesRedis88Replies && entriesRead != StreamGroup.UnknownCount
-            && (ulong)entriesRead > (ulong)stream.EntriesAdded
-            ? stream.EntriesAdded : entriesRead;
-
-    /// <summary>Replies that the key must exist. Always returns false, so that it can be used in a condition.</summary>
-    private static bool FailMissingKey(CommandContext context)
+    private static long ClampEntriesRead(CommandContext context, StreamValue stream, long entriesRead)
     {
+        if (!context.UsesRedis88Replies || entriesRead == StreamGroup.UnknownCount)
+            return entriesRead;
+        return (ulong)entriesRead > (ulong)stream.EntriesAdded ? stream.EntriesAdded : entriesRead;
+    }
+
+    private static void FailMissingKey(CommandContext context) =>
         context.Reply.Error(
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."u8);
-        return false;
-    }
 
     private static void FailSyntax(CommandContext context, CommandArgs args) =>
         context.Reply.Error("ERR unknown subcommand or wrong number of arguments for '"u8, args[1],

@@ -66,6 +66,7 @@ internal static class StreamInfoCommands
     {
         if (!TryFind(context, args[2], out StreamValue stream))
             return;
+        // XINFO STREAM key [FULL [COUNT count]]
         long count = DefaultCount;
         bool isFull = args.Count > 3;
         bool hasValidTail = args.Count == 4 || (args.Count == 6 && args.Is(4, "count"u8));
@@ -81,7 +82,9 @@ internal static class StreamInfoCommands
         RespWriter reply = context.Reply;
         // Redis 8.8 added the fields about idempotent producers and released (XNACK) entries.
         bool includesNewFields = context.UsesRedis88Replies;
-        reply.MapHeader((isFull ? 9 : 10) + (includesNewFields ? 6 : 0));
+        int streamFields = isFull ? 9 : 10;
+        int producerFields = includesNewFields ? 6 : 0;
+        reply.MapHeader(streamFields + producerFields);
         reply.Number("length"u8, stream.Count);
         reply.Number("radix-tree-keys"u8, stream.NodeCount);
         reply.Number("radix-tree-nodes"u8, stream.NodeCount + 1);

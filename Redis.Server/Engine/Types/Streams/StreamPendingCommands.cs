@@ -35,27 +35,31 @@ internal static class StreamPendingCommands
         // XPENDING key group [[IDLE min-idle-time] start end count [consumer]]. "at" is the index of start.
         long idle = 0, count = 0;
         StreamId from = StreamId.Min, to = StreamId.Max;
-        int at = args.Count > 3 && args.Is(3, "idle"u8) ? 5 : 3;
-        if (at == 5 && !context.TryInteger(args[4], out idle))
+        bool hasRange = args.Count > 3;
+        bool hasIdle = hasRange && args.Is(3, "idle"u8);
+        int at = hasIdle ? 5 : 3;
+        if (hasIdle && !context.TryInteger(args[4], out idle))
             return;
-        if (at == 5 && args.Count < 8)
+        if (hasIdle && args.Count < at + 3)
         {
             context.Reply.Error(Errors.Syntax);
             return;
         }
 
-        if (args.Count > 3 && (!context.TryInteger(args[at + 2], out count)
-            || !StreamArguments.TryStart(context, args[at], out from)
-            || !StreamArguments.TryEnd(context, args[at + 1], out to)))
+        if (hasRange)
         {
-            return;
+            bool isValid = context.TryInteger(args[at + 2], out count)
+                && StreamArguments.TryStart(context, args[at], out from)
+                && StreamArguments.TryEnd(context, args[at + 1], out to);
+            if (!isValid)
+                return;
         }
 
         if (!context.TryRead(args[1], out StreamValue? stream))
             return;
         if (stream?.FindGroup(args[2]) is not { } group)
             context.Reply.NoGroup(args[1], args[2]);
-        else if (args.Count == 3)
+        else if (!hasRange)
             Summarize(context.Reply, group);
         else if (args.Count <= at + 3)
             List(context, group.Pending(from, to), idle, count);
@@ -97,7 +101,7 @@ internal static class StreamPendingCommands
         int count = 0;
         while (count < maxCount && at.MoveNext())
         {
-            context.Request.Work += 2;
+            context.Request.Work += 2; // a step in the pending list
             PendingEntry entry = at.Current;
             if (!entry.IsIdle(context.Step.LeaderClockNow, idle))
                 continue;
@@ -179,9 +183,10 @@ internal static class StreamPendingCommands
         List<StreamId> claimed = [];
         List<StreamId> deleted = [];
         StreamGroup.PendingCursor cursor = group.Pending(start, StreamId.Max);
-        for (long attempts = maxCount * AttemptsPerClaim; attempts > 0 && claimed.Count + deleted.Count < maxCount
-            && cursor.MoveNext(); attempts--)
+        for (long attempts = maxCount * AttemptsPerClaim; attempts > 0; attempts--)
         {
+            if (claimed.Count + deleted.Count >= maxCount || !cursor.MoveNext())
+                break;
             context.Request.Work += 50; // a lookup in the stream
             StreamId id = cursor.Current.Id;
             if (stream!.Contains(id))

@@ -64,7 +64,8 @@ internal readonly struct StreamReadArguments
             }
             else if (left > 0 && args.Is(i, "streams"u8))
             {
-                if (isGroup && group == 0 && left % 2 == 0)
+                bool hasIdPerKey = left % 2 == 0;
+                if (isGroup && group == 0 && hasIdPerKey)
                     return Fail(context, "ERR Missing GROUP option for XREADGROUP"u8);
                 read = new StreamReadArguments
                 {
@@ -78,7 +79,9 @@ internal readonly struct StreamReadArguments
                     Claims = claims,
                     MinIdle = minIdle,
                 };
-                return left % 2 == 0 || Fail(context, isGroup
+                if (hasIdPerKey)
+                    return true;
+                return Fail(context, isGroup
                     ? "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."u8
                     : "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified."u8);
             }
@@ -146,9 +149,15 @@ internal readonly struct StreamReadArguments
     public static bool HasBlock(CommandArgs args) => IndexOfOption(args, "block"u8) > 0;
 
     /// <summary>Whether the command reads only a few entries of one stream, and so takes microseconds.</summary>
-    public static bool IsSmallRead(CommandArgs args) =>
-        IndexOfOption(args, "count"u8) is > 0 and int place && Numbers.TryParseInteger(args[place + 1], out long count)
-            && count is > 0 and <= MaxSmallReadCount && args.Is(args.Count - 3, "streams"u8);
+    public static bool IsSmallRead(CommandArgs args)
+    {
+        int countIndex = IndexOfOption(args, "count"u8);
+        if (countIndex == 0 || !Numbers.TryParseInteger(args[countIndex + 1], out long count))
+            return false;
+
+        // A read of one stream ends with STREAMS key id.
+        return count is > 0 and <= MaxSmallReadCount && args.Is(args.Count - 3, "streams"u8);
+    }
 
     /// <summary>
     /// Builds the request that is run again when a blocked command wakes up. Each $ is replaced by the stream's id in
@@ -159,9 +168,10 @@ internal readonly struct StreamReadArguments
         List<byte[]> words = [];
         for (int i = 0; i < args.Count; i++)
         {
-            words.Add(Group == 0 && i >= FirstId && args[i] is [(byte)'$']
-                ? System.Text.Encoding.ASCII.GetBytes(after[i - FirstId].ToString())
-                : args[i].ToArray());
+            if (Group == 0 && i >= FirstId && args[i] is [(byte)'$'])
+                words.Add(System.Text.Encoding.ASCII.GetBytes(after[i - FirstId].ToString()));
+            else
+                words.Add(args[i].ToArray());
         }
 
         return FrameRewriting.Build(words, args, args.Count);

@@ -118,8 +118,11 @@ internal static class StreamReadCommands
                 return;
         }
 
-        // Each new delivery adds a pending entry, so it returns no more than fit. The consumer reads the rest later.
+        // The consumer may have to be created in each stream.
         context.Budget.Charge((long)read.KeyCount * (CountedSize.Table + args[read.Group + 1].Length));
+
+        // Each delivery adds a pending entry, so deliver only as many as the memory budget allows. The consumer reads
+        // the rest later.
         long fitting = Math.Max(1, context.Budget.Available / CountedSize.PendingEntry / read.KeyCount);
         StreamReadArguments limited = read.IsNoAck ? read : read with { MaxCount = Math.Min(read.MaxCount, fitting) };
         int headerOffset = context.Reply.BeginDeferred();
@@ -189,11 +192,14 @@ internal static class StreamReadCommands
     private static void Wait(CommandContext context, CommandArgs args, in StreamReadArguments read,
         ReadOnlySpan<StreamId> after)
     {
-        if (!read.Blocks
-            || !context.State.Waiting.TryWait(args, read.FirstKey, read.KeyCount, RedisType.Stream, read.Deadline,
-                frame: read.BuildBlockingFrame(args, after)))
+        if (read.Blocks)
         {
-            context.Reply.NullArray();
+            bool isBlocked = context.State.Waiting.TryWait(args, read.FirstKey, read.KeyCount, RedisType.Stream,
+                read.Deadline, frame: read.BuildBlockingFrame(args, after));
+            if (isBlocked)
+                return;
         }
+
+        context.Reply.NullArray();
     }
 }

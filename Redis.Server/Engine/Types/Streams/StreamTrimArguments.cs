@@ -8,6 +8,8 @@ namespace Redis.Server.Engine.Types;
 internal struct StreamTrimArguments
 {
     private const long MaxDefaultLimit = 1_000_000;
+    private const long DefaultLimitInNodes = 100;
+    private const long DefaultLimitWithUnboundedNodes = 10_000;
 
     private long _length;
     private StreamId _minId;
@@ -33,7 +35,8 @@ internal struct StreamTrimArguments
             && StreamDeletion.TryParse(args, index, out _references))
         {
             index++;
-            return _hasReferences = true;
+            _hasReferences = true;
+            return true;
         }
 
         if (index + 1 == args.Count)
@@ -81,18 +84,22 @@ internal struct StreamTrimArguments
         else
             limit = DefaultLimit(context.Options);
 
-        rule = (_isById ? StreamTrim.ById(_minId, _isApproximate, limit)
-            : StreamTrim.ByLength(_length, _isApproximate, limit)) with
-        { References = _references };
+        StreamTrim threshold = _isById
+            ? StreamTrim.ById(_minId, _isApproximate, limit)
+            : StreamTrim.ByLength(_length, _isApproximate, limit);
+        rule = threshold with { References = _references };
         return true;
     }
 
     /// <summary>
     /// The default LIMIT: as many entries as 100 of the stream's listpack nodes hold, which keeps one trim short.
     /// </summary>
-    private static long DefaultLimit(DataOptions options) =>
-        options.StreamNodeMaxEntries <= 0
-            ? 10_000 : Math.Min(options.StreamNodeMaxEntries, MaxDefaultLimit / 100) * 100;
+    private static long DefaultLimit(DataOptions options)
+    {
+        if (options.StreamNodeMaxEntries <= 0)
+            return DefaultLimitWithUnboundedNodes;
+        return Math.Min(options.StreamNodeMaxEntries, MaxDefaultLimit / DefaultLimitInNodes) * DefaultLimitInNodes;
+    }
 
     private bool TryReadRule(CommandContext context, CommandArgs args, ref int index, bool isLength)
     {

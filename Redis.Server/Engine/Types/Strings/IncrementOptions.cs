@@ -119,12 +119,14 @@ internal ref struct IncrementOptions
     private bool TryFlag(CommandArgs args, int i)
     {
         if (!Saturates && args.Is(i, "saturate"u8))
-            return Saturates = true;
-        if (!Persists && !OnlyWithoutExpiry && !HasExpiry && args.Is(i, "persist"u8))
-            return Persists = true;
-        if (!OnlyWithoutExpiry && !Persists && args.Is(i, "enx"u8))
-            return OnlyWithoutExpiry = true;
-        return false;
+            Saturates = true;
+        else if (!Persists && !OnlyWithoutExpiry && !HasExpiry && args.Is(i, "persist"u8))
+            Persists = true;
+        else if (!OnlyWithoutExpiry && !Persists && args.Is(i, "enx"u8))
+            OnlyWithoutExpiry = true;
+        else
+            return false;
+        return true;
     }
 
     /// <summary>
@@ -146,13 +148,15 @@ internal ref struct IncrementOptions
         if (!_hasLowest && args.Is(i, "lbound"u8))
         {
             _lowest = operand;
-            return _hasLowest = true;
+            _hasLowest = true;
+            return true;
         }
 
         if (!_hasHighest && args.Is(i, "ubound"u8))
         {
             _highest = operand;
-            return _hasHighest = true;
+            _hasHighest = true;
+            return true;
         }
 
         bool isSeconds = args.Is(i, "ex"u8) || args.Is(i, "exat"u8);

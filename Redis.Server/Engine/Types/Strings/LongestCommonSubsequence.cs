@@ -23,10 +23,10 @@ internal static class LongestCommonSubsequence
 
         if (!TryOptions(context, args, out Options options))
             return;
-        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength],
-            otherScratch = stackalloc byte[Numbers.MaxIntegerLength];
-        ReadOnlySpan<byte> a = first.IsNone ? default : first.AsSpan(scratch), b = second.IsNone
-            ? default : second.AsSpan(otherScratch);
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        Span<byte> otherScratch = stackalloc byte[Numbers.MaxIntegerLength];
+        ReadOnlySpan<byte> a = first.IsNone ? default : first.AsSpan(scratch);
+        ReadOnlySpan<byte> b = second.IsNone ? default : second.AsSpan(otherScratch);
         long cells = (a.Length + 1L) * (b.Length + 1L);
         if (cells * sizeof(uint) > context.Options.ProtoMaxBulkLen)
         {

@@ -59,7 +59,7 @@ internal ref struct SetOptions
     }
 
     /// <summary>Whether NX or XX allows the write, given whether the key exists.</summary>
-    public readonly bool Allows(bool exists) => IfAbsent ? !exists : !IfPresent || exists;
+    public readonly bool Allows(bool exists) => exists ? !IfAbsent : !IfPresent;
 
     private bool TryParse(CommandArgs args, int first)
     {
@@ -67,7 +67,9 @@ internal ref struct SetOptions
         {
             if (TryFlag(args, i))
                 continue;
-            if (i + 1 == args.Count || !(TryCondition(args, i) || TryExpiry(args, i)))
+            if (i + 1 == args.Count)
+                return false;
+            if (!TryCondition(args, i) && !TryExpiry(args, i))
                 return false;
             i++;
         }
@@ -83,16 +85,18 @@ internal ref struct SetOptions
     {
         bool writesValue = _caller != CallKind.GetEx;
         if (writesValue && !IfPresent && args.Is(i, "nx"u8))
-            return IfAbsent = true;
-        if (writesValue && !IfAbsent && args.Is(i, "xx"u8))
-            return IfPresent = true;
-        if (writesValue && _caller != CallKind.MSetEx && args.Is(i, "get"u8))
-            return ReturnOld = true;
-        if (writesValue && !Expiry.IsSpecified && args.Is(i, "keepttl"u8))
-            return KeepExpiry = true;
-        if (!writesValue && !Expiry.IsSpecified && args.Is(i, "persist"u8))
-            return Persist = true;
-        return false;
+            IfAbsent = true;
+        else if (writesValue && !IfAbsent && args.Is(i, "xx"u8))
+            IfPresent = true;
+        else if (writesValue && _caller != CallKind.MSetEx && args.Is(i, "get"u8))
+            ReturnOld = true;
+        else if (writesValue && !Expiry.IsSpecified && args.Is(i, "keepttl"u8))
+            KeepExpiry = true;
+        else if (!writesValue && !Expiry.IsSpecified && args.Is(i, "persist"u8))
+            Persist = true;
+        else
+            return false;
+        return true;
     }
 
     /// <summary>

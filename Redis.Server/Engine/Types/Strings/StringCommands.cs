@@ -84,11 +84,10 @@ internal static class StringCommands
         // Check NX or XX, then a comparison such as IFEQ, and then reply with the old value for the GET option. A Try
         // method that returns false has already replied with an error.
         bool isMet = options.Allows(!old.IsNone);
-        if ((isMet && !options.Condition.TryCompare(context, old, out isMet))
-            || (options.ReturnOld && !TryReplyOld(context, old)))
-        {
+        if (isMet && !options.Condition.TryCompare(context, old, out isMet))
             return;
-        }
+        if (options.ReturnOld && !TryReplyOld(context, old))
+            return;
 
         if (!isMet)
         {

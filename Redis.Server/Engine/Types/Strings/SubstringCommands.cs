@@ -63,7 +63,8 @@ internal static class SubstringCommands
         // As in Redis, an end offset that lies before the first byte is clamped to 0. The exception is a range in which
         // both offsets are negative and start is greater than end.
         bool isBackwards = start < 0 && end < 0 && start > end;
-        start = Math.Max(0, start < 0 ? text.Length + start : start);
+        if (start < 0)
+            start = Math.Max(0, text.Length + start);
         if (end < 0)
             end = text.Length + end;
         if (!isBackwards)
