@@ -196,7 +196,8 @@ internal sealed class ElementBlocks
         if (_current != None)
             TrimCurrent(maxSpareBytes: _blocks[_current].Length / 32);
         CloseCurrent();
-        return _current = AddBlock(growth);
+        _current = AddBlock(growth);
+        return _current;
     }
 
     private void TrimCurrent(int maxSpareBytes)

@@ -106,8 +106,10 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         // Entries with a score are counted more generously, and cost more to move.
         while (Blocks.FreedBytes > MinCompactedBytes + (Blocks.LiveBytes / 6) + ((long)Count * Unsafe.SizeOf<TValue>()))
         {
-            for ((long at, long end) = Blocks.BeginEvacuation(); at < end; at += Blocks.SizeAt(at))
+            (long start, long end) = Blocks.BeginEvacuation();
+            for (long at = start; at < end; at += Blocks.SizeAt(at))
             {
+                // An element is live only if the entry of its key still points to it.
                 int index = IndexOf(Blocks.KeyAt(at));
                 if (index < 0 || AddressAt(index) != at)
                     continue;
@@ -128,7 +130,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     public ElementTable<TValue> Freeze(bool isSearchable = false)
     {
         FrozenEntries frozen = new(this, isSearchable);
-        (_views ??= []).RemoveAll(static view => !view.TryGetTarget(out FrozenEntries? other) || other.IsFinished);
+        _views ??= [];
+        _views.RemoveAll(static view => !view.TryGetTarget(out FrozenEntries? other) || other.IsFinished);
         _views.Add(new WeakReference<FrozenEntries>(frozen));
         return new ElementTable<TValue>(this, frozen);
     }
@@ -203,24 +206,33 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
             get
             {
                 ArgumentOutOfRangeException.ThrowIfLessThan(index, _read);
-                return _saved[index >> GroupBits] is { } group && group.TryGetValue(index, out Element<TValue> saved)
-                    ? saved : table.At(index).Item;
+                if (_saved[index >> GroupBits] is { } group && group.TryGetValue(index, out Element<TValue> saved))
+                    return saved;
+                return table.At(index).Item;
             }
         }
 
         public int IndexOf(ReadOnlySpan<byte> key)
         {
-            if (_savedIndexes!.IndexOf(key) is >= 0 and int saved)
+            int saved = _savedIndexes!.IndexOf(key);
+            if (saved >= 0)
                 return _savedIndexes.ValueAt(saved);
             int index = table.IndexOf(key);
-            return index < 0 || index >= _count || _saved[index >> GroupBits]?.ContainsKey(index) == true ? -1 : index;
+            if (index < 0 || index >= _count)
+                return -1;
+
+            // If the entry at that index was saved, it had another key when the table was frozen.
+            bool wasReplaced = _saved[index >> GroupBits]?.ContainsKey(index) == true;
+            return wasReplaced ? -1 : index;
         }
 
         public void Save(int index)
         {
             if (index < _read || index >= _count)
                 return;
-            if ((_saved[index >> GroupBits] ??= []).TryAdd(index, table.At(index).Item) && _savedIndexes != null)
+            Dictionary<int, Element<TValue>> group = _saved[index >> GroupBits] ??= [];
+            bool isFirstChange = group.TryAdd(index, table.At(index).Item);
+            if (isFirstChange && _savedIndexes != null)
                 _savedIndexes.GetOrAdd(table.KeyAt(index), out _) = index;
         }
 

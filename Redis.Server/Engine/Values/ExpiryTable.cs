@@ -83,7 +83,8 @@ internal sealed class ExpiryTable
             return false;
         _order.Remove(_times.ValueAt(index), name);
         _times.RemoveAt(index);
-        _times.Compact(_relocate ??= (time, address) => _order.Relocate(time, address));
+        _relocate ??= (time, address) => _order.Relocate(time, address);
+        _times.Compact(_relocate);
         return true;
     }
 

@@ -43,11 +43,10 @@ internal sealed class FrozenString(byte[] bytes, int length)
     }
 
     /// <summary>Returns the next piece with its content from when the snapshot began.</summary>
-    public ReadOnlySpan<byte> Take() =>
-        _savedPieces.Remove(_nextPiece, out byte[]? saved) ? Advance(saved) : Advance(Piece(_nextPiece));
-
-    private ReadOnlySpan<byte> Advance(ReadOnlySpan<byte> piece)
+    public ReadOnlySpan<byte> Take()
     {
+        bool wasSaved = _savedPieces.Remove(_nextPiece, out byte[]? saved);
+        ReadOnlySpan<byte> piece = wasSaved ? saved : Piece(_nextPiece);
         _nextPiece++;
         return piece;
     }

@@ -21,6 +21,7 @@ internal abstract class HashTable<TItem>
     private const int ChunkBits = 10;
     private const int ChunkSize = 1 << ChunkBits;
     private const int MinBuckets = TableShape.MinBuckets;
+    private const int MaxBuckets = 1 << 30;
     private const int MaxBucketsPerTrim = 16 * 1024;
 
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
@@ -82,12 +83,16 @@ internal abstract class HashTable<TItem>
         while (pending != 0)
         {
             uint left = pending;
-            for (pending = 0; left != 0; left &= left - 1)
+            pending = 0;
+            for (; left != 0; left &= left - 1)
             {
                 int i = System.Numerics.BitOperations.TrailingZeroCount(left);
                 ref Entry entry = ref At(links[i] - 1);
                 if (entry.Hash != hashes[i])
-                    pending |= PrefetchLinked(links[i] = entry.Next) << i;
+                {
+                    links[i] = entry.Next;
+                    pending |= PrefetchLinked(entry.Next) << i;
+                }
             }
         }
 
@@ -202,7 +207,7 @@ internal abstract class HashTable<TItem>
     public void Reserve(int count)
     {
         if (Count == 0 && _newBuckets == null && count > _buckets.Length)
-            _buckets = new int[(int)Math.Min(BitOperations.RoundUpToPowerOf2((uint)count), 1 << 30)];
+            _buckets = new int[(int)Math.Min(BitOperations.RoundUpToPowerOf2((uint)count), MaxBuckets)];
     }
 
     /// <summary>Removes everything.</summary>
@@ -277,7 +282,7 @@ internal abstract class HashTable<TItem>
     /// <summary>Adds an item whose key is not in the table, and returns its index.</summary>
     protected int Add(in TItem item, uint hash)
     {
-        if (_newBuckets == null && Count >= _buckets.Length && _buckets.Length < 1 << 30)
+        if (_newBuckets == null && Count >= _buckets.Length && _buckets.Length < MaxBuckets)
             StartRehash(_buckets.Length * 2);
         RehashStep();
         int index = Count;
@@ -298,8 +303,9 @@ internal abstract class HashTable<TItem>
         Entry[][] chunks = _chunks;
         int count = Math.Min(_chunkCount, chunks.Length); // the two reads may race with a resize
         long entries = count == 1 ? _nominalCapacity : (long)count * ChunkSize;
-        return TableShape.OverheadBytes + (entries * entryBytes) + (8L * chunks.Length)
-            + ((long)count * TableShape.ArrayHeader) + 4L * (_buckets.Length + (_newBuckets?.Length ?? 0));
+        long chunkOverhead = (8L * chunks.Length) + ((long)count * TableShape.ArrayHeader); // references and headers
+        long bucketBytes = (long)sizeof(int) * (_buckets.Length + (_newBuckets?.Length ?? 0));
+        return TableShape.OverheadBytes + (entries * entryBytes) + chunkOverhead + bucketBytes;
     }
 
     /// <summary>Fills empty buckets as if the entries had been added in their present order.</summary>

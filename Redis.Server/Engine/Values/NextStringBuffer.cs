@@ -11,10 +11,12 @@ internal sealed class NextStringBuffer
     /// <summary>A shorter string moves within a few milliseconds anyway.</summary>
     public const int MinLength = 4 << 20;
 
-    // The buffer is prepared while the last 1/32 of the old one fills up, and is an eighth longer than that one. Pace
-    // is the bytes that are therefore touched for each byte of growth.
+    // The buffer is prepared while the last 1/32 of the old one fills up.
     private const int LastShare = 32;
-    private const int Pace = LastShare + (LastShare / 8);
+
+    // The whole buffer, which is an eighth longer than the old one, must be touched during that time.
+    private const int TouchedBytesPerAddedByte = LastShare + (LastShare / 8);
+
     private const int PageBytes = 4096;
     private const int MaxIdleTicks = 100;
 
@@ -43,8 +45,9 @@ internal sealed class NextStringBuffer
             return;
 
         _idleTicks = 0;
-        long end = Math.Min(_touched + ((long)Pace * growth), buffer.Length);
-        for (long at = (_touched + PageBytes - 1) / PageBytes * PageBytes; at < end; at += PageBytes)
+        long end = Math.Min(_touched + ((long)TouchedBytesPerAddedByte * growth), buffer.Length);
+        long nextPage = (_touched + PageBytes - 1) / PageBytes * PageBytes;
+        for (long at = nextPage; at < end; at += PageBytes)
             buffer[at] = 0;
 
         _touched = end;
@@ -63,7 +66,11 @@ internal sealed class NextStringBuffer
     /// <summary>Drops the buffer of a string that has stopped growing. Thread-safe.</summary>
     public void OnTick()
     {
-        if (IsHeld && ++_idleTicks > MaxIdleTicks)
+        if (!IsHeld)
+            return;
+
+        int idleTicks = ++_idleTicks;
+        if (idleTicks > MaxIdleTicks)
             Release();
     }
 
@@ -76,7 +83,9 @@ internal sealed class NextStringBuffer
         {
             _touched = 0;
             _idleTicks = 0;
-            return _buffer = GC.AllocateUninitializedArray<byte>(length);
+            byte[] buffer = GC.AllocateUninitializedArray<byte>(length);
+            _buffer = buffer;
+            return buffer;
         }
         catch (OutOfMemoryException)
         {

@@ -280,8 +280,10 @@ internal sealed class RecordArena
     private bool TryOpenBlock(int units, ref uint address)
     {
         // The last blocks are reserved for an evacuation, which could not start without them.
-        bool isFull = _blockCount - _unusedBlockIndexes.Count >= _maxBlocks - (IsEvacuating ? 0 : _maxBlocks / 64);
-        if ((isFull || _freeUnits > _units / 8) && TrySplit(units, out address))
+        int reservedBlocks = IsEvacuating ? 0 : _maxBlocks / 64;
+        bool isFull = _blockCount - _unusedBlockIndexes.Count >= _maxBlocks - reservedBlocks;
+        bool prefersSplit = isFull || _freeUnits > _units / 8;
+        if (prefersSplit && TrySplit(units, out address))
             return false;
         if (isFull)
             return false;
@@ -300,8 +302,10 @@ internal sealed class RecordArena
             }
         }
 
-        _blocks[block] = size == BlockUnits && _emptiedBlocks.TryPop(out byte[]? emptied)
-            ? emptied : GC.AllocateUninitializedArray<byte>(size * Unit);
+        if (size == BlockUnits && _emptiedBlocks.TryPop(out byte[]? emptied))
+            _blocks[block] = emptied;
+        else
+            _blocks[block] = GC.AllocateUninitializedArray<byte>(size * Unit);
         _units += size;
         _next = (uint)block << BlockBits;
         _end = _next + (uint)size;
@@ -328,6 +332,7 @@ internal sealed class RecordArena
     /// <summary>Allocates from the smallest free range that is larger than the request.</summary>
     private bool TrySplit(int units, out uint address)
     {
+        // Find the lowest set bit of _hasFree above the requested size.
         int found = units + 1;
         int word = found / 64;
         ulong bits = word < _hasFree.Length ? _hasFree[word] & (ulong.MaxValue << (found & 63)) : 0;

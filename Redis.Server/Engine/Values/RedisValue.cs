@@ -16,6 +16,7 @@ internal readonly struct RedisValue
     private const long RawFlag = 1L << 32;
     private const int OffsetShift = 33;
     private const int SpareShift = 51;
+    private const long OffsetAndSpareMask = -1L << OffsetShift;
 
     // The counterpart of RawFlag in a record.
     private const byte RawTag = 1;
@@ -249,7 +250,7 @@ internal readonly struct RedisValue
         {
             if (length > old.Length)
                 Buffer[old.Length..length].Clear();
-            return new RedisValue(bytes, (_bits & (-1L << OffsetShift)) | (uint)length | RawFlag);
+            return new RedisValue(bytes, (_bits & OffsetAndSpareMask) | (uint)length | RawFlag);
         }
 
         // A new string gets no spare capacity, nor does a string that is small enough to be packed into a record.
@@ -284,7 +285,7 @@ internal readonly struct RedisValue
     /// <summary>A deep copy.</summary>
     public RedisValue Clone() => _data switch
     {
-        byte[] => new RedisValue(Bytes.ToArray(), _bits & ~(-1L << OffsetShift)),
+        byte[] => new RedisValue(Bytes.ToArray(), _bits & ~OffsetAndSpareMask),
         RedisObject value => new RedisValue(value.Clone()),
         _ => this,
     };

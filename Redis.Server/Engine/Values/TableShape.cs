@@ -28,19 +28,28 @@ internal readonly record struct TableShape(byte Capacity, byte Buckets, byte New
     public static TableShape Empty => new(0, MinBuckets, 0, 0);
 
     /// <inheritdoc cref="ElementTable{TValue}.NominalBytes"/>
-    public long NominalBytes => OverheadBytes + (4 * (Buckets + NewBuckets))
-        + (Capacity == 0 ? 0 : 8 + ArrayHeader + (Capacity * NominalEntryBytes));
+    public long NominalBytes => OverheadBytes + (sizeof(int) * (Buckets + NewBuckets)) + ChunkBytes;
+
+    // The array of entries, and the 8-byte reference to it.
+    private int ChunkBytes => Capacity == 0 ? 0 : 8 + ArrayHeader + (Capacity * NominalEntryBytes);
 
     /// <summary>The shape after an addition that has made <paramref name="count"/> entries.</summary>
-    public TableShape AfterAdd(int count) => (this with
+    public TableShape AfterAdd(int count)
     {
-        Capacity = Math.Max(Capacity, SizeFor(count)),
-        NewBuckets = NewBuckets == 0 && count > Buckets ? (byte)(Buckets * 2) : NewBuckets,
-    }).AfterRehashStep();
+        TableShape shape = this with { Capacity = Math.Max(Capacity, SizeFor(count)) };
+        if (NewBuckets == 0 && count > Buckets)
+            shape = shape with { NewBuckets = (byte)(Buckets * 2) };
+        return shape.AfterRehashStep();
+    }
 
     /// <summary>The shape after a removal that has left <paramref name="count"/> entries.</summary>
-    public TableShape AfterRemove(int count) =>
-        (NewBuckets == 0 && count < Buckets / 8 ? this with { NewBuckets = SizeFor(count) } : this).AfterRehashStep();
+    public TableShape AfterRemove(int count)
+    {
+        TableShape shape = this;
+        if (NewBuckets == 0 && count < Buckets / 8)
+            shape = shape with { NewBuckets = SizeFor(count) };
+        return shape.AfterRehashStep();
+    }
 
     private static byte SizeFor(int count) =>
         checked((byte)BitOperations.RoundUpToPowerOf2((uint)Math.Max(count, MinBuckets)));

@@ -45,14 +45,30 @@ internal sealed class HashValue : RedisObject
 
     public override int Count => _table?.Count ?? _pack.Count / 2;
 
-    public override long MemoryBytes => ObjectBytes + (_expiry?.MemoryBytes ?? 0)
-        + (IsListPack ? HeapSize.Array(_pack.Capacity) : (_table?.NominalBytes ?? _shape.NominalBytes) + _elementBytes);
+    public override long MemoryBytes
+    {
+        get
+        {
+            long overhead = ObjectBytes + (_expiry?.MemoryBytes ?? 0);
+            if (IsListPack)
+                return overhead + HeapSize.Array(_pack.Capacity);
+            return overhead + (_table?.NominalBytes ?? _shape.NominalBytes) + _elementBytes;
+        }
+    }
 
     // A small table counts as flat whether it is or not, because loading a snapshot makes it so.
-    public override long CountedBytes => (_expiry?.CountedBytes ?? 0)
-        + (IsListPack ? CountedSize.OfPack(_pack.Size)
-            : CountsAsFlat ? FlatHeaderBytes + TextBytes
-            : CountedSize.Table + TextBytes + ((long)Count * CountedSize.TableEntry));
+    public override long CountedBytes
+    {
+        get
+        {
+            long expiryBytes = _expiry?.CountedBytes ?? 0;
+            if (IsListPack)
+                return expiryBytes + CountedSize.OfPack(_pack.Size);
+            if (CountsAsFlat)
+                return expiryBytes + FlatHeaderBytes + TextBytes;
+            return expiryBytes + CountedSize.Table + TextBytes + ((long)Count * CountedSize.TableEntry);
+        }
+    }
 
     public override bool IsSparse =>
         _expiry?.IsSparse == true || (_table != null && (_table.IsSparse || FitsFlat(_table)));
@@ -70,6 +86,7 @@ internal sealed class HashValue : RedisObject
     // The fields and values of a table, each rounded up to 8 bytes, which stands in for its header.
     private long TextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
 
+    // What a flat hash stores before its listpack: _elementBytes in the high half, and _shape in the low half.
     private long FlatPrefix => _elementBytes << 32 | Unsafe.BitCast<TableShape, uint>(_shape);
 
     private bool IsListPack => _table == null && !IsFlat;
@@ -182,7 +199,8 @@ internal sealed class HashValue : RedisObject
     public void SetExpiry(ReadOnlySpan<byte> field, long time)
     {
         Unflatten(); // a record has no room for expiry times
-        (_expiry ??= new ExpiryTable()).Set(field, time);
+        _expiry ??= new ExpiryTable();
+        _expiry.Set(field, time);
     }
 
     /// <summary>Removes the field's expiry; false if it had none.</summary>
@@ -378,15 +396,16 @@ internal sealed class HashValue : RedisObject
         if (_table == null)
             return SetFlat(field, value);
         int index = _table.GetOrAddIndex(field, out bool existed, value);
-        _elementBytes += HeapSize.Array(value.Length) +
-            (existed ? -HeapSize.Array(_table.TextAt(index).Length) : HeapSize.Array(field.Length));
-        if (existed)
+        if (!existed)
         {
-            _table.SetText(index, value);
-            _table.Compact();
+            _elementBytes += HeapSize.Array(value.Length) + HeapSize.Array(field.Length);
+            return true;
         }
 
-        return !existed;
+        _elementBytes += HeapSize.Array(value.Length) - HeapSize.Array(_table.TextAt(index).Length);
+        _table.SetText(index, value);
+        _table.Compact();
+        return false;
     }
 
     private bool SetFlat(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)

@@ -24,6 +24,8 @@ internal sealed class QuickList : RedisObject
     private QuickListNode? _head;
     private QuickListNode? _tail;
     private int _count;
+
+    // The total capacity of the nodes' listpacks, and the part of it that is in use.
     private long _packBytes;
     private long _packSizes;
 
@@ -134,7 +136,10 @@ internal sealed class QuickList : RedisObject
 
     public override void DetachFromRecord()
     {
-        for (QuickListNode? node = _isInRecord ? _head : null; node != null; node = node.Next)
+        if (!_isInRecord)
+            return;
+
+        for (QuickListNode? node = _head; node != null; node = node.Next)
         {
             node.Pack.Detach();
             OnNodeResized(node, 0);

@@ -94,6 +94,6 @@ internal sealed class QuickListNode
     public bool IsWithin(int fill) => !IsPlain && Allows(fill, _pack.Size, Count);
 
     private static bool Allows(int fill, long size, int count) => fill < 0
-        ? size <= 2048L << Math.Min(-fill, 5)
+        ? size <= 2048L << Math.Min(-fill, 5) // 4 KB for -1, doubling up to 64 KB for -5
         : size <= SizeSafetyLimit && count <= fill;
 }

@@ -59,12 +59,11 @@ internal sealed class SetValue : RedisObject
     public override int Count => _table?.Count ?? (_isPacked ? _members.Count : _integers.Count);
 
     /// <summary>An estimate, in which 96 bytes stand for this object itself.</summary>
-    public override long MemoryBytes => 96 + (_table == null
-        ? HeapSize.Array(_isPacked ? _members.Pack.Capacity : _integers.Capacity)
-        : _table.NominalBytes + _memberBytes);
+    public override long MemoryBytes =>
+        96 + (_table == null ? HeapSize.Array(CompactCapacity) : _table.NominalBytes + _memberBytes);
 
     public override long CountedBytes => _table == null
-        ? CountedSize.OfPack(_isPacked ? _members.Pack.Size : _integers.Bytes.Length)
+        ? CountedSize.OfPack(CompactSize)
         : CountedSize.Table + _table.Blocks.LiveBytes + ((long)_table.Count * CountedSize.TableEntry);
 
     public override bool IsSparse => _table?.IsSparse == true;
@@ -73,6 +72,11 @@ internal sealed class SetValue : RedisObject
     public IntSet? Integers => HasIntegers ? _integers : null;
 
     private bool HasIntegers => _table == null && !_isPacked;
+
+    // The allocated and the used bytes of the listpack or intset, while there is no table.
+    private int CompactCapacity => _isPacked ? _members.Pack.Capacity : _integers.Capacity;
+
+    private int CompactSize => _isPacked ? _members.Pack.Size : _integers.Bytes.Length;
 
     /// <summary>Whether the set has the listpack encoding.</summary>
     public bool IsPacked => _table == null && _isPacked;
@@ -304,7 +308,8 @@ internal sealed class SetValue : RedisObject
     private bool AddToTable(ReadOnlySpan<byte> member)
     {
         _table!.GetOrAddIndex(member, out bool existed);
-        _memberBytes += existed ? 0 : HeapSize.Array(member.Length);
+        if (!existed)
+            _memberBytes += HeapSize.Array(member.Length);
         return !existed;
     }
 
@@ -320,6 +325,7 @@ internal sealed class SetValue : RedisObject
     {
         int count = _integers.Count;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        // The integers are sorted, so the first or the last has the longest text.
         int longest = count == 0 ? 0 : Math.Max(
             Numbers.FormatInteger(_integers[0], scratch), Numbers.FormatInteger(_integers[count - 1], scratch));
         if (count > options.SetMaxListpackEntries || longest > options.SetMaxListpackValue)

@@ -28,8 +28,11 @@ internal sealed class ScoreTree(ElementBlocks members)
     }
 
     /// <summary>Points an entry to a new copy of its member. The former copy must still be readable.</summary>
-    public void Relocate(double score, long address) =>
-        Seek(CountBelow(new EntryBound(score, members.KeyAt(address)))).Entry = new ScoredAddress(score, address);
+    public void Relocate(double score, long address)
+    {
+        int rank = CountBelow(new EntryBound(score, members.KeyAt(address)));
+        Seek(rank).Entry = new ScoredAddress(score, address);
+    }
 
     /// <summary>Removes an entry. Returns false if it does not exist.</summary>
     public bool Remove(double score, ReadOnlySpan<byte> member)

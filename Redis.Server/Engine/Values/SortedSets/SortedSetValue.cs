@@ -140,8 +140,8 @@ internal sealed class SortedSetValue : RedisObject
     {
         if (range.IsEmpty)
             return RankRange.Empty;
-        if (range.SearchesByRank && _table is { Count: > 0, Order: var tree } && Seek(0).Score != Seek(Count - 1).Score)
-            return RankRange.Between(tree.SearchByRank(range.Start), tree.SearchByRank(range.End));
+        if (range.SearchesByRank && _table is { Count: > 0 } && Seek(0).Score != Seek(Count - 1).Score)
+            return RankRange.Between(_table.Order.SearchByRank(range.Start), _table.Order.SearchByRank(range.End));
         return Within(range.Start, range.End);
     }
 

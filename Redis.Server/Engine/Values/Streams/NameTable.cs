@@ -22,7 +22,11 @@ internal sealed class NameTable<T>(params IEnumerable<T> sorted) : IReadOnlyList
     public T this[int index] => _items[index];
 
     /// <summary>Returns the item with this name, or null.</summary>
-    public T? Find(ReadOnlySpan<byte> name) => IndexOf(name) is >= 0 and int index ? _items[index] : null;
+    public T? Find(ReadOnlySpan<byte> name)
+    {
+        int index = IndexOf(name);
+        return index >= 0 ? _items[index] : null;
+    }
 
     /// <summary>Adds an item. Returns false if its name is taken.</summary>
     public bool TryAdd(T item)

@@ -107,8 +107,11 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         Dictionary<byte[], long> unused = [];
         for (IdPosition at = nodes.First; !nodes.IsNone(at); at = nodes.Next(at))
         {
-            if (nodes.ValueAt(at).Pack is { IsSlice: true, BackingArray: var block } pack)
-                unused[block] = unused.GetValueOrDefault(block, block.Length) - pack.Capacity;
+            ListPack pack = nodes.ValueAt(at).Pack;
+            if (!pack.IsSlice)
+                continue;
+            byte[] block = pack.BackingArray;
+            unused[block] = unused.GetValueOrDefault(block, block.Length) - pack.Capacity;
         }
 
         UnusedBytes = unused.Values.Sum() + (_spareBlock?.Length ?? 0);
@@ -120,7 +123,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         long memoryChange = 0;
         for (IdPosition at = nodes.First; !nodes.IsNone(at); at = nodes.Next(at))
         {
-            if (nodes.ValueAt(at).Pack is { IsSlice: true, BackingArray: var block } && IsSparse(block))
+            ListPack pack = nodes.ValueAt(at).Pack;
+            if (pack.IsSlice && IsSparse(pack.BackingArray))
                 memoryChange += Detach(at);
         }
 
@@ -160,7 +164,9 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
         // Keep the block if more than a quarter of it is in use. Keep a long stream's first block until that block is
         // empty, because its nodes will be trimmed soon anyway.
-        if (liveBytes > (nodes.IsNone(before) && streamBytes > MaxBlockSize ? 0 : block.Length / 4))
+        bool isFirstOfLongStream = nodes.IsNone(before) && streamBytes > MaxBlockSize;
+        int maxCopiedBytes = isFirstOfLongStream ? 0 : block.Length / 4;
+        if (liveBytes > maxCopiedBytes)
             return 0;
         long memoryChange = 0;
         for (IdPosition at = first; at != end; at = nodes.Next(at))

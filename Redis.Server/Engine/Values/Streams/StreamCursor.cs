@@ -197,9 +197,7 @@ internal ref struct StreamCursor
     private void SeekFromNodeEnd()
     {
         ReadEntry(PreviousEntryPosition());
-        bool isNearEnd = Id < _from || (Id.Milliseconds != _nodeId.Milliseconds
-            ? _from.Milliseconds - _nodeId.Milliseconds > (Id.Milliseconds - _nodeId.Milliseconds) / 2
-            : _from.Sequence - _nodeId.Sequence > (Id.Sequence - _nodeId.Sequence) / 2);
+        bool isNearEnd = Id < _from || StartsInSecondHalf(lastId: Id);
         while (isNearEnd && Id >= _from)
         {
             int before = PreviousEntryPosition();
@@ -210,6 +208,13 @@ internal ref struct StreamCursor
 
         if (!isNearEnd)
             Position = ListPack.None; // scan from the start of the node instead
+    }
+
+    private readonly bool StartsInSecondHalf(StreamId lastId)
+    {
+        if (lastId.Milliseconds != _nodeId.Milliseconds)
+            return _from.Milliseconds - _nodeId.Milliseconds > (lastId.Milliseconds - _nodeId.Milliseconds) / 2;
+        return _from.Sequence - _nodeId.Sequence > (lastId.Sequence - _nodeId.Sequence) / 2;
     }
 
     /// <summary>Reads an entry's header and returns whether the entry is live.</summary>

@@ -134,10 +134,12 @@ internal sealed class StreamGroup : INamed
     public int RemoveConsumer(StreamConsumer consumer)
     {
         int count = consumer.PendingCount;
-        for (IdTable<StreamConsumer.Nothing> ids = consumer.Pending; ids.Count > 0; ids.RemoveAt(ids.Last))
+        IdTable<StreamConsumer.Nothing> ids = consumer.Pending;
+        while (ids.Count > 0)
         {
             if (_pending.TryFind(ids.IdAt(ids.Last), out IdPosition place))
                 RemoveAt(place);
+            ids.RemoveAt(ids.Last);
         }
 
         _consumers.Remove(consumer.Name);
@@ -179,14 +181,16 @@ internal sealed class StreamGroup : INamed
     /// <summary>Makes an entry pending for a consumer, replacing any previous owner.</summary>
     public void SetPending(StreamId id, StreamConsumer consumer, long deliveryTime, long deliveryCount)
     {
-        if (Store(id, new Delivery(deliveryTime, deliveryCount, consumer.Number)) != consumer.Number)
+        int previousOwner = Store(id, new Delivery(deliveryTime, deliveryCount, consumer.Number));
+        if (previousOwner != consumer.Number)
             consumer.Pending.TryAdd(id, default);
     }
 
     /// <summary>Makes an entry pending without an owner (XNACK).</summary>
     public void ReleaseEntry(StreamId id, long deliveryCount)
     {
-        Store(id, new Delivery(++_lastReleaseSequence, deliveryCount, NoOwner));
+        _lastReleaseSequence++;
+        Store(id, new Delivery(_lastReleaseSequence, deliveryCount, NoOwner));
         ReleasedCount++;
     }
 
@@ -223,7 +227,8 @@ internal sealed class StreamGroup : INamed
         if (!_pending.TryFind(id, out IdPosition place) || _pending.ValueAt(place).Consumer != NoOwner)
             return false;
         ref Delivery found = ref _pending.ValueForWrite(place);
-        found = found with { Time = ++_lastReleaseSequence };
+        _lastReleaseSequence++;
+        found = found with { Time = _lastReleaseSequence };
         ReleasedCount++;
         return true;
     }
@@ -306,9 +311,10 @@ internal sealed class StreamGroup : INamed
     private PendingEntry EntryAt(IdPosition place)
     {
         Delivery delivery = _pending.ValueAt(place);
-        return delivery.Consumer == NoOwner ? new PendingEntry(_pending.IdAt(place), null, 0, delivery.Count)
-            : new PendingEntry(
-                _pending.IdAt(place), _consumersByNumber[delivery.Consumer], delivery.Time, delivery.Count);
+        StreamId id = _pending.IdAt(place);
+        if (delivery.Consumer == NoOwner)
+            return new PendingEntry(id, null, 0, delivery.Count);
+        return new PendingEntry(id, _consumersByNumber[delivery.Consumer], delivery.Time, delivery.Count);
     }
 
     /// <summary>

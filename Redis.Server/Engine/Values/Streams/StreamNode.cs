@@ -162,6 +162,7 @@ internal struct StreamNode
     /// <summary>Whether an untrusted listpack is a well-formed stream node.</summary>
     public static bool IsValid(ListPack pack)
     {
+        // The master entry: the live count, the deleted count, the field count, the field names, and a 0.
         int at = pack.First;
         if (!TryNumber(pack, ref at, out long entries) || !TryNumber(pack, ref at, out long deleted))
             return false;
@@ -172,6 +173,7 @@ internal struct StreamNode
 
         while (at != ListPack.None)
         {
+            // An entry: its flags, the two halves of its id, its fields and values, and the number of these elements.
             if (!TryNumber(pack, ref at, out long flags) || !TryNumber(pack, ref at, out _)
                 || !TryNumber(pack, ref at, out _))
             {

@@ -54,7 +54,8 @@ internal sealed class StreamProducers
 
     /// <summary>Whether the settings and counters have their defaults and no id is stored.</summary>
     public bool IsDefault =>
-        (Duration, MaxSize, Added, Duplicates) == (DefaultDuration, DefaultMaxSize, 0, 0) && _records.Count == 0;
+        Duration == DefaultDuration && MaxSize == DefaultMaxSize && Added == 0 && Duplicates == 0
+        && _records.Count == 0;
 
     /// <summary>
     /// All stored idempotency ids, keyed by the id of their stream entry, possibly including expired ones.
@@ -86,7 +87,9 @@ internal sealed class StreamProducers
             Evict(_records.First);
         entry = default;
         int index = Producers.IndexOf(producer);
-        int place = index < 0 ? -1 : Producers.ValueAt(index).Entries.IndexOf(id);
+        if (index < 0)
+            return false;
+        int place = Producers.ValueAt(index).Entries.IndexOf(id);
         if (place >= 0)
             entry = Producers.ValueAt(index).Entries.ValueAt(place);
         return place >= 0;
@@ -115,10 +118,12 @@ internal sealed class StreamProducers
     {
         Dict<bool> names = new();
         int ids = 0;
-        for (IdPosition at = _records.Last; !_records.IsNone(at) && !IsExpired(_records.IdAt(at), now);
-            at = _records.Previous(at), ids++)
+        IdPosition at = _records.Last;
+        while (!_records.IsNone(at) && !IsExpired(_records.IdAt(at), now))
         {
             names.GetOrAdd(_records.ValueAt(at).Producer, out _) = true;
+            ids++;
+            at = _records.Previous(at);
         }
         return (names.Count, ids);
     }
@@ -128,7 +133,11 @@ internal sealed class StreamProducers
     {
         Dict<List<IdPosition>> byName = new();
         for (IdPosition at = _records.First; !_records.IsNone(at); at = _records.Next(at))
-            (byName.GetOrAdd(_records.ValueAt(at).Producer, out _) ??= []).Add(at);
+        {
+            ref List<IdPosition> places = ref byName.GetOrAdd(_records.ValueAt(at).Producer, out _);
+            places ??= [];
+            places.Add(at);
+        }
         return [.. Enumerable.Range(0, byName.Count).Select(i => (byName.KeyArrayAt(i), byName.ValueAt(i)))];
     }
 

@@ -123,7 +123,7 @@ internal static class StreamRdb
             }
         }
 
-        producers.Load(duration, maxSize, (long)input.ReadLength(), (long)input.ReadLength());
+        producers.Load(duration, maxSize, added: (long)input.ReadLength(), duplicates: (long)input.ReadLength());
     }
 
     /// <summary>
@@ -210,6 +210,7 @@ internal static class StreamRdb
                 throw input.CorruptionError("A group has a pending entry twice");
         }
 
+        // Each pending entry must belong to a consumer, or be in the newest format's list of released entries.
         int owned = 0;
         for (ulong left = input.ReadLength(); left > 0; left--)
             owned += ReadConsumer(input, type, group);

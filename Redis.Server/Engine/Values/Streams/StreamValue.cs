@@ -117,7 +117,8 @@ internal sealed class StreamValue : RedisObject
         node.Append(unchecked((long)(id.Milliseconds - master.Milliseconds)),
             unchecked((long)(id.Sequence - master.Sequence)), pairs);
         Account(node, 1);
-        if (++_count == 1)
+        _count++;
+        if (_count == 1)
             FirstId = id;
         LastId = id;
         EntriesAdded++;
@@ -221,9 +222,9 @@ internal sealed class StreamValue : RedisObject
         if (!group.LastDeliveredId.TryNext(out StreamId first))
             return Range(StreamId.Max, StreamId.Min); // an empty range
         // Resume from the group's bookmark if it is still valid. Otherwise search for the first undelivered entry.
-        return saved.Id == group.LastDeliveredId && saved.RemovedNodeCount == _removedNodeCount
-            && _nodes.IsAt(saved.NodePosition, saved.Node)
-            ? new StreamCursor(_nodes, first, saved) : Range(first, StreamId.Max);
+        bool isValid = saved.Id == group.LastDeliveredId && saved.RemovedNodeCount == _removedNodeCount
+            && _nodes.IsAt(saved.NodePosition, saved.Node);
+        return isValid ? new StreamCursor(_nodes, first, saved) : Range(first, StreamId.Max);
     }
 
     /// <summary>
@@ -494,11 +495,9 @@ internal sealed class StreamValue : RedisObject
                 break;
             if (CanTrimNode(_nodes.First, entries, rule))
             {
-                for (StreamCursor cursor = Range(StreamId.Min, StreamId.Max); removed is not null && cursor.MoveNext()
-                    && cursor.Node == _nodes.First;)
-                {
+                StreamCursor cursor = Range(StreamId.Min, StreamId.Max);
+                while (removed is not null && cursor.MoveNext() && cursor.Node == _nodes.First)
                     removed.Add(cursor.Id);
-                }
 
                 RemoveNode(_nodes.First);
                 _count -= entries;
@@ -517,6 +516,10 @@ internal sealed class StreamValue : RedisObject
     private bool CanTrimNode(IdPosition node, int entries, in StreamTrim rule) =>
         rule.MaxLength >= 0 ? _count - entries >= rule.MaxLength : LastIdOf(node) < rule.MinId;
 
+    /// <summary>Whether trimming stops before an entry, given the number of entries that the stream has left.</summary>
+    private static bool IsTrimmedEnough(in StreamTrim rule, int remaining, StreamId next) =>
+        rule.MaxLength >= 0 ? remaining <= rule.MaxLength : next >= rule.MinId;
+
     /// <summary>Trims with ACKED, skipping the entries that a group still needs.</summary>
     private void TrimAcknowledged(in StreamTrim rule, List<StreamId> removed)
     {
@@ -531,7 +534,7 @@ internal sealed class StreamValue : RedisObject
             int done = removed.Count;
             for (StreamCursor cursor = Range(id, StreamId.Max); cursor.MoveNext() && cursor.Node == node;)
             {
-                if (rule.MaxLength >= 0 ? _count - (removed.Count - done) <= rule.MaxLength : cursor.Id >= rule.MinId)
+                if (IsTrimmedEnough(rule, remaining: _count - (removed.Count - done), cursor.Id))
                     break;
                 if (IsAcknowledged(cursor.Id))
                     removed.Add(cursor.Id);
@@ -552,7 +555,7 @@ internal sealed class StreamValue : RedisObject
         int deletedCount = 0;
         for (StreamCursor at = Range(StreamId.Min, StreamId.Max); at.MoveNext() && at.Node == first; deletedCount++)
         {
-            if (rule.MaxLength >= 0 ? _count - deletedCount <= rule.MaxLength : at.Id >= rule.MinId)
+            if (IsTrimmedEnough(rule, remaining: _count - deletedCount, at.Id))
                 break;
             node.MarkDeleted(at.Position);
             removed?.Add(at.Id);
