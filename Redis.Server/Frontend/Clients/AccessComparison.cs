@@ -60,8 +60,9 @@ internal sealed class AccessComparison(
         if (login.Password.Length == 0 || login.User != users.Default)
             return Refusal.Final(RemoteLogin.NoPassword(UserDirectory.DefaultName));
 
-        return AuthConfigSummary.Compute(users, options.Raft, group.Self.ClusterId, login.Password) == leader ? null
-            : Refusal.Final(RemoteLogin.OtherPassword(UserDirectory.DefaultName));
+        if (AuthConfigSummary.Compute(users, options.Raft, group.Self.ClusterId, login.Password) == leader)
+            return null;
+        return Refusal.Final(RemoteLogin.OtherPassword(UserDirectory.DefaultName));
     }
 
     public void Start() => _ = RunAsync();

@@ -30,7 +30,8 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
     {
         // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users.
         AclUser? node = nodeLogin.Find(user, password);
-        if ((users.Authenticate(user, password) ?? node) is not { } account)
+        AclUser? account = users.Authenticate(user, password) ?? node;
+        if (account is null)
             return false;
 
         client.Session.IsAuthenticated = true;
@@ -46,10 +47,11 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
     /// </summary>
     public void CompleteLogin(ClientSession session)
     {
-        if (session.User == session.PeerUser && users.Find(session.User.Name) is { Rights.IsEnabled: true } account
-            && account.Rights.Passwords.Contains(session.Login.Password))
-        {
+        if (session.User != session.PeerUser)
+            return;
+
+        AclUser? account = users.Find(session.User.Name);
+        if (account is { Rights.IsEnabled: true } && account.Rights.Passwords.Contains(session.Login.Password))
             session.Login = session.Login with { User = account };
-        }
     }
 }

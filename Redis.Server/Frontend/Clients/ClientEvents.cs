@@ -53,7 +53,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         applyLoop.Post(() =>
         {
             Volatile.Write(ref _isSweepPosted, false);
-            foreach (ClientConnection client in group.Outage == OutageStage.Expired ? clients.All : [])
+            if (group.Outage != OutageStage.Expired)
+                return;
+
+            foreach (ClientConnection client in clients.All)
                 client.ApplySide.OnOutageExpired();
         });
     }
@@ -91,12 +94,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming
                 || Queues.Any(static queue => OutageRules.AnyWaits(OutageEvent.Dismissal, queue));
 
-            // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
-            return Queues.All(static queue => queue.Output.IsClosed || (!queue.IsSubmitting
-                    && queue.Head is null or { State: RequestState.Deferred }
-                    && (!queue.Client.IsProxied || queue.Output.QueuedBytes == 0)))
-                && clients.InAnyOrder.All(static client =>
-                    !GetsOnlyReplies(client) || client.Output.IsClosed || client.Output.QueuedBytes == 0);
+            return Queues.All(IsSettled) && clients.InAnyOrder.All(HasSentReplies);
         });
     }
 
@@ -129,6 +127,23 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
     private static bool GetsOnlyReplies(ClientConnection client) =>
         !client.IsReplica && !client.ApplySide.ReceivesPushes;
+
+    /// <summary>Whether a stop would cut off none of the queue's requests.</summary>
+    private static bool IsSettled(RequestQueue queue)
+    {
+        if (queue.Output.IsClosed)
+            return true;
+        if (queue.IsSubmitting)
+            return false;
+
+        // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
+        if (queue.Head is { State: not RequestState.Deferred })
+            return false;
+        return !queue.Client.IsProxied || queue.Output.QueuedBytes == 0;
+    }
+
+    private static bool HasSentReplies(ClientConnection client) =>
+        !GetsOnlyReplies(client) || client.Output.IsClosed || client.Output.QueuedBytes == 0;
 
     private void Hold(PauseKind kind, long milliseconds)
     {

@@ -14,18 +14,22 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
     private static long LargeBuffersBytes => NodeHeap.OfProcess.Bytes / HeapBudget.ClientBuffersDivisor;
 
     /// <summary>The limit in bytes, or 0 for none. A negative option value is a percentage of maxmemory.</summary>
-    private long Limit => options.MaxMemoryClients switch
+    private long Limit
     {
-        < 0 and long percent => options.Data.MaxMemory / 100 * -percent,
-        long bytes => bytes,
-    };
+        get
+        {
+            long configured = options.MaxMemoryClients;
+            return configured < 0 ? options.Data.MaxMemory / 100 * -configured : configured;
+        }
+    }
 
     /// <summary>Whether clients hold enough memory to matter to a full heap.</summary>
     public bool HasLargeBuffers => registry.BufferBytes > LargeBuffersBytes;
 
     public void Run()
     {
-        if (Limit is > 0 and long limit)
+        long limit = Limit;
+        if (limit > 0)
             Evict(limit, "exceed maxmemory-clients");
     }
 

@@ -99,7 +99,9 @@ internal sealed class ClientSocket : ISendTarget
         _reads++;
         _hasInputEnded |= received == 0;
         bool hasMore = _input.Accept(received);
-        return TryGrow(received, ref _hasInputGrown) ? hasMore : throw NoMemory();
+        if (!TryGrow(received, ref _hasInputGrown))
+            throw NoMemory();
+        return hasMore;
     }
 
     /// <summary>
@@ -195,5 +197,10 @@ internal sealed class ClientSocket : ISendTarget
         }
     }
 
-    private void OnSendProgress() => Volatile.Write(ref _lastSendAt, _session.LastActiveAt = Platform.TickCount);
+    private void OnSendProgress()
+    {
+        long now = Platform.TickCount;
+        _session.LastActiveAt = now;
+        Volatile.Write(ref _lastSendAt, now);
+    }
 }

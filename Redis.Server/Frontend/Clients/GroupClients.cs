@@ -36,6 +36,9 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
 
     public const int VerbPosition = 4;
 
+    // The position of the id in CLIENT UNBLOCK id.
+    private const int UnblockedIdPosition = 2;
+
     /// <summary>Whether CLIENT LIST and CLIENT KILL cover the other members even if they name no id.</summary>
     public bool CoversGroup => options.IsClientScopeGroup && Peers.Any();
 
@@ -43,6 +46,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     public IEnumerable<Member> Peers => group.Members.LeaderFirst.OrderBy(static member => member.Id).Where(
         member => group.LinkTo(member.Id) is { IsConnected: true, Version: >= GroupVersion.GroupClients });
 
+    /// <summary>Creates a CLIENT subcommand whose handler learns whether it runs in a transaction.</summary>
     public static LocalCommand Row<T>(
         string name, int arity, CommandFlags flags, Func<T, GroupClientHandler> run, LocalRole role = LocalRole.None) =>
         new LocalCommand<T>(name, arity, flags, AclCategories.Connection,
@@ -51,7 +55,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
             InTransaction = family => (client, args, reply) =>
                 run(family)(client, args, reply, ClientCall.InTransaction),
             Role = role,
-            AwaitedClientAt = role == LocalRole.Unblock ? static _ => 2 : null,
+            AwaitedClientAt = role == LocalRole.Unblock ? static _ => UnblockedIdPosition : null,
         };
 
     /// <summary>Refuses a command that names another member's client, because EXEC cannot wait.</summary>

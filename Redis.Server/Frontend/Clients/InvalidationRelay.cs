@@ -49,8 +49,14 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     {
         Affinity.Require(ThreadRole.Apply);
 
-        // Client ids are unique among nodes and restarts, so one also serves as a feed's id.
-        Feed feed = _feeds.GetValueOrDefault(member.Id) ?? (_feeds[member.Id] = new Feed(clients.NextId(), member));
+        Feed? feed = _feeds.GetValueOrDefault(member.Id);
+        if (feed is null)
+        {
+            // Client ids are unique among nodes and restarts, so one also serves as a feed's id.
+            feed = new Feed(clients.NextId(), member);
+            _feeds[member.Id] = feed;
+        }
+
         feed.Targets.Add(session.Redirect);
         session.Relay = keys => TryQueue(feed, session, keys);
         feed.AwaitingNext.Add(_ => done());
@@ -89,24 +95,24 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     public void Receive(CommandArgs args, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (args.Count < 2 || !Numbers.TryParseInteger(args[0], out long id)
-            || !(_sources.TryGetValue(id, out Source? source) || args.Is(1, "1"u8)))
+        if (FindOrAddSource(args) is not { } source)
         {
             reply.Error("ERR the feed of invalidations is unknown or has timed out"u8);
             return;
         }
 
-        source ??= _sources[id] = new Source();
         source.HeardAt = source.CurrentAt = Platform.TickCount;
         for (int at = 2; at < args.Count;)
         {
-            if (at + 2 > args.Count || !Numbers.TryParseInteger(args[at++], out long target)
-                || !Numbers.TryParseInteger(args[at++], out long count) || count > args.Count - at)
+            int firstKey = at + 2;
+            if (firstKey > args.Count || !Numbers.TryParseInteger(args[at], out long target)
+                || !Numbers.TryParseInteger(args[at + 1], out long count) || count > args.Count - firstKey)
             {
                 reply.Error(Errors.Syntax);
                 return;
             }
 
+            at = firstKey;
             List<byte[]> keys = [];
             while (keys.Count < count)
                 keys.Add(args[at++].ToArray());
@@ -115,8 +121,9 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             if (clients.Find(target) is not { } client)
                 continue;
 
+            int respVersion = count == -3 ? 3 : 2; // a negative count is the negated version
             if (count != 0)
-                invalidations.SendRedirected(client.ApplySide, count < 0 ? null : keys, count == -3 ? 3 : 2);
+                invalidations.SendRedirected(client.ApplySide, count < 0 ? null : keys, respVersion);
             else
                 client.FetchInvalidationsAsync = () => FetchAsync(client);
         }
@@ -136,6 +143,23 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             _nextHeartbeat = Platform.TickCount + (TimeoutMilliseconds / HeartbeatsPerTimeout);
             applyLoop.Post(OnHeartbeat);
         }
+    }
+
+    /// <summary>The receiving end of a request's feed, or null. Only the feed's first request creates it.</summary>
+    private Source? FindOrAddSource(CommandArgs args)
+    {
+        if (args.Count < 2 || !Numbers.TryParseInteger(args[0], out long id))
+            return null;
+        if (_sources.TryGetValue(id, out Source? source))
+            return source;
+
+        bool isFirst = args.Is(1, "1"u8);
+        if (!isFirst)
+            return null;
+
+        source = new Source();
+        _sources[id] = source;
+        return source;
     }
 
     /// <summary>Any thread. If a sender does not confirm in time, the target is told to flush its cache.</summary>
@@ -158,7 +182,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
                     if (replies is not [{ Reply: { } reply }] || !IsConfirmed(reply))
                         invalidations.SendRedirected(target.ApplySide, keys: null, target.ApplySide.ProtocolVersion);
 
-                    if (--left == 0)
+                    left--;
+                    if (left == 0)
                         fetched.SetResult();
                 });
             }
@@ -173,7 +198,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         foreach (Feed feed in _feeds.Values)
             SendSoon(feed);
 
-        long now = Platform.TickCount, silentSince = now - (2 * TimeoutMilliseconds);
+        long now = Platform.TickCount;
+        long silentSince = now - (2 * TimeoutMilliseconds);
         foreach ((long id, Source source) in _sources.Where(one => one.Value.CurrentAt < silentSince).ToArray())
         {
             // By this time the sender has closed the tracking connections, so nothing is cached through them later.
@@ -309,10 +335,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
         public bool IsSending { get; set; }
 
-        /// <summary>These learn whether the request in flight was delivered.</summary>
+        /// <summary>Callbacks that receive whether the request in flight was delivered.</summary>
         public List<Action<bool>> AwaitingSent { get; set; } = [];
 
-        /// <summary>These learn it of the next request.</summary>
+        /// <summary>Callbacks that receive whether the next request was delivered.</summary>
         public List<Action<bool>> AwaitingNext { get; set; } = [];
 
         public RespClient? Connection { get; set; }

@@ -54,9 +54,11 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     private bool ObservesLog => Subscriptions.Total > 0 || Requests.Tracking is not null;
 
-    // After an outage's error. Libraries repeat a subscription only on a new connection, whereas operators stay.
+    // Whether the connection is closed after an outage's error. Of the local commands, only those that subscribe close
+    // it: libraries repeat a subscription only on a new connection, whereas operators must stay connected.
     private bool IsSentAway => Requests.Head?.Command is LocalCommand local
-        ? local.Subscription is (_, true) : node.Group.Outage == OutageStage.Expired;
+        ? local.Subscription is { Subscribes: true }
+        : node.Group.Outage == OutageStage.Expired;
 
     private OutputBufferLimit OutputLimit => Subscriptions.Total > 0
         ? node.Options.OutputBufferLimits.PubSub : node.Options.OutputBufferLimits.Normal;
@@ -162,11 +164,12 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
         bool waits = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
-        if (!Requests.Lifecycle.SendsReplies || OutageRules.AnyWaits(what, Requests)
-            || !(waits || (ObservesLog && what == OutageEvent.Expiry)))
-        {
+        if (!Requests.Lifecycle.SendsReplies || OutageRules.AnyWaits(what, Requests))
             return;
-        }
+
+        bool isAffected = waits || (ObservesLog && what == OutageEvent.Expiry);
+        if (!isAffected)
+            return;
 
         if (waits && !Requests.WantsNoReply && Requests.Head!.GiveUp(OutageEvent.Expiry) == OutageAction.Error)
             connection.Output.Append(Refusal.InDoubt.Reply);
@@ -182,8 +185,10 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             return; // the script's own reply was begun before, so it is not muted
 
         bool isError = reply.Head is [(byte)'-', ..];
-        OutageAction? action = isError && Requests.Head?.Refusal is { } refusal
-            ? OutageRules.Conclude(Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, IsSentAway) : null;
+        OutageAction? action = null;
+        if (isError && Requests.Head?.Refusal is { } refusal)
+            action = OutageRules.Conclude(Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, IsSentAway);
+
         if (action == OutageAction.Close)
         {
             Requests.Lifecycle.Abandon();

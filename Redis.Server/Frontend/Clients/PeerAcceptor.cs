@@ -56,11 +56,10 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         // log in at a lagging node with a revoked password.
         bool isOwnPassword = options.PeerCredentials is { } own
             && AclPassword.AreEqual(args[2], ByteText.Encode(own.Password));
-        if (!(isOwnPassword || IsPermittedHandshake(client, args[1], following))
-            || !logins.TryLogIn(client, args[1], args[2]))
-        {
+        if (!isOwnPassword && !IsPermittedHandshake(client, args[1], following))
             return false;
-        }
+        if (!logins.TryLogIn(client, args[1], args[2]))
+            return false;
 
         client.Session.LastCommand = command.FullName;
         Record(client, command, args.Frame.ToArray());
@@ -84,20 +83,23 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         }
 
         string clusterId = Encoding.Latin1.GetString(args[2]);
-        PeerPurpose purpose = args.Count <= 6 ? PeerPurpose.Raft
-            : args.Is(6, "lane"u8) ? PeerPurpose.Lane
-            : PeerPurpose.Proxy;
+        PeerPurpose purpose = PeerPurpose.Raft;
+        if (args.Count > 6)
+            purpose = args.Is(6, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
+
         refusal = PeerHandshake.VersionRefusal(version, PeerHandshake.RequiredOf((int)from, purpose, group.Version))
             ?? FindRefusal(args, client, clusterId, (int)from, to) ?? "";
         if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
             membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
 
-        handshake = refusal.Length == 0
-            ? new InboundPeer((int)from, Encoding.Latin1.GetString(args[5]), purpose,
-                client.Session.PeerUser ?? client.Session.User, PeerHandshake.Negotiate(version),
-                UnverifiedLoginOf(client))
-            : null;
-        return handshake is not null;
+        if (refusal.Length > 0)
+            return false;
+
+        string address = Encoding.Latin1.GetString(args[5]);
+        AclUser user = client.Session.PeerUser ?? client.Session.User;
+        handshake = new InboundPeer(
+            (int)from, address, purpose, user, PeerHandshake.Negotiate(version), UnverifiedLoginOf(client));
+        return true;
     }
 
     /// <summary>
@@ -118,12 +120,12 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
         void CloseIfRevoked(AclUser changed)
         {
-            if (changed == user
-                && (users.Find(user.Name) != user
-                    || !user.Rights.Selectors.Exists(selector => selector.Commands.Has(PeerHandshake.Row))))
-            {
+            if (changed != user)
+                return;
+
+            bool isDeleted = users.Find(user.Name) != user;
+            if (isDeleted || !user.Rights.Selectors.Exists(selector => selector.Commands.Has(PeerHandshake.Row)))
                 transport.Close();
-            }
         }
 
         void OnUserChanged(AclUser changed, AclRights before) => CloseIfRevoked(changed);

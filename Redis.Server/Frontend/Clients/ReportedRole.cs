@@ -105,11 +105,12 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         bool notifies = false;
         foreach (ClientConnection client in clients.All)
         {
-            if (client.Session.ReportedRole is not var (query, wasMaster)
-                || wasMaster == IsMaster(client.Session, query) || (wasMaster && MayStay(client.Session)))
-            {
+            if (client.Session.ReportedRole is not { } reported)
                 continue;
-            }
+            if (reported.IsMaster == IsMaster(client.Session, reported.Query))
+                continue;
+            if (reported.IsMaster && MayStay(client.Session))
+                continue;
 
             client.End(ConnectionState.Retiring);
             notifies |= client.Session.IsStackExchange && client.ApplySide.ReceivesPushes;
@@ -121,16 +122,24 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     }
 
     /// <summary>
-    /// In an outage, <see cref="OutageRules"/> decides. But StackExchange.Redis holds connections to all nodes, and
-    /// moves to another as soon as it learns the new role.
+    /// Whether a client that was told "master" stays connected. In an outage, <see cref="OutageRules"/> decides. But
+    /// StackExchange.Redis holds connections to all nodes, and moves to another as soon as it learns the new role.
     /// </summary>
     private bool MayStay(ClientSession session) =>
         session.IsStackExchange ? ServesWrites : options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up;
 
-    private bool IsMaster(ClientSession session, RoleQuery query) => !group.IsFollower
-        || (ServesWrites && !session.KnowsTopology && options.Raft.FollowerRole switch
+    private bool IsMaster(ClientSession session, RoleQuery query)
+    {
+        if (!group.IsFollower)
+            return true;
+        if (!ServesWrites || session.KnowsTopology)
+            return false;
+
+        return options.Raft.FollowerRole switch
         {
             FollowerRole.Auto => query == RoleQuery.Routing || session.IsStackExchange || IsStandalone,
-            var role => role == FollowerRole.Master,
-        });
+            FollowerRole.Master => true,
+            _ => false,
+        };
+    }
 }

@@ -62,7 +62,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         {
             if (!_intents.TryGetValue(topic, out Dictionary<ISubscriber, bool>? clients))
             {
-                _intents.Add(topic, clients = []);
+                clients = [];
+                _intents.Add(topic, clients);
                 _intentBytes += SubscribersPayload.TopicOverhead + topic.Name.Length;
             }
 
@@ -102,16 +103,19 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             return false;
 
         int node = group.Self.NodeId;
+        // With no report in flight, the replicated state must end with this node's last report.
         _isInSync &= _inFlight > 0 || replicated.LastOf(node) == _last;
         if (_isInSync)
             _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
 
         _changed.TrimIfSparse();
         bool isNeeded = _isInSync ? _changed.Count > 0 : !channels.IsEmpty || replicated.LastOf(node) is not null;
-        if (!(isAwaited || (isNeeded && group.State.Leader != 0)) || nodeStatus.State != NodeState.Up)
+        bool isDue = isAwaited || (isNeeded && group.State.Leader != 0);
+        if (!isDue || nodeStatus.State != NodeState.Up)
             return false;
 
-        ReportId id = _last = new ReportId(node, proposer.Session, _last.Number + 1);
+        ReportId id = new(node, proposer.Session, _last.Number + 1);
+        _last = id;
         if (!_isInSync)
         {
             _lastComplete = id.Number;
@@ -126,10 +130,12 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         {
             _inFlight--;
             bool isAccepted = replicated.LastOf(node) == id;
+            // A lost report does no harm if a complete one has been proposed since.
             _isInSync &= isAccepted || _lastComplete > id.Number;
             done(fate);
         });
-        _inFlight += _isInSync ? 1 : 0;
+        if (_isInSync)
+            _inFlight++;
         return _isInSync;
     }
 
@@ -142,11 +148,12 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
         foreach (ReportId last in ReportsOfSilentNodes())
         {
-            if (!_beingDropped.Contains(last.Node) && proposer.ProposeAsLeader(
-                SubscribersPayload.Build(ReportKind.Dropped, last, []), _ => _beingDropped.Remove(last.Node)))
-            {
+            if (_beingDropped.Contains(last.Node))
+                continue;
+
+            byte[] payload = SubscribersPayload.Build(ReportKind.Dropped, last, []);
+            if (proposer.ProposeAsLeader(payload, _ => _beingDropped.Remove(last.Node)))
                 _beingDropped.Add(last.Node);
-            }
         }
     }
 
@@ -185,7 +192,12 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         if (_intents.TryGetValue(topic, out Dictionary<ISubscriber, bool>? clients))
         {
             foreach ((ISubscriber client, bool subscribes) in clients)
-                count += (subscribes ? 1 : 0) - (client.Subscriptions.Contains(topic) ? 1 : 0);
+            {
+                if (client.Subscriptions.Contains(topic))
+                    count--;
+                if (subscribes)
+                    count++;
+            }
         }
 
         return count;

@@ -132,11 +132,10 @@ internal sealed class SubscriptionBarrier
             double timeouts = (Platform.TickCount - change.Since) / _options.ProxyResponseTimeout.TotalMilliseconds;
             bool isOverdue = timeouts >= 1 || !(HasLeader || _pause.IsActive);
 
-            // A client that has closed its sending side may still read, but is not kept through an outage.
             ConnectionLifecycle connection = change.Client.Lifecycle;
             if (connection.HasInputEnded && !connection.SendsReplies)
                 Finish(change, isAbandoned: true);
-            else if (change.Subscribes && (connection.IsGone ? isOverdue : timeouts >= OutageRules.TimeoutsUntilExpiry))
+            else if (change.Subscribes && HasWaitedTooLong(connection, isOverdue, timeouts))
                 Dismiss(change);
             else if (!change.Subscribes && isOverdue)
                 Finish(change, isAbandoned: false);
@@ -146,6 +145,10 @@ internal sealed class SubscriptionBarrier
         Submit();
         Reporter.DropSilentNodes();
     }
+
+    /// <summary>A client that has closed its sending side may still read, but is not kept through an outage.</summary>
+    private static bool HasWaitedTooLong(ConnectionLifecycle connection, bool isOverdue, double timeouts) =>
+        connection.IsGone ? isOverdue : timeouts >= OutageRules.TimeoutsUntilExpiry;
 
     /// <summary>Submits after the work that is already queued, whose changes then share the entry.</summary>
     private void SubmitSoon()
@@ -166,23 +169,35 @@ internal sealed class SubscriptionBarrier
 
         // Later writes now follow the entry. A read barrier has no place in the log, so they wait for its end.
         _waiting = [];
-        foreach (SubscriptionChange change in Reporter.IsSupported ? batch : [])
+        if (!Reporter.IsSupported)
+            return;
+
+        foreach (SubscriptionChange change in batch)
             _clients.Order.EndChanges(change.Client.Place, change.Through);
     }
 
-    /// <summary>A read barrier does not suffice if the group version is raised before it passes.</summary>
-    private bool TrySubmit(List<SubscriptionChange> batch) => Reporter.IsSupported
-        ? Reporter.TryReport(isAwaited: batch.Count > 0, fate => OnReported(batch, fate))
-        : batch.Count > 0 && _readBarrier.TryBegin(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
+    private bool TrySubmit(List<SubscriptionChange> batch)
+    {
+        if (Reporter.IsSupported)
+            return Reporter.TryReport(isAwaited: batch.Count > 0, fate => OnReported(batch, fate));
+        if (batch.Count == 0)
+            return false;
+
+        // A read barrier does not suffice if the group version is raised before it passes.
+        return _readBarrier.TryBegin(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
+    }
 
     private void OnReported(List<SubscriptionChange> batch, ProposalFate fate)
     {
         // A snapshot has covered the report, and may hold messages that arrived after it. Like the other subscribers,
         // these clients must notice the gap.
-        foreach (SubscriptionChange change in fate == ProposalFate.Unknown ? batch : [])
+        if (fate == ProposalFate.Unknown)
         {
-            if (change.Subscribes && _pending.Contains(change))
-                Dismiss(change);
+            foreach (SubscriptionChange change in batch)
+            {
+                if (change.Subscribes && _pending.Contains(change))
+                    Dismiss(change);
+            }
         }
 
         batch.RemoveAll(change => !_pending.Contains(change));

@@ -39,11 +39,10 @@ internal readonly record struct SlotRange(int First, int Last, SlotRole Role, lo
     /// <summary>Appends a slot, and extends the last range if the slot continues it.</summary>
     public static void Add(List<SlotRange> ranges, int slot, SlotRole role, long session)
     {
-        SlotRange single = new(slot, slot, role, session);
-        if (ranges is [.., var last] && last with { First = slot, Last = slot } == single && last.Last == slot - 1)
+        if (ranges is [.., var last] && last.Role == role && last.Session == session && last.Last == slot - 1)
             ranges[^1] = last with { Last = slot };
         else
-            ranges.Add(single);
+            ranges.Add(new SlotRange(slot, slot, role, session));
     }
 
     /// <summary>Sorts the ranges, drops their sessions, and merges adjacent ranges of the same role.</summary>
@@ -104,10 +103,12 @@ internal sealed record ShardGroup(string Id, IReadOnlyList<SlotRange> Ranges, IR
             slots.Add(slot);
         }
 
-        return nodes.Items.All(node => node.Items.Count == 2)
-            ? new ShardGroup(id, slots,
-                [.. nodes.Items.Select(node => new ShardNode(node.Items[0].Text, node.Items[1].Text))])
-            : null;
+        // Each node is a pair of id and address.
+        if (nodes.Items.Any(node => node.Items.Count != 2))
+            return null;
+
+        return new ShardGroup(
+            id, slots, [.. nodes.Items.Select(node => new ShardNode(node.Items[0].Text, node.Items[1].Text))]);
     }
 
     /// <summary>

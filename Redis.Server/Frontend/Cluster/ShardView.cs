@@ -34,9 +34,9 @@ internal sealed record ShardView(string Id, IReadOnlyList<SlotRange> Ranges, IRe
     /// <summary>All groups, ordered by id.</summary>
     public static IReadOnlyList<ShardView> Of(GroupMembers members, ITopology? topology, IGroupView group)
     {
-        ShardView own = new(
-            members.ClusterId, RangesOf(topology), [.. members.LeaderFirst.Select(member => Of(members, member,
-            group))], IsOwn: true);
+        IReadOnlyList<SlotRange> ranges = RangesOf(topology);
+        IReadOnlyList<NodeView> nodes = [.. members.LeaderFirst.Select(member => Of(members, member, group))];
+        ShardView own = new(members.ClusterId, ranges, nodes, IsOwn: true);
         IEnumerable<ShardView> others = topology?.Groups.Where(other => other.Id != members.ClusterId).Select(Of) ?? [];
         return [.. others.Append(own).OrderBy(shard => shard.Id, StringComparer.Ordinal)];
     }

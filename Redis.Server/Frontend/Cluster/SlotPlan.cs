@@ -116,11 +116,12 @@ internal sealed class SlotPlan
 
         // Rounding down leaves some slots over. Add them to the shares of the groups that exceed their share the most,
         // so that fewer slots have to move.
-        foreach (int group in Enumerable.Range(0, _groups).Where(group => exact[group] > shares[group])
-            .OrderByDescending(group => CountOf(group) - shares[group]).Take(KeySlot.Count - shares.Sum()).ToArray())
-        {
+        int[] roundedUp = [.. Enumerable.Range(0, _groups)
+            .Where(group => exact[group] > shares[group])
+            .OrderByDescending(group => CountOf(group) - shares[group])
+            .Take(KeySlot.Count - shares.Sum())];
+        foreach (int group in roundedUp)
             shares[group]++;
-        }
 
         int[] counts = [.. Enumerable.Range(0, _groups).Select(CountOf)];
         int[] surplus = [.. counts.Zip(shares, (count, share) => count - share)];
@@ -131,12 +132,19 @@ internal sealed class SlotPlan
         for (int slot = KeySlot.Count - 1; slot >= 0; slot--)
         {
             int owner = _owners[slot];
-            if (owner == NoGroup || surplus[owner]-- > 0)
+            if (owner == NoGroup)
+            {
                 free.Add((slot, owner));
+            }
+            else if (surplus[owner] > 0)
+            {
+                surplus[owner]--;
+                free.Add((slot, owner));
+            }
         }
 
         free.Reverse();
-        List<(int, int, int)> moves = [];
+        List<(int Slot, int From, int To)> moves = [];
         for (int group = 0; group < _groups; group++)
         {
             int missing = Math.Max(0, shares[group] - counts[group]);
@@ -162,13 +170,12 @@ internal sealed class SlotPlan
         List<SlotRange> ranges = [];
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            // The default role means that the group has nothing to do with the slot.
-            SlotRole role = _targets[slot] == group ? SlotRole.Importing
-                : _owners[slot] != group ? default
-                : _targets[slot] == NoGroup ? SlotRole.Stable
-                : SlotRole.Migrating;
-            if (role != default)
-                SlotRange.Add(ranges, slot, role, role == SlotRole.Stable ? 0 : session);
+            if (_targets[slot] == group)
+                SlotRange.Add(ranges, slot, SlotRole.Importing, session);
+            else if (_owners[slot] == group && _targets[slot] == NoGroup)
+                SlotRange.Add(ranges, slot, SlotRole.Stable, session: 0);
+            else if (_owners[slot] == group)
+                SlotRange.Add(ranges, slot, SlotRole.Migrating, session);
         }
 
         return ranges;

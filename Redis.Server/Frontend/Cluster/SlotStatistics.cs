@@ -51,20 +51,26 @@ internal static class SlotStatistics
             }
 
             // LIMIT and ASC/DESC may each be given only once.
-            if (isLimit ? limit > 0 : hasOrder)
+            bool isRepeated = isLimit ? limit > 0 : hasOrder;
+            if (isRepeated)
             {
                 reply.Error("ERR Multiple filters of the same type are disallowed."u8);
                 return;
             }
 
-            if (isLimit && (!Numbers.TryParseInteger(args[++i], out limit) || limit is < 1 or > KeySlot.Count))
+            if (isOrder)
+            {
+                hasOrder = true;
+                isAscending = args.Is(i, "asc"u8);
+                continue;
+            }
+
+            i++;
+            if (!Numbers.TryParseInteger(args[i], out limit) || limit is < 1 or > KeySlot.Count)
             {
                 reply.Error("ERR Limit has to lie in between 1 and 16384 (maximum number of slots)."u8);
                 return;
             }
-
-            hasOrder |= isOrder;
-            isAscending |= isOrder && args.Is(i, "asc"u8);
         }
 
         IEnumerable<(int Number, int Keys)> slots = Count(ownRanges, keys);

@@ -63,9 +63,15 @@ internal sealed record StuckEntry(long Index, string Command, string User)
         else
             name = default;
 
-        if (name.IndexOf((byte)' ') is >= 0 and int end)
+        int end = name.IndexOf((byte)' ');
+        if (end >= 0)
             name = name[..end]; // a caller's rules follow
-        return name.IsEmpty ? Unknown : string.Concat(name[..Math.Min(name.Length, MaxUserLength)].ToArray()
-            .Select(one => one is > 32 and < 127 ? (char)one : '?'));
+        if (name.IsEmpty)
+            return Unknown;
+
+        byte[] shown = name[..Math.Min(name.Length, MaxUserLength)].ToArray();
+        return string.Concat(shown.Select(ToPrintable));
     }
+
+    private static char ToPrintable(byte value) => (char)value is >= '!' and <= '~' ? (char)value : '?';
 }

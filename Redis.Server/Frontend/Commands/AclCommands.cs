@@ -61,9 +61,11 @@ internal sealed class AclCommands(CommandTable commands, UserDirectory users)
         if (!AclRules.IsValidName(args[2]))
         {
             reply.Error(AclRules.InvalidName);
+            return;
         }
-        else if (rules.Apply(users.Find(name)?.Rights ?? rules.NewUser(), AclText.Decode(args, 3), out AclRights rights)
-            is { } error)
+
+        AclRights before = users.Find(name)?.Rights ?? rules.NewUser();
+        if (rules.Apply(before, AclText.Decode(args, 3), out AclRights rights) is { } error)
         {
             reply.Error($"ERR {error}");
         }

@@ -191,8 +191,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         }
 
         string[] lines = [.. chosen.Select(ClientDescription.Describe)];
-        if (call == ClientCall.Direct
-            && (ids.Count > 0 ? ids.Exists(groupClients.MayBeElsewhere) : groupClients.CoversGroup))
+        if (call == ClientCall.Direct && ListsOtherMembers(ids))
         {
             return groupClients.Ask(client, GroupClients.WordsOf(args),
                 found => ids.Count == 1 && found.Text.Length > 0,
@@ -202,6 +201,10 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         WriteList(reply, lines);
         return LocalResult.Replied;
     }
+
+    /// <summary>Whether CLIENT LIST must ask the other members. Without an ID filter, there are no ids.</summary>
+    private bool ListsOtherMembers(List<long> ids) =>
+        ids.Count > 0 ? ids.Exists(groupClients.MayBeElsewhere) : groupClients.CoversGroup;
 
     /// <summary>Adds the lines of the members that have answered. If ids were given, they decide the order.</summary>
     private static IEnumerable<string> Merge(string[] own, List<MemberReply> replies, List<long> ids)
@@ -222,6 +225,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
     private LocalResult Kill(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
+        // The old form: CLIENT KILL address.
         if (args.Count == 3)
         {
             string address = Encoding.Latin1.GetString(args[2]);
@@ -339,9 +343,11 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
         if (call != ClientCall.FromPeer && groupClients.MayBeElsewhere(id))
         {
-            return call == ClientCall.InTransaction ? GroupClients.RefuseInTransaction(reply)
-                : groupClients.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: true,
-                    static (count, writer) => writer.Integer(count));
+            if (call == ClientCall.InTransaction)
+                return GroupClients.RefuseInTransaction(reply);
+
+            return groupClients.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: true,
+                static (count, writer) => writer.Integer(count));
         }
 
         ClientConnection? found = clients.Find(id);
@@ -352,10 +358,12 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
                 || hooks.Router?.Unblock(found.Requests, reason) == true);
 
         // The caller's next write must not overtake the entry that ends the wait, so reply after a later entry.
-        if (wasWaiting && call == ClientCall.FromPeer && proposer.ProposeViaLeader(EntryPayload.TickBytes,
-            _ => client.Complete(static writer => writer.Integer(1))))
+        if (wasWaiting && call == ClientCall.FromPeer)
         {
-            return LocalResult.Deferred;
+            bool isProposed = proposer.ProposeViaLeader(
+                EntryPayload.TickBytes, _ => client.Complete(static writer => writer.Integer(1)));
+            if (isProposed)
+                return LocalResult.Deferred;
         }
 
         reply.Integer(wasWaiting);

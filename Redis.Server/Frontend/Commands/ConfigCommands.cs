@@ -58,8 +58,11 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
             pairs.Add((ByteText.Decode(args[i]), ByteText.Decode(args[i + 1])));
 
         string? refusal = pairs.Select(pair => options.Data.ChangeStream.RefusalOf(pair.Name, pair.Value, context))
-            .FirstOrDefault(error => error is not null)
-            ?? options.Table.Set(pairs, client.IsAllowedBy(options.Security.ProtectedConfigs));
+            .FirstOrDefault(error => error is not null);
+        if (refusal is not null)
+            return reply.Fail(ByteText.Encode(refusal));
+
+        refusal = options.Table.Set(pairs, client.IsAllowedBy(options.Security.ProtectedConfigs));
         if (refusal is not null)
             return reply.Fail(ByteText.Encode(refusal));
 
@@ -68,9 +71,14 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         return Share(client, reply, changed, mayWait);
     }
 
-    private LocalResult Rewrite(ClientConnection client, RespWriter reply, bool mayWait) =>
-        ConfigRewrite.Write(options, ConfiguredUsers.Lines(users, options.Security)) is { } refusal
-            ? reply.Fail(ByteText.Encode(refusal)) : Share(client, reply, [], mayWait);
+    private LocalResult Rewrite(ClientConnection client, RespWriter reply, bool mayWait)
+    {
+        string? refusal = ConfigRewrite.Write(options, ConfiguredUsers.Lines(users, options.Security));
+        if (refusal is not null)
+            return reply.Fail(ByteText.Encode(refusal));
+
+        return Share(client, reply, [], mayWait);
+    }
 
     /// <summary>Replies OK, if possible after the group has learned of the change.</summary>
     private LocalResult Share(ClientConnection client, RespWriter reply, List<Option> changed, bool mayWait)

@@ -321,8 +321,10 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     private static string Describe(ClientConnection client, in NodeView node, ShardView shard, GroupMembers members)
     {
         (string host, int port) = ClientPorts.EndpointOf(node.Address, client);
-        string flags =
-            $"{(IsSelf(node, members) ? "myself," : "")}{(node.IsLeader ? "master" : "slave")}{(node.HasFailed ? ",fail" : "")}";
+        string flags = string.Concat(
+            IsSelf(node, members) ? "myself," : "",
+            node.IsLeader ? "master" : "slave",
+            node.HasFailed ? ",fail" : "");
         string leader = node.IsLeader ? "-" : shard.Nodes.FirstOrDefault(one => one.IsLeader).Id ?? "-";
         string link = node.IsDisconnected ? "disconnected" : "connected";
         return string.Create(CultureInfo.InvariantCulture,
@@ -343,15 +345,18 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             text.Append(range.Last > range.First ? $"-{range.Last}" : "");
         }
 
-        foreach (SlotRange range in topology is null ? [] : shard.Ranges.Where(range => range.Role != SlotRole.Stable))
+        if (topology is null)
+            return;
+
+        foreach (SlotRange range in shard.Ranges.Where(range => range.Role != SlotRole.Stable))
         {
             bool isMigrating = range.Role == SlotRole.Migrating;
             SlotRole other = isMigrating ? SlotRole.Importing : SlotRole.Migrating;
             string arrow = isMigrating ? "->-" : "-<-";
             for (int slot = range.First; slot <= range.Last; slot++)
             {
-                if (topology!.Owner(slot, other) is { Nodes: [{ Id: var node }, ..] })
-                    text.Append(CultureInfo.InvariantCulture, $" [{slot}{arrow}{node}]");
+                if (topology.Owner(slot, other) is { Nodes.Count: > 0 } otherGroup)
+                    text.Append(CultureInfo.InvariantCulture, $" [{slot}{arrow}{otherGroup.Nodes[0].Id}]");
             }
         }
     }

@@ -62,7 +62,8 @@ internal sealed class HeldCommand(IGroupView group, NodeStatus nodeStatus, Entry
     private void Show(RespWriter reply)
     {
         StuckEntry? held = nodeStatus.Held;
-        if ((held ?? nodeStatus.Slow) is not { } entry)
+        StuckEntry? entry = held ?? nodeStatus.Slow;
+        if (entry is null)
         {
             reply.Null();
             return;

@@ -26,17 +26,24 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         {
             // A pause concerns this node's clients, and not those of the member that asks.
             IgnoresPauseIf = static args => args.Is(1, "clients"u8),
-            AwaitedClientAt = static args => args.Count > GroupClients.VerbPosition && args.Is(1, "clients"u8)
-                && args.Is(GroupClients.VerbPosition, "unblock"u8) ? GroupClients.VerbPosition + 1 : -1,
+            AwaitedClientAt = UnblockedIdPosition,
         },
     ];
 
     /// <summary>Passes a request to the cluster's membership, and replies to the client when it is settled.</summary>
-    /// <returns>False, because the reply comes later.</returns>
+    /// <returns><see cref="LocalResult.Deferred"/>, because the reply comes later.</returns>
     public static LocalResult Submit(ClusterMembership membership, ClientConnection client, MembershipRequest request)
     {
         membership.Handle(request, outcome => client.Complete(reply => Write(reply, request, outcome)));
         return LocalResult.Deferred;
+    }
+
+    /// <summary>The position of the client id in RAFT.NODE CLIENTS … UNBLOCK id; -1 for any other request.</summary>
+    private static int UnblockedIdPosition(CommandArgs args)
+    {
+        if (args.Count <= GroupClients.VerbPosition || !args.Is(1, "clients"u8))
+            return -1;
+        return args.Is(GroupClients.VerbPosition, "unblock"u8) ? GroupClients.VerbPosition + 1 : -1;
     }
 
     private LocalResult Node(ClientConnection client, CommandArgs args, RespWriter reply)
@@ -87,12 +94,14 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             case ("role", 4):
                 return Role(client, args, reply);
             case ("move", 4):
-                return !TryParseMember(args, minId: 1, reply, out int moved, out string address) ? LocalResult.Replied
-                    : Submit(membership, client, new(MembershipChange.Move, moved, address));
+                if (!TryParseMember(args, minId: 1, reply, out int moved, out string address))
+                    return LocalResult.Replied;
+                return Submit(membership, client, new(MembershipChange.Move, moved, address));
             case ("remove", 3):
             case ("remove", 4) when args.Is(3, "force"u8):
-                return !TryParseId(args[2], minId: 1, reply, out int removed) ? LocalResult.Replied
-                    : Remove(client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 }, [removed]);
+                if (!TryParseId(args[2], minId: 1, reply, out int removed))
+                    return LocalResult.Replied;
+                return Remove(client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 }, [removed]);
             case ("remove", 4):
                 return reply.Fail(Errors.Syntax);
             case ("add" or "move" or "remove" or "instance" or "role" or "replace", _):
@@ -117,8 +126,11 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
 
         if (args.Is(4, "learner"u8))
         {
-            return !RequireVersion(GroupVersion.Learners, reply) ? LocalResult.Replied
-                : Submit(membership, client, new(MembershipChange.Register, id, address) { Role = MemberRole.Learner });
+            if (!RequireVersion(GroupVersion.Learners, reply))
+                return LocalResult.Replied;
+
+            return Submit(
+                membership, client, new(MembershipChange.Register, id, address) { Role = MemberRole.Learner });
         }
 
         if (!IsInstance(args[4]))
@@ -144,10 +156,11 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         if (!isLearner && !args.Is(3, "voter"u8))
             return reply.Fail(Errors.Syntax);
 
-        return !RequireVersion(GroupVersion.Learners, reply)
-            || !TryParseId(args[2], minId: 1, reply, out int id) ? LocalResult.Replied
-            : Submit(membership, client,
-                new(MembershipChange.SetRole, id) { Role = isLearner ? MemberRole.Learner : MemberRole.Voter });
+        if (!RequireVersion(GroupVersion.Learners, reply) || !TryParseId(args[2], minId: 1, reply, out int id))
+            return LocalResult.Replied;
+
+        MemberRole role = isLearner ? MemberRole.Learner : MemberRole.Voter;
+        return Submit(membership, client, new(MembershipChange.SetRole, id) { Role = role });
     }
 
     /// <summary>
@@ -234,7 +247,10 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         foreach ((Member member, string? reply) in others.Zip(health))
         {
             bool isLinked = group.IsConnected(member.Id);
-            if (reply is null ? isLinked && !group.IsSilent(member.Id) : isLinked || IsLoading(reply))
+            bool isRunning = reply is null
+                ? isLinked && !group.IsSilent(member.Id)
+                : isLinked || IsLoading(reply);
+            if (isRunning)
                 running++;
 
             if (isLinked && reply?.EndsWith(" ready", StringComparison.Ordinal) == true)
