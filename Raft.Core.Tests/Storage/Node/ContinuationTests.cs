@@ -72,6 +72,7 @@ public sealed class ContinuationTests
         ["RaftNode.RecoverAloneAsync()"] = p => WithNodeAsync(node => p.Await(node.RecoverAloneAsync())),
         ["RaftLeadership.Ended"] = p => WithNodeAsync(
             async node => await After(p.Await((await node.LeadAsync()).Ended), () => FailAsync(node))),
+        ["RaftNode.AcceptLossAsync(options)"] = p => p.Await(RaftNode.AcceptLossAsync(Lone())),
         ["RaftNode.RestoreAsync(options, backup)"] =
             async p => await p.Await(RaftNode.RestoreAsync(Lone(), await BackUpAsync())),
         ["RaftServiceCollectionExtensions.RestoreRaftNodeAsync(services, backup, name)"] = RestoreHostedAsync,
