@@ -215,8 +215,8 @@ internal sealed class IdTable<T>
         Page left = GetWritablePage(page);
         Page right = new(PageSize) { CreatedInGeneration = Generation };
         left.MoveTo(right, count / 2);
-        InsertPage(page + 1, right);
-        return index > count / 2 ? (page + 1, index - count / 2) : (page, index);
+        int rightPage = InsertPage(page + 1, right);
+        return index > count / 2 ? (rightPage, index - count / 2) : (rightPage - 1, index);
     }
 
     /// <summary>Merges the following page into the given page.</summary>
@@ -244,7 +244,8 @@ internal sealed class IdTable<T>
         return found;
     }
 
-    private void InsertPage(int at, Page page)
+    /// <summary>Returns the new page's index. If the list has to grow, the indexes of all pages change.</summary>
+    private int InsertPage(int at, Page page)
     {
         AddMemory(page.MemoryBytes);
         if (_end == _pages.Length)
@@ -263,6 +264,7 @@ internal sealed class IdTable<T>
         Array.Copy(_pages, at, _pages, at + 1, _end - at);
         _pages[at] = page;
         _end++;
+        return at;
     }
 
     private void RemovePage(int at)
