@@ -118,6 +118,29 @@ internal sealed class SlowDiskTests
         Assert.That(cluster[1].IsLeader, "a disk that is two seconds behind only slows the callers");
     }
 
+    /// <summary>
+    /// The node keeps falling behind the leader's log. It holds at most a full backlog of 1 MiB, and what the leader
+    /// sends after one snapshot.
+    /// </summary>
+    [Test]
+    [LongInGate]
+    public void SnapshotsSentToASlowDisk_DoNotFillTheHeap([Values(1, 2)] int slow)
+    {
+        using SimulatedNodes<long> cluster = StartWithSmallQueues(snapshotInterval: 200_000);
+        cluster[slow].DiskRate = 150_000;
+        byte[] entry = [.. Increment, .. new byte[50_000]];
+        for (int count = 1; count <= 600; count++)
+        {
+            Assert.That(cluster[3].Propose(entry), Is.EqualTo(count));
+            Assert.That(cluster[slow].Node.Member.Replica.Files!.Log!.UnwrittenBytes, Is.LessThan(2_500_000));
+            cluster.RunFor(25);
+        }
+
+        Assert.That(cluster[slow].Node.Member.Replica.Snapshots.ReceivedCount, Is.GreaterThan(1));
+        cluster.RunFor(20_000);
+        Assert.That(cluster[slow].Propose(Increment), Is.EqualTo(601), "the node catches up");
+    }
+
     /// <summary>The leader's disk has half of its rate for a while, as during a snapshot.</summary>
     [Test]
     [LongInGate]

@@ -136,7 +136,14 @@ internal sealed class FrameDispatcher<TWaiter>(
         }
 
         driver.Counters.SnapshotPartsReceived++;
-        server.Receive(from, PeerCodec.ReadSnapshotRequest(ref reader));
+        SnapshotRequest request = PeerCodec.ReadSnapshotRequest(ref reader);
+
+        // An installed snapshot acknowledges the entries that still wait for the disk, so the leader would send more.
+        // It repeats a dropped chunk as it does a lost one.
+        if (driver.Steps.Backlog.IsFull)
+            request = request with { Chunk = default };
+
+        server.Receive(from, request);
     }
 
     private void OnVoteReply(RaftServer server, int from, ref ByteReader reader)
