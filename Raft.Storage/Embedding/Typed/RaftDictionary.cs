@@ -257,7 +257,10 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         }
     }
 
-    /// <summary>Only a linearizable read tells a quiet dictionary from a node that misses its changes.</summary>
+    /// <summary>
+    /// Ends the watch if a linearizable read fails. Only such a read distinguishes a dictionary without changes from a
+    /// node that misses them.
+    /// </summary>
     private async Task ConfirmSilenceAsync(CancellationToken cancellation)
     {
         try

@@ -40,7 +40,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     // Why the latest digest was not taken, once that has been logged.
     private string? _digestObstacle;
 
-    // The protocol of the newest form of entry or snapshot in the state. The node may learn of an upgrade later.
+    // The highest protocol version of any applied entry or restored snapshot. It can show an upgrade before the node
+    // learns of it.
     private int _newestForm;
 
     // The latest failure to read a committed command. It is never a refusal, since another build has read the command.
@@ -136,7 +137,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     private ILogger Logger => _node?.Logger ?? NullLogger.Instance;
 
-    /// <summary>What every member can read.</summary>
+    /// <summary>The protocol version that every member can read.</summary>
     private int Protocol => Math.Max(_newestForm, _node?.Member.Protocol.Required ?? NodeCodec.Version);
 
     private RaftNode<TResult> Node => _node ?? throw NodeBinding.Unbound(this);
@@ -364,7 +365,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         if (_serializer is JsonRaftSerializer json)
             return coversAllFields && json.HasNoReferences ? _states.TryCaptureDigest(State, long.MaxValue) : null;
 
-        // A timer keeps the bytes that the earlier build's schema gave its command.
+        // Leave out the timers' commands, because they are still encoded as the earlier build wrote them.
         return CaptureDigest() is { } writeState ? _timers.Capture(static _ => []) + writeState : null;
     }
 
@@ -408,7 +409,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         }
     }
 
-    /// <summary>Reads an entry's command. For a tick, it removes the due timer and reads that timer's.</summary>
+    /// <summary>Reads an entry's command. For a tick, it removes the due timer and reads its command.</summary>
     private TCommand Decode(in LogEntry entry, out string? timer)
     {
         timer = null;

@@ -162,7 +162,8 @@ internal sealed class ReplicatedTimers
 
     private static byte TickKind(NodeMember member)
     {
-        // A timer that stops the nodes fires right after each election, before the periodic check of the protocol.
+        // Check for a protocol upgrade now. A timer whose command stops the nodes fires right after each election,
+        // before the periodic check can run.
         if (member.Protocol.Required < NodeCodec.Version)
             member.Upgrades.UpdateProtocol();
 

@@ -8,7 +8,8 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Writes a typed state only if it can be restored, so that the log is never compacted behind a snapshot that loses
-/// data. The first snapshot may be months away, so a small state is also tried out after the first commands.
+/// data. The first snapshot may be months away, so a small state also gets a trial after the first commands: it is
+/// written and read back in memory.
 /// </summary>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
@@ -73,7 +74,7 @@ internal sealed class StateCodec<TState>(
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            // A custom serializer may fail only while the state is empty.
+            // A custom serializer's failure is not reported, because it might affect only the empty state.
             _initial = null;
             if (Image is not null)
                 InitialLoss ??= exception.Message;
@@ -98,7 +99,7 @@ internal sealed class StateCodec<TState>(
     /// <param name="writeTimers">Writes the timers.</param>
     /// <param name="snapshot">The destination.</param>
     /// <param name="hasOlderReaders">Whether an earlier release may have to read the snapshot.</param>
-    /// <param name="isBackup">Whether it is better to have a file that only this release reads than none.</param>
+    /// <param name="isBackup">Whether to use the current format if the earlier one would lose data.</param>
     /// <exception cref="IOException">The state would not be restored.</exception>
     public void Write(TState state, Action<Stream> writeTimers, Stream snapshot, bool hasOlderReaders, bool isBackup)
     {
@@ -179,7 +180,8 @@ internal sealed class StateCodec<TState>(
         if (Image!.Catalog.Infers)
             return DigestWriter.TryCapture(Image, state, limit);
 
-        // An earlier program has not marked its private caches, which differ between nodes.
+        // A program that was compiled before release 0.6.0 has not marked its private caches, which differ between
+        // nodes.
         using ChunkStream json = new(limit);
         try
         {

@@ -6,9 +6,9 @@ using Raft.Storage.Node;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Serializes commands, stored results or dictionary values. With JSON options a value is an exact image, or during an
-/// upgrade the JSON of an earlier release. With a custom serializer it need only be readable, because it is unknown
-/// what that serializer omits on purpose.
+/// Serializes commands, stored results or dictionary values. With JSON options a value is an image (the exact JSON of
+/// its object graph), or during an upgrade the JSON of an earlier release. With a custom serializer it need only be
+/// readable, because it is unknown what that serializer omits on purpose.
 /// </summary>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
@@ -27,7 +27,8 @@ internal sealed class ValueCodec<T>(
     public ImageFormat? Image => field ??= _json is null ? null
         : new ImageFormat(_json.Describe(typeof(T), owner, ImagePurpose.Value), typeof(T), logger)
         {
-            // Such a program may cast to JsonElement, and would stop all nodes if it got the original type.
+            // A program compiled for release 0.4.0 or earlier may cast an object member to JsonElement, and would stop
+            // all nodes if it got the original type.
             HasUntypedObjects = _json.IsEarlierProgram(owner),
             HasOlderReaders = hasOlderReaders,
         };
@@ -64,7 +65,7 @@ internal sealed class ValueCodec<T>(
     /// <summary>Returns the header, followed by the value in a form that an older member reads completely.</summary>
     /// <param name="value">The value.</param>
     /// <param name="header">Precedes it.</param>
-    /// <param name="protocol">What the oldest member speaks.</param>
+    /// <param name="protocol">The protocol version of the oldest member.</param>
     /// <param name="isPlain">Whether every member reads the value as release 0.3.0 does.</param>
     /// <exception cref="SerializationException">There is no such form.</exception>
     public byte[] EncodeForUpgrade(T value, ReadOnlySpan<byte> header, int protocol, bool isPlain = false)
@@ -123,7 +124,10 @@ internal sealed class ValueCodec<T>(
         return value;
     }
 
-    /// <summary>Old values keep the members that a program has long since removed, so those cannot stop it.</summary>
+    /// <summary>
+    /// Unknown members cause only a warning, because old values still contain members that the program removed long
+    /// ago.
+    /// </summary>
     private void WarnOfUnknownMembers(ReadOnlyMemory<byte> bytes)
     {
         try

@@ -5,11 +5,12 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Collects what a build that lacks a member or a class cannot see for itself. Such a build takes null, 0 and false
-/// for a member that was never set, anything else for data, and an unknown class for one that has moved. The notes
-/// list the exceptions: true for a name that a reader must know, and false for one that it may ignore.
-/// They also have the number of each enum value, for a build in which its member has become a number, and the members
-/// in which the program has replaced the initializer's kind of collection.
+/// Collects the notes at the end of an image (the JSON of an object graph). They guide a reader whose build lacks a
+/// stored member or class. By default, that reader assumes that a member with null, 0 or false was never set, that any
+/// other value is data, and that an unknown class has moved to another namespace. The notes list the exceptions: true
+/// marks a name that the reader must know, and false marks one that it may ignore. "$enums" gives the number of each
+/// enum value, for a build that has changed a member from an enum to a number. "$kinds" lists the members in which the
+/// program has replaced the initializer's kind of collection.
 /// </summary>
 internal sealed class ImageNotes(ShapeCatalog catalog)
 {
@@ -23,6 +24,8 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     private readonly List<ObjectShape> _holders = [];
     private Seen[] _seen = [];
 
+    // What a member has held in the objects written so far. "Unset" means its initial value, and "zero" means null, 0
+    // or false. The flags ascend in precedence, so comparing a combination with a flag tests the highest one seen.
     [Flags]
     private enum Seen : byte
     {
@@ -40,7 +43,11 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
     public static string NameOf(Type holder, string member) => $"{holder.Name}.{member}";
 
-    /// <summary>The note on a member; null if there is none. Its class may have had another name.</summary>
+    /// <summary>
+    /// The note on a member; null if there is none. If there is no note under the holder's name, the class may have
+    /// been renamed, so the notes on this member in all unknown classes count. The result is then true if any of them
+    /// is true, and false if all of them are false.
+    /// </summary>
     public static bool? Find(JsonElement? stored, Type holder, string member, TypeNames names) =>
         stored is not { } notes ? null
         : notes.TryGetProperty(NameOf(holder, member), out JsonElement own) ? own.GetBoolean()
@@ -83,6 +90,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
     public void AddKind(Slot slot) => _kinds.Add(slot.StoredName);
 
+    /// <summary>Records that the image contains an object of this class.</summary>
     public void AddHolder(ObjectShape shape)
     {
         foreach (ObjectShape known in _holders)
@@ -112,7 +120,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         if (seen == 0)
             _members.Add(member);
 
-        // One object with data stops a reader, whatever the others hold.
+        // Once one object has set the member, a reader that lacks it must fail, whatever the other objects hold.
         if (seen < Seen.SetToZero)
         {
             seen |= member.IsUnset(value, catalog)
@@ -127,10 +135,12 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         int depth = json.CurrentDepth;
         foreach (InitialValue member in _members)
         {
+            // Only UnsetButNotZero and SetToZero contradict what a reader assumes by default.
             if (_seen[member.Number] is > Seen.Unset and < Seen.Data and var seen)
                 Begin().WriteBoolean(member.Name, seen >= Seen.SetToZero);
 
-            // A reader must not take this note for that of the other class under a new name.
+            // Another class may have data in a member of the same name. If that class is renamed, Find would apply the
+            // "false" above to it. A null note without a class name prevents that, since not all notes are false.
             if (_holders.Count > 1 && _seen[member.Number] is > Seen.Unset and < Seen.SetToZero
                 && MayHaveData(member.StoredName))
             {

@@ -13,7 +13,7 @@ namespace Raft.Storage.Typed;
 /// <param name="passed">For a copy, <see cref="ImageWriter.Passed"/>; or <see cref="ImageAdapter.Passed"/>.</param>
 internal sealed class ImageReader(ImageFormat format, List<object>? passed = null)
 {
-    // Stands for code that the holder's constructor will create.
+    // A placeholder for code, such as a comparer made from a lambda, that the holder's constructor will create.
     private static readonly object FromConstructor = new();
 
     // Most images need none of these collections.
@@ -24,9 +24,13 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private GraphCompletion? _completion;
     private ChangeCheck? _changes;
     private JsonElement? _notes;
+
+    // The collection just read, if its holder's constructor supplies its comparer. Complete sets this field, and
+    // ReadFields takes and clears it.
     private PendingCollection? _needsComparer;
 
-    // Counts references to objects that may be incomplete. A key with one cannot be hashed or compared yet.
+    // Counts references to objects that may be incomplete. A key that contains such a reference cannot be hashed or
+    // compared yet. Its collection is then called open, and is filled at the end.
     private int _openReferences;
 
     public MemberPath Path { get; } = new();
@@ -46,7 +50,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         while (json.Next() != JsonTokenType.EndArray)
             ReadDeferred(ref json);
 
-        // A removed field may have led to an object that a later one refers to.
+        // An object that is still missing may be stored inside a field that this build has removed.
         while (_awaited?.Count > 0)
         {
             JsonCursor dropped = new(_dropped?.GetValueOrDefault(_awaited.First())
@@ -73,6 +77,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return [.. numbers];
     }
 
+    /// <summary>Consumes the given property and returns its id; 0 if the cursor is not at that property.</summary>
     private static int ReadId(ref JsonCursor json, JsonEncodedText name)
     {
         if (!json.TryEnter(name.EncodedUtf8Bytes))
@@ -83,6 +88,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return id;
     }
 
+    /// <summary>Reads an element after the root: either the notes, or an object that the writer has deferred.</summary>
     private void ReadDeferred(ref JsonCursor json)
     {
         json.Next();
@@ -106,7 +112,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             return;
         }
 
-        // Only a removed field has referred to it so far.
+        // Only a removed field has referred to this object so far. Keep its JSON in case another field does.
         List<byte> body = [.. "{\"$id\":"u8, .. Encoding.UTF8.GetBytes($"{id}")];
         for (; json.Token != JsonTokenType.EndObject; json.Next())
         {
@@ -150,6 +156,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         _ => throw new FormatException($"The data has a {json.Token}, which is not a {shape.Type.DisplayName()}."),
     };
 
+    /// <summary>Reads a JSON object, which may begin with metadata such as "$type" and "$id".</summary>
     private object? ReadWrapped(ref JsonCursor json, Place place)
     {
         Shape shape = place.Shape;
@@ -172,7 +179,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         int id = ReadId(ref json, ImageFormat.Id);
         if (id != 0 && _dropped is not null && _objects?.GetValueOrDefault(id) is { } known)
         {
-            // A part of a removed field that has been read for another reference.
+            // This object is inside a removed field, and has already been read for another reference. Skip its JSON.
             for (; json.Token != JsonTokenType.EndObject; json.Next())
             {
                 json.Next();
@@ -250,6 +257,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
     private void Entangle(object value) => (_entangled ??= new(ReferenceEqualityComparer.Instance)).Add(value);
 
+    /// <summary>Returns the object with an id. One that comes later in the image is created empty for now.</summary>
     private object Resolve(int id, Shape shape, Place place)
     {
         if (_objects?.GetValueOrDefault(id) is not { } value)
@@ -388,7 +396,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             return index;
         }
 
-        // The adapter may find a place for these.
+        // Fail for these unknown names instead of dropping them, because the ImageAdapter may find a place for them.
         if (!isKnown && (name.StartsWith('$')
             || (shape.Type.IsFramework() && !shape.Type.IsAssignableTo(typeof(ITuple)))
             || (!IsAdapted && shape.FindRespelled(name) is not null)))

@@ -7,7 +7,10 @@ using System.Text.Json;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>How much an image says. Only exact images are stored; the others are compared.</summary>
+/// <summary>
+/// How much detail an image (the JSON of an object graph) contains. Only exact images are stored; the others are
+/// compared.
+/// </summary>
 internal enum ImageDetail
 {
     Exact,
@@ -49,6 +52,8 @@ internal sealed class ImageWriter(ImageFormat format)
     // The objects being written that a reader can create only from their complete content.
     private readonly List<object> _open = [];
     private Utf8JsonWriter _json = null!;
+
+    // The field that is being written, and its object. Holder is null within elements and parts.
     private (object? Holder, Slot? Slot) _member;
     private object? _root;
     private bool _isFirstPass;
@@ -75,7 +80,7 @@ internal sealed class ImageWriter(ImageFormat format)
     /// <summary>Replaces <see cref="ImageFormat.HasOlderReaders"/>, if set.</summary>
     public bool? HasOlderReaders { get; init; }
 
-    /// <summary>If set, gets the code in the initial state, by the member that holds it.</summary>
+    /// <summary>If set, collects the lambdas of the initial state, by the member that holds each.</summary>
     public Dictionary<string, object>? InitialCode { get; init; }
 
     /// <summary>For a copy: the types and objects that the image refers to by their position here.</summary>
@@ -233,7 +238,8 @@ internal sealed class ImageWriter(ImageFormat format)
     }
 
     /// <summary>
-    /// Both [null] and [[]] can be an ImmutableArray without elements or a list of one. Such values name their type.
+    /// [null] and [[]] are ambiguous: each can be an ImmutableArray without elements, or a list with one element. Such
+    /// values are therefore written with their type.
     /// </summary>
     private bool IsAmbiguous(object value, Shape shape) => _takesNotes && shape switch
     {
@@ -245,7 +251,10 @@ internal sealed class ImageWriter(ImageFormat format)
         _ => false,
     };
 
-    /// <summary>Whether a build that lacks a class could take it for another, which would seem to have moved.</summary>
+    /// <summary>
+    /// Whether another class has the same name. A build that lacks this class would assume that it has moved, and use
+    /// the other one.
+    /// </summary>
     private bool HasNamesake(Shape shape, Place place, string name) =>
         (shape.HasNamesake ??= _catalog.Names.Classes[shape.Type.Name].Count() > 1) && name == shape.Type.ToString()
         && (shape.Type.IsGenericType || _catalog.Names.Classes[shape.Type.Name].Count(place.Type.IsAssignableFrom) > 1);
@@ -397,6 +406,8 @@ internal sealed class ImageWriter(ImageFormat format)
     private void WriteParts(object value, PartsShape shape)
     {
         object?[] parts = shape.Split(value);
+
+        // Join throws now if a reader could not parse the text.
         if (shape.IsParsed && _isFirstPass && Passed is null)
             shape.Join(parts);
 
@@ -521,15 +532,16 @@ internal sealed class ImageWriter(ImageFormat format)
         return true;
     }
 
-    // A state that is itself held by a static field is simply the live one.
+    // A mutable state that is itself held by a static field is the live state, so it is written as ordinary data.
     private string? StaticNameOf(object value, Shape shape) =>
         shape.Statics is null || value == Described || Detail == ImageDetail.Content
             || (value == _root && _catalog.Purpose == ImagePurpose.State && !shape.IsDeeplyImmutable)
             ? null : shape.Statics.NameOf(value);
 
     /// <summary>
-    /// A field may hold other data in another process, or have been changed. So the content is written too, and a
-    /// reader takes its own instance only if that has the same. Only what cannot be stored goes by its name alone.
+    /// Writes an object that a static field holds. The field may hold other data in another process, or the object may
+    /// have changed. So the content is written with the field's name, and a reader uses its own instance only if the
+    /// contents match. Content that cannot be stored is left out.
     /// </summary>
     private void WriteStatic(object value, Shape shape, string? typeName, int id, string name)
     {
@@ -554,6 +566,7 @@ internal sealed class ImageWriter(ImageFormat format)
         _json.WriteEndObject();
     }
 
+    /// <summary>Names where a reader gets a lambda: from its holder's constructor, or from the initial state.</summary>
     private string OriginOf(object code)
     {
         NeedsReadBack = true;

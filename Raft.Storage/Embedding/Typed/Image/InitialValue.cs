@@ -126,7 +126,10 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
         IEnumerable<object?> one, IEnumerable<object?> other, ShapeCatalog catalog, int depth) =>
         one.SequenceEqual(other, EqualityComparer<object?>.Create((a, b) => AreSame(a, b, catalog, depth)));
 
-    /// <summary>A constructor that counts or registers its instances in a static field must not run for this.</summary>
+    /// <summary>
+    /// Whether a constructor may run just to reveal the initial values. It must not if it counts or registers its
+    /// instances in a static field.
+    /// </summary>
     private static bool MayConstruct(ObjectShape shape, ShapeCatalog catalog) => !RuntimeFeature.IsDynamicCodeSupported
         ? shape.Type.GetConstructors().Length > 0 && shape.Statics is null
         : !shape.Type.GetConstructors(TypeFacts.Declared)
@@ -140,7 +143,8 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
                 || (catalog.ImpliedBy(field.FieldType) is { IsMutable: true }
                     and (MutableCollectionShape or ObjectShape) && !IsOnlyAssigned(field, i)))).Any();
 
-        // As in the initializer "= Settings.Default", provided that the constructor does not use that member.
+        // Whether the static field is only copied into a member that the constructor does not use otherwise, as in the
+        // initializer "= Settings.Default".
         bool IsOnlyAssigned(FieldInfo source, int index) =>
             steps.ElementAtOrDefault(index + 1) is (ILOpCode.Stfld, FieldInfo target)
             && source.FieldType.IsAssignableTo(target.FieldType)

@@ -7,8 +7,9 @@ using System.Text.Json.Serialization;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Gives the fields that an image lacks what their initializers give. The compiler puts initializers into the
-/// constructors, so one of those runs on the restored object, and the stored fields are set again afterwards.
+/// Runs the initializers of the fields that an image (the JSON of an object graph) lacks. The compiler puts
+/// initializers into the constructors, so one of those runs on the restored object, and the stored fields are set again
+/// afterwards.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
@@ -21,6 +22,8 @@ internal sealed class Initializers
     public Initializers(ShapeCatalog catalog, ObjectShape shape)
     {
         (_catalog, _shape) = (catalog, shape);
+
+        // Copy constructors are excluded. A [JsonConstructor] is preferred, and then the fewest parameters.
         _constructors = [.. shape.Type.GetConstructors(TypeFacts.Declared)
             .Select(constructor => (Constructor: constructor, Parameters: constructor.GetParameters()))
             .Where(one => one.Parameters is not [{ } original] || original.ParameterType != shape.Type)
@@ -35,7 +38,9 @@ internal sealed class Initializers
     private bool IsWiring => Array.Exists(
         _shape.Omitted, omitted => !omitted.FieldType.IsValueType && !ObjectShape.IsLock(omitted.FieldType));
 
-    /// <summary>The only public constructor, if the preferred one is a hidden one without parameters.</summary>
+    /// <summary>
+    /// The only public constructor, if the preferred constructor is non-public and has no parameters; otherwise empty.
+    /// </summary>
     private Candidate[] Public => field ??= _constructors is [{ Parameters: [], Constructor: var first }, ..]
         && !first.IsPublic && !first.IsDefined(typeof(JsonConstructorAttribute))
         && Array.FindAll(_constructors, one => one.Constructor.IsPublic) is [{ } only] ? [only] : [];
@@ -72,8 +77,9 @@ internal sealed class Initializers
         object?[]? again = null;
         for (int i = 0; i < slots.Length; i++)
         {
-            // The constructor may have wired an object to events or wrappers that are left out. That object then gets
-            // the stored content, provided that it is new: a second run must not give the same one.
+            // The constructor may have connected the object in this slot to events or wrappers that are not stored.
+            // Keep that object and move the stored content into it, provided that the constructor created it. A second
+            // run of the constructor checks this: it must yield a different object.
             if (arguments[i] is { } value && made[i] is { } wired && MayBeWired(slots[i], value, wired)
                 && made.Count(other => other == wired) == 1
                 && (again ??= ValuesOf(Prototype(constructors, arguments, isExclusive)))[i] != wired)
@@ -222,9 +228,9 @@ internal sealed class Initializers
     }
 
     /// <summary>
-    /// Copies an argument and what it leads to, so that it can be reset. A constructor that adds to a list or counts in
-    /// its owner has already done so before the image was written. The copy ends at the fields of a shared object,
-    /// which may lead to the whole state.
+    /// Copies an argument and the objects that it refers to, so that the constructor's changes can be undone. The image
+    /// already includes those changes, such as an addition to a list or to a counter of the owner. The copy ends at the
+    /// fields of a shared object, which may lead to the whole state.
     /// </summary>
     private void Save(object? value, Func<object, bool> isExclusive, List<(Shape, object, object)> saved)
     {
@@ -265,8 +271,8 @@ internal sealed class Initializers
     }
 
     /// <summary>
-    /// Initializers run before the body of a constructor, so one that rejects its arguments has usually set all that is
-    /// needed.
+    /// Throws if a failed constructor has left a needed field unset. That is rare, because initializers run before the
+    /// body in which a constructor rejects its arguments.
     /// </summary>
     private void EnsureInitialized(object target, bool[] isStored, Exception failure)
     {

@@ -48,7 +48,7 @@ internal static class Lookups
             .SelectMany(pairs => pairs)
             .ToLookup(pair => pair.key, pair => pair.element, (IEqualityComparer<TKey>?)parts[0]);
 
-        // Anything else might still be incomplete when a reader needs a hash code.
+        // Any other key or comparer might still be incomplete when a reader needs a hash code.
         bool IsSettled(object? value) => value is null or StringComparer || value == EqualityComparer<TKey>.Default
             || catalog.Of(value.GetType()) is { IsDeeplyImmutable: true } and not ObjectShape { Callbacks: { } };
     }

@@ -19,9 +19,9 @@ internal static class MethodBodies
         ? [.. Trace(start).Select(step => step.Operand).OfType<FieldInfo>()] : null;
 
     /// <summary>
-    /// The calls and field accesses of a method, in order. The first call of a method of its class, or of one of the
-    /// program's lambdas or functions that return an int, is followed by those of that method. Optionally, that holds
-    /// for all methods outside the framework.
+    /// The calls and field accesses of a method, in order. Some callees are traced too, each at its first use: the
+    /// methods of the same class, and the program's lambdas and functions that return an int. With followsAll, every
+    /// called method outside the framework is traced.
     /// </summary>
     public static List<(ILOpCode Code, MemberInfo Operand)> Trace(MethodBase start, bool followsAll = false)
     {
@@ -48,7 +48,10 @@ internal static class MethodBodies
         }
     }
 
-    /// <summary>Tries every position. Bytes that only look like an instruction rarely hold a valid token.</summary>
+    /// <summary>
+    /// Finds a method's own calls and field accesses by trying every byte of its IL as an opcode. Bytes that only look
+    /// like an instruction rarely hold a valid token.
+    /// </summary>
     public static List<(ILOpCode Code, MemberInfo Operand)> OperandsOf(MethodBase method)
     {
         List<(ILOpCode, MemberInfo)> members = [];

@@ -25,8 +25,8 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
     private InitialValue? Initial => holder.InitialValues[index];
 
     /// <summary>
-    /// Whether a collection of this class, if it has no comparer of its own, cannot do what the initializer's does: it
-    /// compares in another way, or it cannot grow.
+    /// Whether a collection of the given shape, stored without a comparer, would behave differently from the one that
+    /// the field's initializer creates: it would compare in another way, or could not grow.
     /// </summary>
     public bool NeedsInitialKind(Shape shape) => shape is CollectionShape { Comparer: not null }
         ? Initial is { HasComparer: true } initial && initial.Kind == shape
@@ -49,7 +49,8 @@ internal sealed class ObjectShape : Shape
         typeof(ManualResetEventSlim), typeof(WaitHandle),
     ];
 
-    // These measure or control the work of one process. Names keep unused ones out of a trimmed program.
+    // These measure or control the work of one process. They are listed by name, so that trimming can remove the unused
+    // types.
     private static readonly HashSet<string> ProcessTools =
     [
         "System.Diagnostics.Stopwatch", "System.Diagnostics.ActivitySource", "System.Diagnostics.Metrics.Meter",
@@ -121,7 +122,10 @@ internal sealed class ObjectShape : Shape
     /// <summary>Those of the omitted fields that <see cref="Typed.HashCaches"/> has found.</summary>
     public FieldInfo[] HashCaches { get; }
 
-    /// <summary>Names the fields that only an earlier program leaves out, or one that may hold a hash code.</summary>
+    /// <summary>
+    /// A warning about fields that are left out only because the program was compiled for an earlier release, or about
+    /// a stored field that may hold a hash code. Null if there are none.
+    /// </summary>
     public string? Warning { get; }
 
     public bool HasEvents { get; }
@@ -193,13 +197,13 @@ internal sealed class ObjectShape : Shape
     private static string NameOf(PropertyInfo property) =>
         property.GetCustomAttribute<JsonPropertyNameAttribute>()?.Name ?? property.Name;
 
-    // A Task<T> holds a value, and so is not among them.
+    // A Task<T> holds a value, and so does not count as a process tool.
     private static bool IsProcessTool(Type type) => type == typeof(Task) || (type.IsFramework()
         && (Nullable.GetUnderlyingType(type) ?? type).SelfAndBases()
             .Any(level => ProcessTools.Contains(level.Definition().FullName ?? "")));
 
-    // The other fields of an exception describe the stack of one process. Those of collections serve only enumerators
-    // and the BinaryFormatter.
+    // The fields of an exception that are not listed here describe the stack of one process. The excluded fields of
+    // collections serve only enumerators and the BinaryFormatter.
     private static bool IsData(FieldInfo field) => field.DeclaringType == typeof(Exception)
         ? field.Name is "_message" or "_innerException" or "_data" or "_helpURL" or "_source" or "_HResult"
         : !(field.Name == "version" && field.DeclaringType!.Is(typeof(LinkedList<>)))

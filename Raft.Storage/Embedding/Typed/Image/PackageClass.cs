@@ -6,14 +6,16 @@ using System.Text.Json.Serialization.Metadata;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// A class with private fields from a package, whose meaning we do not know, and which an update may change.
+/// A class with private fields that are declared in a third-party package. Their meaning is unknown, and an update of
+/// the package may change them.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
 {
     private static readonly Lazy<HashSet<string>> Projects = new(ReadProjects);
 
-    // JSON has no identity, so it must contain nothing mutable that the rest of the state may refer to.
+    // Plain JSON does not preserve object identity, so the value must contain nothing mutable that the rest of the
+    // state may refer to.
     private bool _triesJson = IsPackage(shape.Type.Assembly, catalog) && shape is { Collection: null, Callbacks: null }
         && Array.TrueForAll(shape.Slots, slot => IsConstant(slot)
             || (slot.Shape is CollectionShape && slot.Shape.Places.All(IsPlain) && !slot.Field.IsPublic
@@ -30,8 +32,8 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
             ? new PackageClass(shape, catalog) : null;
 
     /// <summary>
-    /// The assemblies that declare the state and the commands are the program's, also if it has no .deps.json. The
-    /// fields of F#'s lists and options are as stable as the framework's.
+    /// Whether an assembly is a third-party package. Those that declare the state and the commands belong to the
+    /// program, even if it has no .deps.json. The fields of F#'s lists and options are as stable as the framework's.
     /// </summary>
     private static bool IsPackage(Assembly assembly, ShapeCatalog catalog) =>
         assembly != catalog.Owner.Assembly && assembly != Assembly.GetEntryAssembly() && !assembly.IsFramework()
@@ -51,7 +53,10 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
             + "[JsonConverter] on the member. What is already stored then still opens.");
     }
 
-    /// <summary>The JSON of System.Text.Json, provided that it restores every field.</summary>
+    /// <summary>
+    /// Serializes with System.Text.Json if that restores every field. Otherwise it returns null, for this value and for
+    /// all later ones.
+    /// </summary>
     public byte[]? TryWriteJson(object value)
     {
         try

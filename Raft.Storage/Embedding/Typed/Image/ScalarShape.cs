@@ -88,8 +88,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     public object Read(ref JsonCursor cursor) => read(ref cursor);
 
     /// <summary>
-    /// If a stored name was an alias that has been redefined, the member that shared its number and still has it.
-    /// Metadata does not show which of two names is the alias, so a writer notes both.
+    /// Handles a stored alias, such as Latest, whose number this build has changed. Returns the member that shared the
+    /// old number and still has it; otherwise null. Metadata does not show which of two names is the alias, so a writer
+    /// notes both.
     /// </summary>
     public string? FindOriginal(string name, JsonElement? notes) =>
         Array.Find(Aliases, one => one.Name == name) is { } alias
@@ -98,7 +99,10 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
                 one => one.Number == number && ImageNotes.FindNumber(notes, one.Note)?.GetDecimal() == number)?.Name
             : null;
 
-    /// <summary>Writes a value of another type as this type spells it, if that loses nothing, else as it is.</summary>
+    /// <summary>
+    /// Rewrites a value that was stored as another type in this type's form. If that would lose information, the value
+    /// is written unchanged.
+    /// </summary>
     public void Adapt(JsonElement stored, Utf8JsonWriter json, JsonElement? notes)
     {
         if (!Type.IsEnum && Type != typeof(string) && Type != typeof(char))
@@ -133,7 +137,8 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         }
     }
 
-    // Any other time would need a time zone, which may differ between nodes.
+    // Converts between the date and time types. Any other conversion would need a time zone, which may differ between
+    // nodes.
     private string? RespellTime(string text) =>
         Type == typeof(DateTime) ? text.Replace("+00:00", "Z", StringComparison.Ordinal)
         : Type == typeof(DateTimeOffset) && text is "0001-01-01T00:00:00" or "9999-12-31T23:59:59.9999999" ? $"{text}Z"
@@ -236,7 +241,10 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         return text;
     }
 
-    /// <summary>The usual text of a local time has an offset, which another time zone would convert.</summary>
+    /// <summary>
+    /// Writes a local time as its bits. Its usual text has an offset, so a reader in another time zone would convert
+    /// it.
+    /// </summary>
     private static void WriteTime(Utf8JsonWriter json, object value)
     {
         DateTime time = (DateTime)value;

@@ -6,7 +6,10 @@ using System.Reflection;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Lets the collections that are stored as fields or parts take the elements of any other.</summary>
+/// <summary>
+/// Supports a member whose collection type has changed between builds. It creates collections that are stored as fields
+/// or parts, such as LinkedList and ImmutableArray, from the elements of any other collection.
+/// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = Missing)]
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Missing)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Missing)]
@@ -18,7 +21,7 @@ internal static class Sequences
     private static readonly Type[] ArraysInStructs =
         [typeof(ImmutableArray<>), typeof(Memory<>), typeof(ReadOnlyMemory<>)];
 
-    // What the constructor of a class takes, or what implements an interface.
+    // Maps a class to the collection that its constructor takes, and an interface to the class that implements it.
     private static readonly Dictionary<Type, Type> Sources = new()
     {
         [typeof(LinkedList<>)] = typeof(List<>),

@@ -5,7 +5,7 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>How the values of one runtime type appear in an image.</summary>
+/// <summary>How the values of one runtime type appear in an image (the JSON of an object graph).</summary>
 internal abstract class Shape(Type type)
 {
     private bool? _isDeeplyImmutable;
@@ -32,7 +32,7 @@ internal abstract class Shape(Type type)
 
     private bool IsImmutableWithin(HashSet<Shape> enclosing)
     {
-        // The bound ends generic types that expand forever.
+        // The depth limit stops the recursion for generic types that expand forever.
         if (IsMutable || enclosing.Count > 16 || !enclosing.Add(this))
             return false;
 
@@ -90,7 +90,10 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
 
     public override bool IsMutable => true;
 
-    /// <summary>A large snapshot is not read back, so the first value shows whether the converter can read.</summary>
+    /// <summary>
+    /// Writes a value. The first one is also read back to test the converter, because a large snapshot is not read back
+    /// as a whole.
+    /// </summary>
     public void Write(Utf8JsonWriter writer, object value)
     {
         if (!_canRead)
@@ -102,7 +105,10 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
         JsonSerializer.Serialize(writer, value, json);
     }
 
-    /// <summary>A lenient converter would make an empty value of fields that were stored before it was added.</summary>
+    /// <summary>
+    /// Reads a value, but refuses fields that were stored before the converter was added. A lenient converter would
+    /// silently turn them into an empty value.
+    /// </summary>
     public object? Read(ReadOnlySpan<byte> value)
     {
         object? read = JsonSerializer.Deserialize(value, json);

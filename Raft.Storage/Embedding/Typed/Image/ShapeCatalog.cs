@@ -9,7 +9,7 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>What an image is for.</summary>
+/// <summary>What an image (the JSON of an object graph) is for.</summary>
 internal enum ImagePurpose
 {
     /// <summary>A snapshot.</summary>
@@ -61,7 +61,8 @@ internal sealed class ShapeCatalog(
 
     /// <summary>
     /// Whether reflection shows every field. Native AOT hides fields unless the project has the properties that the
-    /// package sets. Nothing keeps the metadata of the probe, which therefore fares like the program's types.
+    /// package sets. No attribute preserves the metadata of the Probe class, so its fields are hidden whenever the
+    /// program's are.
     /// </summary>
     public static bool ShowsAllFields { get; } = Probe.IsVisible(new Probe());
 
@@ -127,15 +128,16 @@ internal sealed class ShapeCatalog(
     }
 
     /// <summary>
-    /// Whether an image would refuse a field that the program's own release did not store. Such a program has not
-    /// marked the field, and must keep its snapshots. Writers warn of it.
+    /// Whether a field that cannot be stored is skipped instead of refused, because the release that the program was
+    /// compiled for skipped it too. Such a program has not marked the field, and its snapshots must keep working.
+    /// Writers log a warning about the field.
     /// </summary>
     public bool StaysLeftOut(FieldInfo field)
     {
         if (EarlierRelease is null || field.DeclaringType!.IsFramework() || ConverterOf(field) is not null)
             return false;
 
-        // The shapes of the framework's types never ask this in turn, so it does not recurse.
+        // The shapes of the framework's types never call this method, so calling Of below does not recurse.
         Type type = field.FieldType.Is(typeof(Lazy<>)) ? field.FieldType.GenericTypeArguments[0] : field.FieldType;
         return (field.IsInfrastructure() && type.IsFramework() && !type.IsArray && !type.IsIn("System.Collections")
                 && Of(type) is RefusedShape)
@@ -144,7 +146,8 @@ internal sealed class ShapeCatalog(
         bool IsUnstorable(Type one) =>
             one.IsFramework() && !one.IsArray && Of(one) is RefusedShape && (!one.IsAbstract || IsService(one));
 
-        // Release 0.4.0 has refused to lose the data in such a collection.
+        // Release 0.4.0 already refused a collection of unstorable data. Such a collection is therefore skipped only if
+        // it holds services, or if the program is older.
         bool HoldsUnstorable(Type one) => (one.IsArray ? [one.GetElementType()!]
             : one.IsFramework() ? one.GenericTypeArguments : []).Any(part => HoldsUnstorable(part)
                 || (IsUnstorable(part) && (IsService(part) || EarlierRelease < new Version(0, 4))));
@@ -246,7 +249,7 @@ internal sealed class ShapeCatalog(
         if (type.IsDefined(typeof(InlineArrayAttribute)) || type.IsDefined(typeof(UnsafeValueTypeAttribute)))
             return FrameworkTypes.BytesOf(this, type);
 
-        // A copy shares an exception, which so keeps its stack trace.
+        // A copy shares refused values with the original, so an exception keeps its stack trace.
         if (purpose == ImagePurpose.Copy && type.IsAssignableTo(typeof(Exception)))
             return new RefusedShape(type, "is not copied.");
 

@@ -5,7 +5,10 @@ using System.Text.Json;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Decides by its content whether a stored static instance is one of this process. Thread-safe.</summary>
+/// <summary>
+/// Compares an object that was stored from a static field with this process's instance, to decide whether a reader may
+/// use that instance. Thread-safe.
+/// </summary>
 internal sealed class StaticContents(ImageFormat format)
 {
     private readonly ConcurrentDictionary<object, byte[]> _constants = new(ReferenceEqualityComparer.Instance);
@@ -65,7 +68,10 @@ internal sealed class StaticContents(ImageFormat format)
         _ => one.GetRawText() == other.GetRawText(),
     };
 
-    /// <summary>A constant that gains a member keeps its identity, because programs compare with it.</summary>
+    /// <summary>
+    /// Whether the contents match, apart from added members. A static instance that gains a member must keep its
+    /// identity, because programs compare other values with it.
+    /// </summary>
     private bool Agree(string name, byte[] own, ReadOnlySpan<byte> stored)
     {
         if (stored.SequenceEqual(own))

@@ -58,12 +58,12 @@ internal sealed class StaticInstances
 
     public string? NameOf(object instance) => _names.GetValueOrDefault(instance);
 
-    /// <summary>The class that holds the field may have moved to another namespace.</summary>
+    /// <summary>Finds an instance by its field's name, even if the field's class has changed its namespace.</summary>
     public object? InstanceOf(string name) => _instances.GetValueOrDefault(name) ?? FindMoved(name);
 
     /// <summary>
-    /// Whether the name says everything: the instance is the framework's, or a case of an F# union without data, whose
-    /// number may shift like that of an enum member.
+    /// Whether only the name is stored, without the content: the instance is the framework's, or a case of an F# union
+    /// without data, whose number may shift like that of an enum member.
     /// </summary>
     public bool IsSingleton(string name) => _singletons.Contains(name);
 

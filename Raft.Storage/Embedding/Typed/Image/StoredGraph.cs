@@ -2,7 +2,10 @@ using System.Text.Json;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>A parsed image. It follows references, and finds the elements in every stored form of collection.</summary>
+/// <summary>
+/// A parsed image (the JSON of an object graph). It follows references, and finds the elements in every stored form of
+/// collection.
+/// </summary>
 internal sealed class StoredGraph
 {
     // The framework's and the compiler's wrappers are stored as fields. One of these holds the wrapped collection.
@@ -23,6 +26,7 @@ internal sealed class StoredGraph
     public static JsonProperty[] FieldsOf(JsonElement value) => value.ValueKind != JsonValueKind.Object ? []
         : [.. value.EnumerateObject().Where(member => !member.Name.StartsWith('$'))];
 
+    /// <summary>The value without the wrapper that holds its metadata, if it has one.</summary>
     public static JsonElement Bare(JsonElement value) => Member(value, ImageFormat.Value) ?? value;
 
     public JsonElement Follow(JsonElement value) =>
@@ -73,7 +77,7 @@ internal sealed class StoredGraph
         }
     }
 
-    /// <summary>Whether a value is nested as this build would nest one of a shape.</summary>
+    /// <summary>Whether a stored value has the JSON structure that this build writes for the given shape.</summary>
     public bool HasFormOf(JsonElement value, Shape shape)
     {
         if (value.ValueKind == JsonValueKind.Null || shape is ConvertedShape

@@ -81,7 +81,7 @@ internal sealed class TypeNames
             + (key.Item2.IsFramework() ? "keep a class with the old name."
                 : $"add [JsonDerivedType(typeof(NewName), \"{key.Item1}\")] to {key.Item2.DisplayName()}.")), this);
 
-    /// <summary>The type for a name of another build; null if none fits the declared type.</summary>
+    /// <summary>Finds the type for a name that another build wrote; null if none fits the declared type.</summary>
     public Type? FindChanged(string name, Type declared, bool mayHaveMoved) =>
         _changed.GetOrAdd((name, declared, mayHaveMoved), _ =>
         {
@@ -105,7 +105,7 @@ internal sealed class TypeNames
     private static IEnumerable<Type> Components(Type type) => type.HasElementType
         ? Components(type.GetElementType()!) : type.GenericTypeArguments.SelectMany(Components).Prepend(type);
 
-    /// <summary>Replaces each unknown class in a name with the only one that is so named in any namespace.</summary>
+    /// <summary>Replaces each unknown class in a name with the only one of that name in any namespace.</summary>
     private string Relocate(string name, Type declared)
     {
         StringBuilder moved = new();

@@ -12,7 +12,10 @@ namespace Raft.Storage.Typed;
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The collections use these fields themselves.")]
 internal static class UntypedMaps
 {
-    /// <summary>The comparer, the load factor, the number of collisions, and the buckets.</summary>
+    /// <summary>
+    /// The types of the six parts: the comparer (0), the load factor (1), the number of collisions (2), and the keys
+    /// (3), values (4) and hash codes (5) of the buckets.
+    /// </summary>
     public static Type[] HashtableParts =>
         [typeof(IEqualityComparer), typeof(float), typeof(int), typeof(object[]), typeof(object[]), typeof(int[])];
 
@@ -21,10 +24,11 @@ internal static class UntypedMaps
 
     public static object?[] Split(Hashtable table)
     {
-        // Another key might still be incomplete when a reader needs its hash code.
+        // A key of any other type might still be incomplete when a reader needs its hash code.
         if (table.Keys.Cast<object>().Any(key => !key.GetType().IsScalar()))
             throw new NotSupportedException("A Hashtable needs keys such as strings or numbers. Use a Dictionary.");
 
+        // Hashtable marks a removed entry by using the bucket array itself as its key. Such a key is stored as null.
         Array buckets = (Array)Get(table, "_buckets")!;
         object[] all = [.. buckets.Cast<object>()];
         return
@@ -44,7 +48,8 @@ internal static class UntypedMaps
         Array buckets = Array.CreateInstanceFromArrayType(Get(table, "_buckets")!.GetType(), keys.Length);
         for (int i = 0; i < keys.Length; i++)
         {
-            // The sign says that a search goes on. A removal from such a bucket leaves the array itself as the key.
+            // A negative code marks a collision, so a search continues past this bucket. If such a bucket has no key,
+            // its entry was removed, and it gets that marker back.
             object bucket = buckets.GetValue(i)!;
             Set(bucket, "key", keys[i] ?? (codes[i] < 0 ? buckets : null));
             Set(bucket, "val", values[i]);
@@ -58,7 +63,8 @@ internal static class UntypedMaps
         Set(table, "_loadsize", (int)((float)parts[1]! * keys.Length));
         Set(table, "_occupancy", parts[2]);
 
-        // Strings have other hash codes in another process, and so have no order that could be kept.
+        // Rehash if a key cannot be found. Strings have different hash codes in each process, so their order cannot be
+        // kept.
         return keys.All(key => key is null || table.ContainsKey(key))
             ? table : new Hashtable(table, (IEqualityComparer?)parts[0]);
     }

@@ -6,7 +6,10 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>The releases that changed how typed state treats a program. One compiled earlier keeps its rules.</summary>
+/// <summary>
+/// The releases that changed how typed state treats a program. A program that was compiled for an earlier release keeps
+/// that release's rules.
+/// </summary>
 internal static class Releases
 {
     /// <summary>Stores all fields, and refuses what it cannot store or has no member for.</summary>

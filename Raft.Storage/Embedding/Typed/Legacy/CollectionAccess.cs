@@ -86,7 +86,7 @@ internal sealed class CollectionAccess
         && Of(value.GetType()) is { _add: not null } access && access._clear?.ReturnType == typeof(void)
         && access._isReadOnly?.GetValue(value) is not true;
 
-    /// <summary>Makes a collection enumerate the given elements. False if it cannot hold them.</summary>
+    /// <summary>Replaces a collection's elements, keeping the given order. False if it cannot hold them.</summary>
     public static bool TryFill(object? target, IEnumerable source)
     {
         if (target is Array array && source is Array other && array.GetType() == other.GetType()

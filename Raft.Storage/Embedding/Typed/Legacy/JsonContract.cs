@@ -258,11 +258,12 @@ internal sealed class JsonContract
             }
         }
 
-        // What the callback derives has to include the public members that it has not seen. Stored fields already do.
+        // Run the callback again if public members were restored after it, so that the data it derives includes them.
+        // If the JSON had private fields, they already hold that derived data.
         if (missedData && !HasField(null))
             callback?.Invoke(owner);
 
-        // Whether the JSON had the given private field, or any.
+        // Whether the JSON had the given private field. Null stands for any private field.
         bool HasField(FieldInfo? field)
         {
             for (int i = 0; i < members.Length; i++)

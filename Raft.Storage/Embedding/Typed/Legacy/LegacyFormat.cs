@@ -61,7 +61,7 @@ internal sealed class LegacyFormat : IRaftSerializer
     /// <summary>Serializes a timer's command; if possible as release 0.3.0 does, since digests include it.</summary>
     /// <param name="command">The command.</param>
     /// <param name="plain">The program's own options.</param>
-    /// <param name="loss">What release 0.4.0 found to be lost, and so refused; null if nothing.</param>
+    /// <param name="loss">The loss for which release 0.4.0 would refuse the command; null if there is none.</param>
     public byte[] WriteTimer<T>(T command, IRaftSerializer plain, out string? loss)
     {
         byte[]? bytes = null;

@@ -55,7 +55,9 @@ internal sealed record TypeShape(Type Type, JsonTypeInfo? Json)
     /// <summary>Creates an instance, if System.Text.Json has no constructor that it can use.</summary>
     public Func<object>? Create { get; init; }
 
-    /// <summary>Why the type cannot be read back, with the cure; null if it can. Its members do not count.</summary>
+    /// <summary>
+    /// Why the type cannot be read back, and how to fix that; null if it can. Faults of its members are not included.
+    /// </summary>
     public string? Fault { get; init; }
 
     /// <summary>Whether the program has excluded a member from serialization.</summary>

@@ -31,7 +31,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     public bool IsImmutable(Type type) => _isImmutable.GetOrAdd(
         type, static (key, self) => self.Reach(key, static _ => true).All(part => IsFrozen(part.Shape)), this);
 
-    /// <summary>Why a member's type cannot be read back, with the cure; null if it can.</summary>
+    /// <summary>Why a member's type cannot be read back, and how to fix that; null if it can.</summary>
     public string? FaultOf(MemberShape member) => FindFault(member.Type, static part => part.Kind == MemberKind.Stored);
 
     /// <summary>
@@ -288,8 +288,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     {
         List<MemberShape> members = [.. outline.Members.Select(member => member with { Kind = KindOf(member) })];
 
-        // Beside a cache that is not stored, other private fields may say whether that cache is valid. They must start
-        // afresh with it. So none is stored, and all but the obvious flags have to come out the same.
+        // If a cache is not stored, other private fields may record whether it is valid, and must be reset with it. So
+        // no private field is stored. All except the obvious validity flags must still compare equal after a restore.
         bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || members.Exists(member => member.IsPrivate
             && member.Type != typeof(object) && member.Kind != MemberKind.Added && !member.Type.IsScalar());
         if (hasCache || outline.HasIgnoredMember)
