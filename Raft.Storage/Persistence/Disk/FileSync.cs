@@ -21,9 +21,11 @@ public static class FileSync
         Sync(file.SafeFileHandle, file.Name);
     }
 
-    /// <summary>Deletes a file, and frees its space in steps, so that the syncs of a log on that disk go on.</summary>
+    /// <summary>
+    /// Deletes a file, and frees its space in steps, so that it does not stall a log's syncs on that disk.
+    /// </summary>
     /// <param name="path">The file.</param>
-    /// <param name="temporaryPath">Its name meanwhile, under which a crash may leave a part of it.</param>
+    /// <param name="temporaryPath">The file's name during the deletion. A crash may leave a part of it there.</param>
     public static void DeleteGradually(string path, string temporaryPath)
     {
         GradualRemoval? removal = GradualRemoval.Begin(path, temporaryPath);

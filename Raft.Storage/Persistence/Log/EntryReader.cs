@@ -46,13 +46,14 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     }
 
     /// <summary>
-    /// Makes a large entry the window, once another thread has read it. One entry is read at a time. Also returns true
-    /// if that read has failed, so that <see cref="Slice"/> finds and reports the damage.
+    /// Reads a large entry on another thread, one entry at a time. Returns false while the read runs, and true once the
+    /// entry is in the window. Also returns true if that read has failed, so that <see cref="Slice"/> finds and reports
+    /// the damage.
     /// </summary>
     /// <param name="index">The entry's index.</param>
     /// <param name="size">At least the length of its payload.</param>
     /// <param name="schedule">Runs the read.</param>
-    /// <param name="onRead">Called when a read ends that has made this method return false.</param>
+    /// <param name="onRead">Called when the read ends, if this method has returned false because of it.</param>
     public bool TryLoadInBackground(long index, long size, Action<Action> schedule, Action? onRead)
     {
         LogPosition position = entries.PositionAt(index);
@@ -165,7 +166,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         /// <summary>Null if the record could not be read.</summary>
         public LogEntry? Entry { get; private set; }
 
-        /// <summary>Whether the read has ended. If not, its end will be reported.</summary>
+        /// <summary>Whether the read has ended. If not, this call makes Run invoke its callback at the end.</summary>
         public bool TryJoin() => Interlocked.CompareExchange(ref _state, Awaited, Running) == Done;
 
         public void Run(Action? onRead)

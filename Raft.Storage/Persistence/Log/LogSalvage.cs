@@ -7,7 +7,8 @@ namespace Raft.Storage.Log;
 /// </summary>
 /// <remarks>
 /// An entry is copied only if it is known to follow the new log's last one. By the Log Matching property (Raft paper,
-/// section 5.3), the result is then a log that the member once had. A gap before the snapshot costs nothing.
+/// section 5.3), the result is then a log that the member once had. A gap (a range of unreadable records) before the
+/// snapshot's last entry loses nothing.
 /// </remarks>
 /// <param name="target">An empty log that begins after the snapshot.</param>
 internal sealed class LogSalvage(RaftLog target)

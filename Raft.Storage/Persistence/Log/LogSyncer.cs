@@ -379,7 +379,8 @@ internal sealed class LogSyncer : IDisposable
 
     /// <summary>
     /// Even with fsync off, a compaction is synced before its segments are removed, or a power cut would leave a log
-    /// whose first files seem lost. So is the end of the log at a stop, so that the next start can insist on it.
+    /// whose first files seem lost. The log is also synced at a stop, so that the next start can treat a missing tail
+    /// as a loss.
     /// </summary>
     private bool NeedsSync() =>
         DoesSync || _stop || (_batch.FreeBelow > 1 && _segments.Find(_batch.FreeBelow - 1) is not null);
@@ -416,8 +417,9 @@ internal sealed class LogSyncer : IDisposable
     private void Remove(uint below) => InBackground(() => _segments.RemoveBelow(below));
 
     /// <summary>
-    /// Creates the next segment in advance, so that no write has to wait for it. It is filled in step with the middle
-    /// half of this one, because filling it at once would slow all syncs for as long as that takes.
+    /// Creates the next segment in advance, so that no write has to wait for it. It is filled with zeros gradually,
+    /// while the current segment goes from a quarter to three quarters full. Filling it at once would slow all syncs in
+    /// the meantime.
     /// </summary>
     private void PrepareNextSegment()
     {

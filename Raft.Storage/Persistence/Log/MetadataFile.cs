@@ -55,7 +55,7 @@ public sealed class MetadataFile : IDisposable
         (Current, _areBothCopiesValid) = Load(file, out _generation);
     }
 
-    /// <summary>Raised when the file has been written and synced, before the caller learns of that.</summary>
+    /// <summary>Raised when the file has been written and synced, before the call that wrote it returns.</summary>
     internal event Action? Saved;
 
     /// <summary>The metadata that was last loaded or saved.</summary>

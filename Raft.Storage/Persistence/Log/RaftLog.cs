@@ -52,8 +52,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     public IReadOnlyList<string> Warnings { get; }
 
     /// <summary>
-    /// Where recovery has met small entries of <see cref="RaftLogOptions.NotedKind"/>, which saves the program a second
-    /// pass over the log. They may have been overwritten or compacted.
+    /// The indexes at which recovery found small entries of <see cref="RaftLogOptions.NotedKind"/>, which saves the
+    /// program a second pass over the log. Those entries may since have been overwritten or compacted.
     /// </summary>
     internal IReadOnlyList<long> NotedIndexes { get; }
 
@@ -159,7 +159,9 @@ public sealed class RaftLog : IRaftLog, IDisposable
 
     internal DiskLoad Load { get; }
 
-    /// <summary>Called on another thread when an entry for which <see cref="TryPrefetch"/> failed is loaded.</summary>
+    /// <summary>
+    /// Called on another thread when an entry for which <see cref="TryPrefetch"/> returned false has been loaded.
+    /// </summary>
     internal Action? Prefetched { get; set; }
 
     internal LogSyncer Syncer => _syncer;

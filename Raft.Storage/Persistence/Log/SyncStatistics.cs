@@ -62,7 +62,8 @@ public sealed class SyncStatistics
     public Action<TimeSpan>? Measured { get; set; }
 
     /// <summary>
-    /// The average of the latest 5 to 10 seconds with syncs, or the duration of a running sync that has stalled.
+    /// The average sync time over the last 5 to 10 seconds in which the log synced. If the running sync has stalled for
+    /// longer than that average, its duration is returned instead.
     /// </summary>
     internal TimeSpan Recent
     {

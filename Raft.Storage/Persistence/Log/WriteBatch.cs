@@ -75,7 +75,8 @@ internal sealed class WriteBatch
         for (int i = 0; i < _used; i++)
             _blocks[i].Length = 0;
 
-        // Blocks are large objects, so dropping them after each large batch would cause full garbage collections.
+        // Return surplus blocks to the pool. They are large objects, so dropping them after each large batch would
+        // cause full garbage collections.
         while (_blocks.Count > MaxIdleBlocks)
         {
             BufferPool.Return(_blocks[^1].Bytes);
