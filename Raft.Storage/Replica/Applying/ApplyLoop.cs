@@ -88,7 +88,7 @@ public abstract class ApplyLoop : IDisposable
     /// </summary>
     public bool DiscardsEntries { get; internal set; }
 
-    /// <summary>Marks the running command, and knows the skipped ones.</summary>
+    /// <summary>Records which command is running, and knows which commands the group has skipped.</summary>
     internal ApplyGate Gate { get; } = new();
 
     /// <summary>Whether the loop has failed or is disposed.</summary>
@@ -251,18 +251,19 @@ public abstract class ApplyLoop : IDisposable
     }
 
     /// <summary>
-    /// For <see cref="EntryHolds"/>: records that a command begins, so that the next run knows if this one ends in it.
+    /// For <see cref="EntryHolds"/>: records that a command begins, so that a restart can tell whether the process died
+    /// during that command.
     /// </summary>
     /// <param name="index">The index of its entry.</param>
     /// <param name="ordinal">Its place in the entry, from 0.</param>
     /// <returns>
-    /// False if the command is skipped. <see cref="ConfirmCommand"/> and <see cref="EndCommand"/> follow all the same.
+    /// False if the command is skipped. <see cref="ConfirmCommand"/> and <see cref="EndCommand"/> must still be called.
     /// </returns>
     protected bool BeginCommand(long index, int ordinal) => Gate.Begin(index, ordinal);
 
     /// <summary>
     /// Called when the command has run, and before anybody can see its result. From then on it cannot be skipped, so
-    /// this waits while a leader is deciding that.
+    /// this waits while a leader is deciding whether to skip it.
     /// </summary>
     protected void ConfirmCommand(long index, int ordinal) => Gate.Confirm(index, ordinal);
 
@@ -289,8 +290,8 @@ public abstract class ApplyLoop : IDisposable
     protected void ReportProgress() => Volatile.Write(ref _appliedParts, _appliedParts + 1);
 
     /// <summary>
-    /// Call it before each item, so that a snapshot is also taken when the log would take long to replay. The clock is
-    /// read only where a series of entries begins or ends.
+    /// Measures the time spent applying entries. Call it before each item, so that a snapshot is also taken when the
+    /// log would take long to replay. The clock is read only where a series of entries begins or ends.
     /// </summary>
     /// <param name="isEntry">Whether the item is an entry, and not a read or an action.</param>
     protected void MeasureEntries(bool isEntry)

@@ -179,8 +179,9 @@ internal sealed class DigestCoordinator(
         bool isQuorum = _round.IsQuorum(agreeing);
         _round = null;
 
-        // A diverged member cannot lead. If the right members are no quorum, the others may hold committed entries
-        // that they lack, and nobody could be elected. So the others reload one at a time, under a right leader.
+        // A diverged member cannot lead. If the agreeing members are not a quorum, the differing ones may hold
+        // committed entries that the agreeing ones lack, and then nobody could be elected. So the differing members
+        // reload one at a time, and only under a leader that agrees.
         bool reloadsInTurn = verdict.Majority is not null && !isQuorum && agreeing.Contains(server.NodeId);
         bool isVoterReloading = _diverged.Any(id => server.Configuration.Find(id) is { IsVoter: true });
         int next = 0; // the member whose turn it is to reload, if any

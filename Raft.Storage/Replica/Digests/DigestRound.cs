@@ -10,7 +10,8 @@ internal sealed record DigestVerdict(StateComparison Comparison, ComputedDigest?
 
 /// <summary>
 /// One check that the replicas have not diverged. The leader collects each member's digest (a hash of its state
-/// machine) at the same log index, and compares the digests.
+/// machine) at the same log index, and compares the digests. A member is "confirmed" if it bootstrapped the cluster, or
+/// has once agreed with the confirmed members.
 /// </summary>
 /// <param name="index">The last entry in the states to compare.</param>
 /// <param name="members">The members as of that entry.</param>
@@ -77,7 +78,8 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
     /// <summary>
     /// Whether a digest may replace other states: a majority of the confirmed voters has it
     /// (<see cref="StateConfirmation"/>), or all voters with data do. The second case confirms the members of a cluster
-    /// that an earlier release has formed. A voter that was not compared may be confirmed, and may differ.
+    /// that an earlier release has formed. A voter that was not compared counts against the digest, because it may be
+    /// confirmed and may differ.
     /// </summary>
     private bool IsBinding(int[] agreeing, int[] differing, IReadOnlySet<int> diverged)
     {

@@ -29,7 +29,8 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
     {
         IsConfirmed = Directory.Disk.Exists(Directory.PathOf(FileName));
 
-        // The origin asks too if members have joined it under an earlier release.
+        // The origin (the member that bootstrapped the cluster) also requests a comparison if members joined it under
+        // an earlier release.
         bool isSettled = IsConfirmed || (isOrigin && server.Configuration.Members.Count <= 1);
         if (isOrigin)
             Confirm();

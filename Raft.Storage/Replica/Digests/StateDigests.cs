@@ -93,9 +93,9 @@ public sealed class StateDigests
         || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
 
     /// <summary>
-    /// The difference between members that is believed to persist; null if there is none. A minority repairs itself, so
-    /// any later verdict ends its difference. Without a majority nothing is repaired, so that difference outlasts
-    /// inconclusive verdicts, until at most one of the differing states belongs to a member.
+    /// The difference between members that is believed to persist; null if there is none. A differing minority repairs
+    /// itself, so any later verdict replaces this value. If no majority agrees, nothing is repaired. The value then
+    /// stays until a verdict is conclusive, or until all but one of the differing members have been removed.
     /// </summary>
     internal StateComparison? OpenDifference { get; private set; }
 
@@ -377,7 +377,7 @@ public sealed class StateDigests
 
     private static bool IsEndedByRemoval(StateComparison difference, ClusterConfiguration members)
     {
-        // Without a majority, the members differ from each other, which takes two of them.
+        // Without a majority, the listed members differ from each other, so the difference needs at least two of them.
         int remaining = difference.Differing.Count(id => !members.HasRemoved(id));
         return difference.Outcome == ComparisonOutcome.NoMajority ? remaining < 2 : remaining == 0;
     }

@@ -8,7 +8,7 @@ internal enum DiskState : byte
 {
     Healthy = 0,
 
-    /// <summary>It acknowledges, but a majority that needs it takes no more data.</summary>
+    /// <summary>It acknowledges, but writes that add data are refused if no majority exists without it.</summary>
     Full = 1,
 
     /// <summary>It may answer heartbeats and serve its clients, but acknowledges nothing and cannot vote.</summary>
@@ -25,7 +25,10 @@ internal enum DiskState : byte
 /// </remarks>
 internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvider time)
 {
-    /// <summary>A write takes up to two syncs, so slower ones would use up most of its default timeout.</summary>
+    /// <summary>
+    /// The shortest wait that counts as a stall. A write takes up to two syncs, so slower syncs would use up most of
+    /// its default timeout.
+    /// </summary>
     public static readonly TimeSpan MinStallTime = TimeSpan.FromSeconds(4);
 
     private readonly Dictionary<int, Progress> _members = [];
@@ -33,7 +36,10 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
     /// <summary>Whether this member finds its own disk stalled. That needs no report of the leader.</summary>
     public bool IsOwnDiskStalled => steps.DiskWait > StallTime;
 
-    /// <summary>A disk about as slow as this member's own has not stalled.</summary>
+    /// <summary>
+    /// The wait after which a disk counts as stalled. It grows with this member's last sync, so that an equally slow
+    /// disk does not count.
+    /// </summary>
     private TimeSpan StallTime => new(Math.Max(MinStallTime.Ticks, 2 * steps.Log!.Statistics.FsyncLast.Ticks));
 
     /// <summary>The index that a member should have synced by now, or be syncing.</summary>
@@ -124,7 +130,10 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
     public void OnVerdict(RaftServer server, int member, DiskState state) =>
         Track(server, member).LeadersVerdict = state;
 
-    /// <summary>Records a member's repeated report that it is held. It acknowledges, but would serve nobody.</summary>
+    /// <summary>
+    /// Records a member's repeated report that it is held, which means stopped before an entry that it cannot apply.
+    /// Such a member acknowledges entries, but would serve no client as the leader.
+    /// </summary>
     public void OnHeld(RaftServer server, int member) => Track(server, member).HeldReportedAt = time.Elapsed();
 
     public void ForgetRemoved(ClusterConfiguration members) => _members.ForgetRemoved(members);

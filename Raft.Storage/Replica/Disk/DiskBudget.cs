@@ -96,10 +96,10 @@ public sealed class DiskBudget
     public bool IsFull => Log.FreeBytes < RequiredFreeBytes;
 
     /// <summary>
-    /// The free space below which an operator should act; 0 before the log is open. The log and a snapshot in progress
-    /// come and go, so they count as free: this is reached when the member's whole share of the disk is less than three
-    /// snapshots and a margin, or two snapshots and twice the log's limit if that is less. Writes are refused at about
-    /// two and a half snapshots. Thread-safe.
+    /// The free space below which an operator should act; 0 before the log is open. The space of the log and of a
+    /// snapshot in progress is released regularly, so it counts as free. The threshold is reached when the member's
+    /// files and the free space together fall below the smaller of two sizes: three snapshots plus a margin, or two
+    /// snapshots plus twice the log's limit. Writes are refused at about two and a half snapshots. Thread-safe.
     /// </summary>
     public long WantedFreeBytes
     {

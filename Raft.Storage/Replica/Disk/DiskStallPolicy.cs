@@ -3,9 +3,9 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// Decides when a long sync of the log, or a lasting backlog, is reported to Raft
-/// (<see cref="RaftServer.DiskStalled"/>). That makes a leader step down, and keeps other members from campaigning.
-/// Used under the consensus lock.
+/// Decides when a long sync of the log, or a lasting backlog of entries that wait for the disk, is reported to Raft
+/// (<see cref="RaftServer.DiskStalled"/>). If this member leads, the report makes it step down. Otherwise the report
+/// keeps it from campaigning. Used under the consensus lock.
 /// </summary>
 /// <remarks>
 /// A leader steps down only if the other voters could commit without it, and their disks are clearly faster. Otherwise
@@ -20,7 +20,8 @@ internal sealed class DiskStallPolicy
     // The election timeouts by which a leader's disk may be behind. Its clients can wait as long for one write.
     private const int BacklogTimeouts = 3;
 
-    // Where the backlog ended at some moment. It counts bytes written, because a snapshot advances the synced index.
+    // The backlog that is being timed: its end, and when the timing began. The end is a count of bytes written and not
+    // an index, because a snapshot also advances the synced index.
     private (long End, long Since)? _timedBacklog;
 
     // A measurement of how long the other voters take to sync the log up to an index.
@@ -76,8 +77,8 @@ internal sealed class DiskStallPolicy
     }
 
     /// <summary>
-    /// How long a committed entry has waited for the leader's disk in too large a backlog. The age of the backlog
-    /// itself says nothing: under a bulk load, a disk that is as fast as the others never catches up.
+    /// How long a committed entry has waited for the leader's disk in too large a backlog. How long a backlog has
+    /// existed proves nothing: under a bulk load, a disk that is as fast as the others never catches up.
     /// </summary>
     private TimeSpan MeasureBacklog(RaftServer server, RaftLog log, LogBacklog backlog)
     {
@@ -110,7 +111,11 @@ internal sealed class DiskStallPolicy
             responsive.Any(peer => peer.Id == voter.Id && (peer.Match >= index || IsWitness(peer)));
     }
 
-    /// <summary>Returns the last measurement, or the duration of the present one if that is longer.</summary>
+    /// <summary>
+    /// Times how long the other voters take to sync up to the leader's last entry, and begins a new measurement if none
+    /// is running and the log has grown. Returns the last measurement, or the duration of the present one if that is
+    /// longer.
+    /// </summary>
     private TimeSpan Measure(RaftServer server, long others)
     {
         if (_measuredSince is null && _target != (server.Term, server.Cursors.Last))

@@ -3,12 +3,13 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// One check of the members' disks. A disk that has just hung still looks healthy, so a member's state stays open until
-/// it has synced all that it had to when the check began, has made progress since then, or counts as stalled.
+/// One check of the members' disks. A disk that has just hung still looks healthy, so a member's state is undecided at
+/// first. It is decided once the member has synced all entries that were due when the check began, has synced any
+/// further entry, or counts as stalled.
 /// </summary>
 internal sealed class DiskSurvey(RaftReplica replica)
 {
-    // Below the 10 s after which the stop hook of a container gives up waiting, together with its other requests.
+    // A container's stop hook waits 10 s. This check and the hook's other requests must fit within that time.
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(7);
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
@@ -21,7 +22,8 @@ internal sealed class DiskSurvey(RaftReplica replica)
 
     /// <summary>
     /// Returns the states of the given voters and of this node, at a leader or a follower. It ends as soon as those
-    /// voters include a healthy majority. A state that is open then, or that no leader reports, is missing.
+    /// voters include a healthy majority. The result omits states that are still undecided then, or that no leader
+    /// reports.
     /// </summary>
     public async Task<IReadOnlyDictionary<int, DiskState>> RunAsync(IReadOnlyCollection<int> voters)
     {
@@ -37,7 +39,10 @@ internal sealed class DiskSurvey(RaftReplica replica)
         }
     }
 
-    /// <summary>A member's state; null while it is open. Called under the consensus lock.</summary>
+    /// <summary>
+    /// A member's state; null while it is undecided. The first call for a member fixes the index that it must reach.
+    /// Called under the consensus lock.
+    /// </summary>
     public DiskState? StateOf(RaftServer server, int member)
     {
         long synced = replica.Acknowledgers.SyncedBy(server, member);

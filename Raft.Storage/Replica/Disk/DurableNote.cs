@@ -3,11 +3,14 @@ using Raft.Storage.Log;
 
 namespace Raft.Storage.Driver;
 
-/// <summary>What a member had made durable at some moment. Its files can never rightly hold less.</summary>
+/// <summary>
+/// A record of what a member had made durable at some moment. If its files later hold less, data was lost.
+/// </summary>
 /// <remarks>
 /// A note is written after the sync that it describes, so it needs no sync of its own: a power cut leaves an older note
 /// or none. It names a place in the files and not an entry, because the files only grow, even when a leader truncates
-/// the log or replaces it by a snapshot. So it also stays true while a release that does not know it runs.
+/// the log or replaces it by a snapshot. The note therefore also stays true under an older release that does not update
+/// it.
 /// </remarks>
 /// <param name="StoreId">The member's store id.</param>
 /// <param name="Synced">The end of the log's last synced change; the default value before there is a log.</param>

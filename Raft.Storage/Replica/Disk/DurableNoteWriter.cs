@@ -4,9 +4,10 @@ namespace Raft.Storage.Driver;
 
 /// <summary>Keeps a member's <see cref="DurableNote"/> current, without a sync. Thread-safe.</summary>
 /// <remarks>
-/// The copy in the metadata file is written before entries are acknowledged. Whichever files are lost, a member that
-/// still has its identity has that copy too. The copy in a file of its own is written before a vote is sent, and when
-/// the log goes idle. It exposes a metadata file that is older than the others.
+/// The note records how far the log is synced, and the term and vote. It has two copies. The copy in the metadata file
+/// is written before entries are acknowledged. Whichever files are lost, a member that still has its identity has that
+/// copy too. The copy in a file of its own is written before a vote is sent, and when the log goes idle. That copy
+/// reveals a metadata file that is older than the member's other files.
 /// </remarks>
 internal sealed class DurableNoteWriter(DataDirectory directory, MetadataFile metadata) : ILogObserver, IDisposable
 {

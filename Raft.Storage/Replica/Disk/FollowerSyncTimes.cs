@@ -10,7 +10,7 @@ namespace Raft.Storage.Driver;
 /// </summary>
 internal sealed class FollowerSyncTimes(TimeProvider time)
 {
-    // A follower holds these entries in memory until its disk has taken them.
+    // The most bytes that are sent ahead of a follower's syncs. It holds them in memory until they are written.
     private const long MaxUnsyncedBytes = 16 << 20;
 
     private static readonly TimeSpan SlowSync = TimeSpan.FromMilliseconds(20);
@@ -19,7 +19,7 @@ internal sealed class FollowerSyncTimes(TimeProvider time)
 
     public void ForgetRemoved(ClusterConfiguration members) => _followers.ForgetRemoved(members);
 
-    /// <summary>Times one request with entries at a time.</summary>
+    /// <summary>Starts timing a request with entries, unless an earlier one is still being timed.</summary>
     public void OnSent(int to, in AppendRequest request)
     {
         if (request.Entries.IsEmpty)
@@ -40,7 +40,8 @@ internal sealed class FollowerSyncTimes(TimeProvider time)
         if (reply.Term != follower.Term)
             return;
 
-        // The disk may hang on a request that was sent while another was timed, and then no further one is sent.
+        // The follower's disk may hang on an untimed request. No further entries are sent then, so OnSent would never
+        // start timing. A reply that shows no progress therefore starts it too.
         bool isStuck = reply.Success && reply.Match == follower.Match && reply.Match < follower.SentThrough;
         follower.Match = reply.Match;
         if (follower.TimedIndex == 0)

@@ -10,9 +10,11 @@ namespace Raft.Storage.Driver;
 /// member could help to elect a leader that lacks an acknowledged write, or two leaders in one term.
 /// </summary>
 /// <remarks>
-/// It changes no file, and uses only evidence that no crash can produce. That rules out the last applied entry, which
-/// may not have been synced, and a segment's size, because some segments grow as they are written. The constructor
-/// reads the evidence. If the member runs, read its metadata and its log afterwards.
+/// It changes no file, and uses only evidence that no crash can produce. The main evidence is the two copies of the
+/// DurableNote, which records what was synced. The check cannot use the last applied entry, which may not have been
+/// synced, or a segment's size, because some segments grow as they are written. The constructor reads the evidence. To
+/// check a running member, read its metadata and its log after constructing this object, so that they are not older
+/// than the evidence.
 /// </remarks>
 internal sealed class LossCheck(IDisk disk, string directory, string logName)
 {
@@ -85,11 +87,13 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
         if (notes.Any(note => note.Synced > EmptyLog))
             return true;
 
-        // A member creates its log before it learns of a term. Only a restored backup has a term earlier...
+        // A member creates its log before it learns of a term, so a term proves that it had a log. The first exception
+        // is a restored backup.
         if (metadata.Term == 0 || (metadata.IsFounding && hasSnapshot))
             return false;
 
-        // ...and a directory that a program has prepared, unless an earlier release has run in it since.
+        // The second exception is a directory that a program has prepared by saving a term, which leaves a note without
+        // a log position. If the apply mark's file exists too, an earlier release has run there since.
         bool isPrepared = notes.Length > 0 && notes.All(note => note.Synced == default);
         return !isPrepared || _names.Contains(ApplyMark.FileName);
     }
@@ -99,7 +103,8 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
         uint newest = log.Segments[^1].Sequence;
         bool isNoted = notes.Any(note => note.Segment > newest);
 
-        // The server's recovery leaves the old log's scratch files beside a new log, until that is first opened.
+        // Unfinished and spare segment files prove nothing about a new log, because the server's recovery leaves those
+        // of the old log in place until the new one is first opened.
         bool mayBeNew = newest == 1 && log.End.Offset - SegmentFile.HeaderSize < log.Segments[0].Length / 4;
         bool isImplied = !mayBeNew && _names.Any(name => SegmentProvenBy(name) > newest);
         if (!isNoted && !isImplied)

@@ -3,8 +3,9 @@ using System.Buffers.Binary;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// A number that binds a member after a restart with other options. Layout: the store id and the number (8 bytes each),
-/// and a CRC-32C of both (4). There is no file for 0.
+/// A file with one number that a member must still honor after a restart with other options, such as the length of the
+/// leases that it has granted. Layout: the store id and the number (8 bytes each), and a CRC-32C of both (4). The
+/// number 0 is stored by deleting the file.
 /// </summary>
 /// <param name="files">The member's files.</param>
 /// <param name="name">The name of the file.</param>

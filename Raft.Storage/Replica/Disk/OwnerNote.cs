@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// The port and the file names with which a server last ran in a directory, one on each line. They tell servers apart
+/// The port and the file names with which a server last ran in a directory, one on each line. They distinguish servers
 /// that were given the same directory. The file is not synced, and may be missing or old.
 /// </summary>
 internal sealed record OwnerNote(int Port, string LogName, string SnapshotName)

@@ -165,7 +165,8 @@ public sealed class ReplicaFiles : IDisposable
     /// <summary>Durably records the term and the vote.</summary>
     public void SaveTermAndVote(long term, int votedFor)
     {
-        // Otherwise a term without a log would mean that the log is lost.
+        // First record that there is no log yet. Otherwise the next start would find a term without a log, and conclude
+        // that the log is lost.
         if (Log is null && Identity.Term == 0 && !RaftLog.Exists(_directory, LogName))
             DurableNoteWriter.Reset(_directory, MetadataFile);
 

@@ -9,9 +9,10 @@ namespace Raft.Storage.Driver;
 /// with it every deadline and status command. Used under that lock.
 /// </summary>
 /// <remarks>
-/// Raft takes a save for durable at once, so nothing that depends on it may leave the process before it is. Raft's
-/// messages are delayed until then, and the entries and snapshots of a term that is not saved are not given to Raft
-/// (<see cref="MayStore"/>). To the other members, and to this one after a crash, that looks like a slow network.
+/// Raft assumes that a save is durable at once, so nothing that depends on it may leave the process until it really is
+/// durable. Raft's messages are delayed until then, and the entries and snapshots of a term that is not saved are not
+/// given to Raft (<see cref="MayStore"/>). To the other members, and to this one after a crash, that looks like a slow
+/// network.
 /// </remarks>
 internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps steps) : IFrameQueue
 {
@@ -21,11 +22,12 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     // Beyond this, the oldest message is dropped, and Raft repeats it. Only a leader's heartbeats cause so many.
     private const int MaxDelayedFrames = 256;
 
-    // After a slow save, no pre-vote is requested for this multiple of its duration, up to so many election timeouts.
+    // After a slow save, no pre-vote is requested for SilenceFactor times its duration, but at most for
+    // MaxSilentTimeouts election timeouts.
     private const double SilenceFactor = 1.25;
     private const int MaxSilentTimeouts = 10;
 
-    // Each frame waits for the last vote that was requested before it.
+    // Each frame waits until the term and vote that were current when it was queued are durable.
     private readonly Queue<(Vote Needed, int To, byte[] Frame)> _delayed = new(0);
     private readonly bool _hasThread = files.Log!.Syncer.HasThread || Platform.IsSimulated;
     private Vote _requested = Vote.Of(files.Identity);
@@ -73,7 +75,10 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     /// <summary>Whether entries and snapshots that the leader of a term has sent may be stored and applied.</summary>
     public bool MayStore(long term) => term <= _saved.Term || !_hasThread;
 
-    /// <summary>A queue whose frames go to a member once the present term and vote are durable.</summary>
+    /// <summary>
+    /// A queue whose frames go to a member once the present term and vote are durable. Use it at once, because the next
+    /// call changes its receiver.
+    /// </summary>
     public IFrameQueue DelayFor(int node)
     {
         _receiver = node;
@@ -182,7 +187,9 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     {
         public static Vote Of(Metadata metadata) => new(metadata.Term, metadata.VotedFor);
 
-        /// <summary>Whether a member with this on its disk keeps every promise of the other.</summary>
+        /// <summary>
+        /// Whether this term and vote equal or supersede the other, which then needs no save of its own.
+        /// </summary>
         public bool Covers(Vote other) =>
             Term > other.Term || (Term == other.Term && (For == other.For || other.For == 0));
     }

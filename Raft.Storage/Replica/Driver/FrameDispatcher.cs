@@ -43,7 +43,10 @@ internal sealed class FrameDispatcher<TWaiter>(
         }
     }
 
-    /// <summary>The first field of a leader's request. The reader is a copy, so the caller's stays in place.</summary>
+    /// <summary>
+    /// Reads the term, which is the first field of a leader's request. The reader is a copy, so the caller's stays in
+    /// place.
+    /// </summary>
     private static long TermOf(ByteReader request) => request.Long();
 
     private void Route(RaftServer server, int from, PeerFrame kind, ref ByteReader reader, PeerFrameContext scratch)

@@ -82,8 +82,8 @@ public interface IReplicaHost<TWaiter> : IReplicaHost
     /// <summary>
     /// Whether a proposal goes on waiting although its timeout has passed or its leader is lost, because giving up
     /// would lose something. The replica may ask repeatedly, and the host may record in the waiter that it is overdue.
-    /// The condition of <see cref="SurvivesLeaderChange"/> applies. An installed snapshot or a stop can still leave the
-    /// outcome unknown.
+    /// As with <see cref="SurvivesLeaderChange"/>, return true only if all members understand the proposal header. An
+    /// installed snapshot or a stop can still leave the outcome unknown.
     /// </summary>
     /// <param name="waiter">Identifies the proposal.</param>
     /// <param name="payload">Its payload, without a <see cref="ProposalHeader"/>.</param>

@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// Measures the round trip to each peer, and has Raft pipeline its messages where the network is the delay. Raft cannot
-/// measure that itself, because its clock advances only with each tick. Used under the consensus lock.
+/// Measures the round trip to each peer, and has Raft pipeline its messages where the network causes most of the delay.
+/// Raft cannot measure that itself, because its clock advances only with each tick. Used under the consensus lock.
 /// </summary>
 internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
 {
@@ -42,7 +42,8 @@ internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
 /// It times one message at a time, and only those that the peer answers without its disk: the first append of a round,
 /// or a request for a read index. A sample also includes queueing for the processors, which more messages would make
 /// worse. So any sample lowers the estimate, but only a period of nearly equal samples raises it: queueing varies, and
-/// distance does not. A link with jitter has no such period, but the least samples of many periods are nearly equal.
+/// distance does not. A link with jitter has no such period, but its estimate is raised if the minima of many periods
+/// are nearly equal.
 /// </remarks>
 internal sealed class RoundTripEstimator(TimeProvider time)
 {
@@ -54,7 +55,7 @@ internal sealed class RoundTripEstimator(TimeProvider time)
     // A shorter round trip consists mostly of system calls and wake-ups.
     private static readonly TimeSpan MinNetworkDelay = TimeSpan.FromMicroseconds(600);
 
-    // Messages this far apart take a small part of a processor.
+    // The pipeline depth allows one message per this interval, a rate that costs little processor time.
     private static readonly TimeSpan MessageSpacing = TimeSpan.FromMicroseconds(200);
 
     private TimeSpan? _estimate;

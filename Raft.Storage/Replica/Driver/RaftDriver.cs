@@ -271,7 +271,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public void OnApplied()
     {
         if (_isApplyLagging)
-            Steps.Step(static _ => { });
+            Steps.Step(static _ => { }); // every step reports the applied index to Raft
     }
 
     /// <summary>
@@ -348,7 +348,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _tracing.Write(RaftTrace.RaftLog, $"term {term} and a vote for node {votedFor} are persisted");
 
-        // A bootstrap, a recovery and the campaign of the only voter append an entry of the term in the same input.
+        // Save in the background only in a campaign with other voters, or in response to a peer's frame. A bootstrap, a
+        // recovery and the campaign of the only voter append an entry of the new term in the same step, so they need
+        // the term to be durable at once.
         RaftServer server = Steps.Server!;
         bool canWait = votedFor == server.NodeId
             ? server.Configuration.Members.Any(member => member.IsVoter && member.Id != votedFor)
@@ -384,6 +386,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public override void Send(int to, in TimeoutNow message)
     {
+        // The message must not overtake large appends in flight, because the successor needs them to win.
         if (_links.LinkTo(to)?.Appends.TryFollow(message) != true)
             base.Send(to, message);
     }
@@ -458,7 +461,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (change.Role != RaftRole.Leader)
             EndTerm();
 
-        // A follower does not campaign while this member's appends keep arriving.
+        // Abandon the large appends that are still being sent, because a follower does not campaign while they keep
+        // arriving.
         if (change.Role != RaftRole.Leader && before.Role == RaftRole.Leader)
         {
             foreach (Member member in Steps.Server!.Configuration.Members)

@@ -225,8 +225,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
                 RaftServer server = Steps.Server!;
                 Holds?.Start(server);
 
-                // The snapshot of the member that bootstrapped the cluster may hold imported data, which no entry
-                // does. Without the first entry, nobody can replay the log onto an empty state instead.
+                // The snapshot of the member that bootstrapped the cluster may hold imported data, which is in no log
+                // entry. The first entry is therefore compacted below, so that new members get the snapshot instead of
+                // replaying the log onto an empty state.
                 bool mayHoldImport = snapshot is not null && BeginsWithOwnBootstrap(log);
                 Digests.Start(server, mayHoldImport || Files.Identity.IsFounding || IsAloneIn(server.Configuration));
                 if (mayHoldImport)
@@ -460,7 +461,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Ticked?.Invoke();
     }
 
-    /// <summary>A longer lease is recorded before it is granted, and a shorter one when the last has ended.</summary>
+    /// <summary>
+    /// Stores the length of the read leases that this member grants. A longer length is written at once, before any
+    /// such lease is granted. A shorter one is written by housekeeping, after the previous run's leases have expired.
+    /// </summary>
     private void RecordLease(TimeSpan recorded, TimeSpan granted)
     {
         if (granted > recorded)

@@ -273,7 +273,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     internal override void OnApplied() => Driver.OnApplied();
 
-    // The table has no record of a removed node, so any of its proposals may have been applied.
+    // The table of applied proposals has no record of a removed node, so any of its proposals may have been applied.
     internal override void FailProposalsInSnapshot(
         EntryId last, ClusterConfiguration members, AppliedProposals applied) =>
         Driver.Forwarding.FailCoveredBySnapshot(

@@ -180,7 +180,8 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     {
         Affinity.Require(ThreadRole.Consensus);
 
-        // Raft dates a message at the next tick. Tick now, so that an idle heartbeat need not wake the clock.
+        // Raft counts a message as received at the time of the next tick. Tick now, so that an idle heartbeat need not
+        // wake the clock.
         if (_isClockAsleep)
             AdvanceTime(server);
 
@@ -202,8 +203,8 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     }
 
     /// <summary>
-    /// Starts a leader's sync once the entries have left. The followers have the longer way to go, and the log's thread
-    /// could take the processor from the thread that sends to them. Outside the lock.
+    /// Starts a leader's sync after the entries have been sent. Sending comes first because the followers need longer,
+    /// and because the log's thread could take the processor from the sending thread. Outside the lock.
     /// </summary>
     public void OnSent()
     {
