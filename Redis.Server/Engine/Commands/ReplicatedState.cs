@@ -51,7 +51,7 @@ internal sealed class ReplicatedState(CommandContext context)
     /// <summary>Called while the first entry of a new term is applied.</summary>
     public Action? TermBegan { get; set; }
 
-    /// <summary>Gets the former version while an entry that raises the group's is applied.</summary>
+    /// <summary>Called with the previous group version while an entry that raises the version is applied.</summary>
     public Action<int>? VersionRaised { get; set; }
 
     /// <summary>Forwards each PUBLISH to the other shard groups.</summary>

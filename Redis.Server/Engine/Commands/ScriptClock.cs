@@ -17,12 +17,13 @@ internal sealed class ScriptClock : ISnapshotPart
 {
     private const string Field = "raft-script-time";
 
-    // Reads count from the start of a millisecond, and cannot change this state. Entries begin here, so that time does
-    // not go back from a read to the next write.
+    // Within a millisecond, reads get the first microseconds and entries begin at this one. Reads cannot change this
+    // clock, so the gap is what keeps time from going back between a read and the next write.
     private const int FirstMicrosecond = 200;
     private const int LegacyFirstMicrosecond = 100;
 
-    // An entry begins early enough that the next few still have the millisecond by which keys expire.
+    // The first value in a millisecond gets a pseudo-random offset below these limits. The limit for entries leaves
+    // space for a few more values in the same millisecond, which is the one by which keys expire.
     private const int EntryJitter = 700;
     private const int ReadJitter = 100;
 
@@ -32,14 +33,17 @@ internal sealed class ScriptClock : ISnapshotPart
 
     private long _latest;
 
-    /// <summary>The latest value that an entry got, as seen at a time in milliseconds; 0 if there is none.</summary>
+    /// <summary>
+    /// The latest value that an entry got. It is 0 if there is none, or if that value is too far ahead of the given
+    /// time, which is in milliseconds.
+    /// </summary>
     public long LatestAt(long now) => _latest - (now * 1000) > MaxMicrosecondsAhead ? 0 : _latest;
 
     /// <summary>The value of a node's first read in a millisecond.</summary>
     public static long FirstOfRead(long now, int version) =>
         (now * 1000) + (version < GroupVersion.SpacedScriptTime ? 0 : Hash(now, 0) % ReadJitter);
 
-    /// <summary>Takes the value for a request of an entry with this timestamp.</summary>
+    /// <summary>Advances the clock, and returns the value for one request of an entry with this timestamp.</summary>
     public long Next(long now, int version = GroupVersion.Newest)
     {
         long latest = LatestAt(now);

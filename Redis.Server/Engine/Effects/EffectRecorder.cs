@@ -20,7 +20,7 @@ namespace Redis.Server.Engine.Effects;
 /// </remarks>
 internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 {
-    // A script's effects can be far larger than its data, so they leave in parts.
+    // A script's effects can be far larger than its data, so they are sent in parts of about this size.
     private const int MaxBufferedBytes = 1 << 20;
 
     private readonly CommandContext _context;
@@ -297,8 +297,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// A write leaves an expired key that it only reads, such as a source of SUNIONSTORE. A replica expires nothing by
-    /// itself, and would use that key when it repeats the command.
+    /// Records DEL for the command's expired keys. A write does not delete an expired key that it only reads, such as a
+    /// source of SUNIONSTORE. A replica expires nothing by itself, and would use that key when it repeats the command.
     /// </summary>
     private void DeleteExpiredSources(Command command, CommandArgs args)
     {
@@ -582,7 +582,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         return With(name);
     }
 
-    /// <summary>Precedes a command, so the buffer holds only whole ones here.</summary>
+    /// <summary>
+    /// Records SELECT if the database changes. This is called before each command, when the buffer holds only whole
+    /// commands, so it also sends the buffer if that has grown too long.
+    /// </summary>
     private void Select(int database)
     {
         if (Commands.Length > MaxBufferedBytes && _count > 1)

@@ -4,9 +4,10 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Entries;
 
 /// <summary>
-/// The log entry with which a node claims each <see cref="Store.Reservation"/> whose client still waits, and releases
-/// the others. Layout: kind (1 byte), the term in which the node saw its clients (8), and for each reservation the term
-/// and index of its waiter (16) and whether it is claimed (1).
+/// An element that is popped for a blocked client (a waiter) is first held as a <see cref="Store.Reservation"/>. With
+/// this log entry, a node claims the reservations of its clients that still wait, and releases the others. Layout: kind
+/// (1 byte), the term in which the node checked its clients (8), and for each reservation the term and index of its
+/// waiter (16) and whether it is claimed (1).
 /// </summary>
 internal static class ClaimPayload
 {
@@ -24,8 +25,8 @@ internal static class ClaimPayload
     }
 
     /// <summary>
-    /// Applies the entry. A claim that has waited for an election is ignored, because its client may have left
-    /// meanwhile. The node then decides again.
+    /// Applies the entry. A claim that was made in an earlier term is ignored, because its client may have left during
+    /// the election. The client's node then decides again.
     /// </summary>
     public static void Apply(ReadOnlySpan<byte> payload, CommandContext context)
     {

@@ -12,8 +12,9 @@ namespace Redis.Server.Engine.Entries;
 /// maxmemory, -1 (4 bytes) and that target (8 bytes) come before the keys.
 /// </summary>
 /// <remarks>
-/// Other entries may have overtaken the choice, such as PERSIST, DEL or a change of the policy. So the entry only
-/// proposes: whether a key may and must still go is decided when it is applied.
+/// Other entries, such as PERSIST, DEL or a change of the policy, may be applied between the leader's choice and this
+/// entry. The keys are therefore only candidates. Whether each one can still be evicted, and whether that is still
+/// necessary, is decided when the entry is applied.
 /// </remarks>
 internal static class EvictionPayload
 {
@@ -54,8 +55,9 @@ internal static class EvictionPayload
     }
 
     /// <summary>
-    /// The last resort before a write would get OOM, because the leader cannot foresee what a script or SETRANGE adds.
-    /// The use of keys is not replicated, so this takes random keys.
+    /// Evicts random keys, as the last resort before a write would get OOM. The leader cannot always evict enough in
+    /// advance, because it cannot foresee what a script or SETRANGE adds. The keys are random because their access
+    /// times and counts are not replicated.
     /// </summary>
     public static void EvictDownTo(long target, CommandContext context)
     {
@@ -77,8 +79,8 @@ internal static class EvictionPayload
     }
 
     /// <summary>
-    /// Draws from all keys, because the order of the expiring ones differs between nodes. The key that expires first is
-    /// only the fallback: it is often a lock.
+    /// Returns the index of a random key that has an expiry. It draws from all keys, because the order of the expiring
+    /// ones differs between nodes. The key that expires first is only the fallback, because it is often a lock.
     /// </summary>
     private static int DrawExpiring(CommandContext context, Keyspace keyspace)
     {
@@ -105,8 +107,8 @@ internal static class EvictionPayload
     }
 
     /// <summary>
-    /// Victims are cold, so their removal is mostly cache misses. This overlaps those of the next few keys of one
-    /// database, and returns their number.
+    /// Prefetches the next few keys of one database, and returns their number. Keys to evict are rarely in the
+    /// processor's cache, so their removal is mostly cache misses, which prefetching overlaps.
     /// </summary>
     private static int PrefetchNext(ByteReader reader, Databases databases)
     {

@@ -81,7 +81,8 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
     }
 
     /// <summary>
-    /// Whether the request is or contains a pop. A request with a token never counts, because a retry gets its reply.
+    /// Whether the request is or contains a pop: a call whose reply may be the only copy of what it removes. A request
+    /// with an idempotency token never counts, because a retry gets the stored reply.
     /// </summary>
     public bool Pops(ReadOnlySpan<byte> payload)
     {

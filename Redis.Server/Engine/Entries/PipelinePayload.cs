@@ -10,7 +10,7 @@ namespace Redis.Server.Engine.Entries;
 /// <remarks>The methods that read treat any other payload as a pipeline of one request.</remarks>
 internal static class PipelinePayload
 {
-    /// <summary>More would save little, and make a point-in-time restore coarser.</summary>
+    /// <summary>A higher limit would save little, and make a point-in-time restore coarser.</summary>
     public const int MaxRequests = 32;
 
     /// <summary>The limit of the whole payload, so that several fit into one pooled block.</summary>

@@ -130,8 +130,9 @@ internal sealed class CommandRunner
     }
 
     /// <summary>
-    /// Prepares a request that an operator has skipped. It only advances time, and replies with an error. A token
-    /// keeps that error, so that the client's retries, which may be in the log already, do not run either.
+    /// Prepares a request that an operator has skipped. It only advances time, and replies with an error. If the
+    /// request has an idempotency token, the error is stored as its reply. The client's retries, which may be in the
+    /// log already, then do not run either.
     /// </summary>
     public void PrepareSkipped(ReadOnlyMemory<byte> payload, out PreparedRequest request)
     {
@@ -173,6 +174,8 @@ internal sealed class CommandRunner
     {
         Enter(request);
         _context.Step.BeginEntry(entry, time, ordinal);
+
+        // A transaction with watched keys evicts later, in AreWatchedKeysUnchanged, because it may evict one of them.
         if (request.Watched.IsEmpty)
             EvictFor(request);
 
@@ -490,7 +493,9 @@ internal sealed class CommandRunner
         }
     }
 
-    /// <summary>Makes space in a cache. Returns true if that has removed one of the watched keys.</summary>
+    /// <summary>
+    /// Evicts keys if the request needs the space. Returns true only if one of the watched keys was evicted.
+    /// </summary>
     private bool EvictFor(in PreparedRequest request, ReadOnlySpan<byte> watchedKeys = default)
     {
         if (!_context.Budget.EvictsForWrites)
@@ -512,7 +517,10 @@ internal sealed class CommandRunner
         return isChanged;
     }
 
-    /// <summary>As in Redis, this happens once: a transaction or script that has begun may pass maxmemory.</summary>
+    /// <summary>
+    /// Notes whether the data exceeds maxmemory. As in Redis, this is checked once for each request, so a transaction
+    /// or script that has begun may exceed the limit.
+    /// </summary>
     private void CompareMaxMemory()
     {
         _isFull = _context.Budget.IsFull;

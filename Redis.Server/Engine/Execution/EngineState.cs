@@ -19,6 +19,8 @@ internal static class EngineState
         CommandTable? table = null, ReplicatedUsers? users = null, Action<CommandContext>? extend = null)
     {
         CommandContext context = new() { Table = table ?? new CommandTable(ReplicatedCommands.Rows) };
+
+        // Parts.Get stores the given users, so that ReplicatedUsers.Of finds them.
         if (users is not null)
             context.State.Parts.Get(_ => users);
 

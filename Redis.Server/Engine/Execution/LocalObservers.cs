@@ -6,8 +6,8 @@ using Redis.Server.Engine.Tracking;
 namespace Redis.Server.Engine.Execution;
 
 /// <summary>
-/// This node's subscribers, client tracking and statistics. The node reads them here; commands have only the base
-/// class, through which they can only write.
+/// This node's subscribers, client tracking and statistics. Commands see only the base class, whose methods return
+/// nothing, so this node-local state cannot influence the replicated data.
 /// </summary>
 internal sealed class LocalObservers(CommandContext context) : NodeObservers
 {
@@ -43,17 +43,17 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     /// <summary>The microseconds of TIME in a transaction that only reads. No entry uses it.</summary>
     public Func<long>? NodeClock { get; set; }
 
-    // A reply that a script sees or a token stores must be the same on every node.
+    // A reply that a script sees, or that is stored for an idempotency token, must be the same on every node.
     private bool IsReplyReplicated => context.Request.RepliesToScript || context.State.Once.IsRecording;
 
     public override void Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
         Channels.Publish(channel, message);
 
     /// <remarks>
-    /// Every node builds a reply that a script sees or a token stores, so it comes from replicated state alone. Before
-    /// <see cref="GroupVersion.SubscriberCounts"/> that gives 0. No other number would do: it is what a node of any
-    /// release finds when it replays the entry after a restart. Only a reply that goes straight to the client uses
-    /// this node's own count, which already leaves out the connections that have just closed.
+    /// The reply is the number of receivers. If it must be the same on every node, it comes from the replicated counts
+    /// alone. Before <see cref="GroupVersion.SubscriberCounts"/> those are 0, which is also what a node of any release
+    /// finds when it replays the entry after a restart. Only a reply that goes straight to the client uses this node's
+    /// own count, which already leaves out the connections that have just closed.
     /// </remarks>
     public override void PublishAndReply(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isSharded)
     {

@@ -36,7 +36,9 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
     private readonly ReplicatedUsers _users = ReplicatedUsers.Of(context);
     private readonly CallerCache _callers = new(context);
 
-    /// <summary>Fills in a new <paramref name="request"/>, and returns whether it is quick.</summary>
+    /// <summary>
+    /// Fills in a new <paramref name="request"/>, and returns whether it is cheap enough for a network thread.
+    /// </summary>
     public bool Decode(
         ReadOnlyMemory<byte> payload, Command? known, scoped ReadOnlySpan<ArgRange> ranges, ref PreparedRequest request)
     {
@@ -115,7 +117,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
     }
 
     /// <summary>
-    /// Copies the headers of a payload into <paramref name="request"/>, and returns the request inside.
+    /// Copies the headers of a payload into <paramref name="request"/>, and returns the request inside. If the request
+    /// cannot run, this writes the error and returns a tick, which only advances time.
     /// </summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
     private ReadOnlyMemory<byte> Unwrap(ReadOnlyMemory<byte> payload, ref PreparedRequest request)

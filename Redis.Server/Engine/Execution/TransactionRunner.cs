@@ -32,7 +32,8 @@ internal sealed class TransactionRunner(
 
         if (!context.Budget.TryAdmit(payload, _commands, out long admittedBytes))
         {
-            // Without the prefix, the OOM error is not stored for the request's token, so a retry can succeed.
+            // A plain OOM error is not stored for an idempotency token, so a retry can succeed. A request with a token
+            // therefore gets the error without the EXECABORT prefix.
             ReadOnlySpan<byte> prefix = context.State.Once.IsRecording ? [] : AbortPrefix;
             context.Reply.Error([.. prefix, .. Errors.OverHardLimit(context.Version)]);
             return;

@@ -33,7 +33,7 @@ internal static class GroupVersion
     /// <summary>An RDB file may have the empty records of modules that were loaded but not used.</summary>
     public const int UnusedModules = 6;
 
-    /// <summary>A waiter knows its user, whose replicated rights decide whether it is served.</summary>
+    /// <summary>A blocked command records its user, whose replicated rights decide whether it is served.</summary>
     public const int UsersOfWaiters = 6;
 
     /// <summary>A set's encoding is chosen up front when many members are added at once.</summary>
@@ -259,7 +259,7 @@ internal static class GroupVersion
     /// <summary>Reserved elements follow their key (<see cref="Commands.ReservedKeys"/>).</summary>
     public const int ReservedKeys = 6;
 
-    /// <summary>Snapshots carry the replies of pops, whose entries tell the RESP version.</summary>
+    /// <summary>Snapshots carry the replies of pops, and the entry of a pop gives its client's RESP version.</summary>
     public const int PopReplies = 6;
 
     /// <summary>
@@ -269,8 +269,8 @@ internal static class GroupVersion
     public const int ScriptShortcuts = 5;
 
     /// <summary>
-    /// Scripts run in a metered Lua state: work is charged by what it costs, and garbage is collected at the same
-    /// points on all nodes. Their default limit is higher, and math.randomseed starts Redis's sequence.
+    /// Scripts run in a metered Lua state, which charges each operation by its cost, and collects garbage at the same
+    /// points on all nodes. The default limit of scripts is higher, and math.randomseed starts Redis's sequence.
     /// </summary>
     public const int ScriptCosts = 6;
 
@@ -286,7 +286,10 @@ internal static class GroupVersion
     /// </summary>
     public const int Skips = 6;
 
-    /// <summary>The handshake names a connection for large frames. The link's version decides.</summary>
+    /// <summary>
+    /// The handshake marks a connection as the one for large frames. This depends on the version of the link, not on
+    /// that of the group.
+    /// </summary>
     public const int NamedLanes = 6;
 
     /// <summary>Memory is judged when an entry is applied (<see cref="Memory.MemoryBudget"/>).</summary>
@@ -295,10 +298,14 @@ internal static class GroupVersion
     /// <summary>The leader evicts keys (<see cref="Entries.EvictionPayload"/>), and nodes share their reads.</summary>
     public const int Eviction = 6;
 
-    /// <summary>Eviction may go below maxmemory, and a write that has outrun it evicts keys itself.</summary>
+    /// <summary>
+    /// Eviction may go below maxmemory, and a write evicts keys itself if the leader has not evicted enough.
+    /// </summary>
     public const int EvictionForWrites = 7;
 
-    /// <summary>The last change of such an option wins, also if it is an edit or comes with a backup.</summary>
+    /// <summary>
+    /// The last change of a group-wide option wins, even if it comes from an edited configuration or from a backup.
+    /// </summary>
     public const int OptionChanges = 6;
 
     /// <summary>A change of leader changes no option.</summary>

@@ -304,7 +304,9 @@ internal struct ListPack
             MoveTo(Size);
     }
 
-    /// <summary>Releases unused capacity of its own array, if that is clearly more than growth reserves.</summary>
+    /// <summary>
+    /// Shrinks a listpack that has its own array, if clearly more capacity is unused than growth would reserve.
+    /// </summary>
     public void TrimExcess()
     {
         if (_capacity > MaxUntrimmedBytes && !IsSlice && _capacity - Size > Size / 5)

@@ -23,7 +23,8 @@ internal sealed class Lzf
     private const int MatchMargin = 5;
     private const int EndMargin = 4;
 
-    // For the hash of three bytes, their last position in all inputs laid end to end. So it needs no clearing.
+    // Maps the hash of three bytes to the position where they last occurred. Positions continue from one input to the
+    // next (_consumed is the total so far), so the table need not be cleared between inputs.
     private readonly int[] _lastSeen = new int[ushort.MaxValue + 1];
     private int _consumed;
 

@@ -71,7 +71,7 @@ internal sealed class RdbInput
     public ListPack LoadPack(byte[] bytes) =>
         ListPack.TryLoad(bytes, out ListPack pack) ? pack : throw CorruptionError("Damaged listpack");
 
-    /// <summary>Charges an element that may enter a table.</summary>
+    /// <summary>Charges the memory that one element would need as an entry of a hash table.</summary>
     public void ChargeElement() => Charge?.Invoke(ElementBytes);
 
     /// <summary>Creates a format error that includes the current offset.</summary>

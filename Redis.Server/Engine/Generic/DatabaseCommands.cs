@@ -84,6 +84,7 @@ internal static class DatabaseCommands
             return;
         }
 
+        // Elements that are reserved for blocked clients move too, even if reserving them has emptied the key.
         if (ReservedKeys.Of(context) is { } reserved && to.Peek(key).IsNone)
             reserved.OnMoved(key, database, key);
 

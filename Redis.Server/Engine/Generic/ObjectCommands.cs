@@ -77,7 +77,8 @@ internal static class ObjectCommands
 
     public static void Help(CommandContext context, CommandArgs args) => HelpReply.Write(context, "OBJECT");
 
-    // Scripts of older logs must get the reply of a node that never counts accesses.
+    // Returns null unless this node counts accesses (LFU). It is always null at older group versions, whose scripts
+    // must get the reply of a node that never counts them.
     private static KeyUsage? FrequenciesOf(CommandContext context) =>
         context.Version >= GroupVersion.Eviction ? context.Databases.Frequencies : null;
 

@@ -60,8 +60,8 @@ internal static class SortCommands
 
     /// <summary>
     /// Finds the STORE key as older releases do. This method is used until all members of the Raft group support
-    /// <see cref="GroupVersion.ParsedKeys"/>, so that old and new members agree on the keys. Unlike
-    /// <see cref="ParseKeys"/>, this misreads a destination key named like an option, such as "get".
+    /// <see cref="GroupVersion.ParsedKeys"/>, so that old and new members agree on the keys. SORT_RO always uses it.
+    /// Unlike <see cref="ParseKeys"/>, this misreads a destination key named like an option, such as "get".
     /// </summary>
     private static bool TryFindStore(CommandArgs args, List<KeyPosition> keys)
     {

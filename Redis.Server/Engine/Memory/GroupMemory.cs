@@ -5,12 +5,14 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Memory;
 
 /// <summary>
-/// The memory of each member's process, as replicated state. What a majority of the voters has decides the
-/// <see cref="MemoryBudget"/>, so a smaller member fails alone.
+/// Records the memory of each member's process, as replicated state. The <see cref="MemoryBudget"/> follows from the
+/// memory that a majority of the voters has, so one smaller member can run out of memory but does not lower the group's
+/// limits. Before GroupVersion.MajorityMemory, the smallest member decides instead.
 /// </summary>
 /// <remarks>
-/// A new member is assumed to have as much as that majority. A member whose memory differs says so in an entry. The
-/// snapshot field is a format byte, and then a node id (4 bytes) and its memory (8 bytes) for each member.
+/// A new member is assumed to have the effective memory, and proposes an entry if its real memory differs. Throughout
+/// this class, 0 bytes means that there is no record. The snapshot field is a format byte, and then a node id (4 bytes)
+/// and its memory (8 bytes) for each member.
 /// </remarks>
 internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
 {
@@ -21,7 +23,8 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     // Machines of one size report slightly different memory.
     private const int ToleranceShare = 32;
 
-    // Replaced whole, because another thread that saw a member without its record would propose that needlessly.
+    // The state is replaced as a whole. Otherwise another thread could see a member without its record, and would
+    // needlessly propose one.
     private volatile State _state = new([], [], []);
 
     /// <summary>The memory that sets the group's limits; 0 while it is not known. Thread-safe.</summary>
@@ -48,9 +51,9 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// The same for a member whose heap is larger than that of earlier releases in its container. Until
-    /// <see cref="GroupVersion.LargerShares"/> the earlier size counts, so that the group stores only what such a
-    /// release can hold. Those ignore the second size.
+    /// Encodes two sizes, for a member whose heap is larger than an earlier release's would be in the same container.
+    /// Until <see cref="GroupVersion.LargerShares"/> the earlier size counts, so that the group stores only what such a
+    /// release can hold. The earlier size comes first, and earlier releases ignore the second.
     /// </summary>
     public static byte[] Encode(int node, long bytes, long? earlierBytes)
     {
@@ -69,7 +72,10 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         return state.Members.Contains(node) && state.Memory.GetValueOrDefault(node) != bytes;
     }
 
-    /// <summary>Applies a configuration: its members, and its voters, of which a joint one has two sets.</summary>
+    /// <summary>
+    /// Applies a configuration: its members and its sets of voters, of which a joint configuration has two. A new
+    /// member gets the effective memory. If the majority decides, it is passed as 0 here, and Update fills it in.
+    /// </summary>
     public void SetMembers(int[] members, params int[][] quorums) =>
         Update(members, quorums, node => _state.Memory.GetValueOrDefault(node, CountsMajority ? 0 : Effective));
 
@@ -80,7 +86,8 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         bool countsSecond = encoded.Length > MemberLength && context.Version >= GroupVersion.LargerShares;
         long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[(countsSecond ? MemberLength : sizeof(int))..]);
 
-        // The sender may be the one small member, so its memory says nothing about those without a record.
+        // The sender may be the one small member, so members without a record are left for Update to fill in. Older
+        // group versions assume that they have the sender's memory.
         long assumed = CountsMajority ? 0 : bytes;
         Update(_state.Members, _state.Quorums,
             node => node == sender ? bytes : _state.Memory.GetValueOrDefault(node, assumed));
@@ -110,8 +117,9 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
 
     private void Update(int[] members, int[][] quorums, Func<int, long> memoryOf)
     {
-        // Missing records are filled in as soon as the majority's memory is known, and only then. A node that loads a
-        // snapshot applies its configuration once more, which must change nothing.
+        // The first Build keeps the known records, which yield the majority's memory. The second gives that memory to
+        // the members without a record, unless it is still unknown. A node that loads a snapshot applies its
+        // configuration once more, which must change nothing, so records are filled in as early as possible.
         State known = Build(memoryOf);
         _state = CountsMajority ? Build(node => known.Memory.GetValueOrDefault(node, known.OfMajority)) : known;
 
@@ -128,6 +136,7 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         /// <summary>The memory that a majority of each set of voters has, or 0 if too few have a record.</summary>
         private static long LeastMajority(int[][] quorums, SortedList<int, long> memory)
         {
+            // A voter without a record counts as the largest, so that it cannot lower the result.
             const long Unknown = long.MaxValue;
 
             // A snapshot is loaded before its configuration is applied. Until then, all recorded members count.

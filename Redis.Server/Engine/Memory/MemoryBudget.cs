@@ -16,10 +16,10 @@ namespace Redis.Server.Engine.Memory;
 /// </summary>
 /// <remarks>
 /// <para>
-/// <see cref="MaxMemory"/> works as in Redis: it is compared with the data once, before a request, which may pass it.
-/// While a policy has keys to evict, it refuses nothing, and the leader proposes their deletion instead.
-/// <see cref="HardLimit"/> is compared before each command or transaction, and bounds the results that commands store.
-/// All that a command allocates, also for a moment, must fit into the heap that the data leaves.
+/// <see cref="MaxMemory"/> works as in Redis: it is compared with the data once before each request, and the request
+/// may then exceed it. While the eviction policy has keys to evict, maxmemory refuses nothing, and the leader proposes
+/// their deletion instead. <see cref="HardLimit"/> is checked before each command or transaction, and bounds the
+/// results that commands store. Even temporary allocations must fit into the heap beside the data.
 /// </para>
 /// <para>
 /// Memory in proportion to the request is charged here. A handler that may need more calls <see cref="Charge"/> before
@@ -33,7 +33,8 @@ internal sealed class MemoryBudget(CommandContext context)
     private const int ReportIntervalBytes = 1 << 20;
     private const int MaxUncheckedEntry = 1 << 20;
 
-    // A snapshot or digest keeps old values, so that the shortest change may copy a node of several kilobytes.
+    // While a snapshot or digest keeps the old values (they are "frozen"), even a tiny change may copy several
+    // kilobytes. Allocations are then reported more often, and each counts with a minimum size.
     private const int FrozenReportIntervalBytes = 128 << 10;
     private const int MinFrozenBytes = 1 << 10;
 
@@ -103,7 +104,7 @@ internal sealed class MemoryBudget(CommandContext context)
         return Members.Effective == 0 ? Unlimited : MeasureSpace(addsData: false).Heap / BufferCopies;
     }
 
-    /// <summary>Whether a buffer may grow to a length, which is then announced.</summary>
+    /// <summary>Whether a buffer may grow to this length. If so, also notifies the node of the allocation.</summary>
     public bool MayBuffer(long length, long limit)
     {
         if (length <= limit)
@@ -123,7 +124,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public bool EvictsForWrites => CanEvict(context.Options.Eviction)
         && context.Version >= GroupVersion.EvictionForWrites && HardLimit != Unlimited;
 
-    /// <summary>The most data beside which a cache has space for a request. Thread-safe.</summary>
+    /// <summary>The most data that a cache can hold and still have space for this request. Thread-safe.</summary>
     public long MaxUsedFor(RequestSize request) => Rules.MaxUsedFor(request, Members.Effective, MaxMemory);
 
     /// <summary>
@@ -138,7 +139,8 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>
-    /// Whether the members can receive an entry of this length, which they hold before it is judged. Thread-safe.
+    /// Whether the members have the memory to receive an entry of this length. They must hold the entry before this
+    /// budget can refuse it. Thread-safe.
     /// </summary>
     public bool CanReplicate(int length) => length <= MaxUncheckedEntry || Members.Effective == 0
         || (long)length * ArgumentCopies <= UsableHeap - UsedBytes;
@@ -146,7 +148,9 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>Whether the hard limit leaves space for a few more bytes of data.</summary>
     public bool HasSpaceForWrite => UsedBytes + BytesPerWrite <= HardLimit;
 
-    /// <summary>Judges the arguments of a transaction before its first command, so that it runs whole.</summary>
+    /// <summary>
+    /// Checks that all arguments of a transaction fit before its first command runs, so that it does not fail halfway.
+    /// </summary>
     /// <param name="payload">The transaction.</param>
     /// <param name="commands">Parses it.</param>
     /// <param name="admittedBytes">The data that its arguments may add, for <see cref="Run"/>.</param>
@@ -195,6 +199,7 @@ internal sealed class MemoryBudget(CommandContext context)
         (long heap, long data) = MeasureSpace(addsData);
         if (addsData && admittedBytes > 0)
         {
+            // TryAdmit has accepted the transaction's arguments already, so their bytes are added to both allowances.
             heap = Math.Max(heap, BytesPerWrite) + requestBytes;
             data += admittedBytes;
 
@@ -340,7 +345,8 @@ internal sealed class MemoryBudget(CommandContext context)
         return Retry(value, static value => value.Clone());
     }
 
-    // Packing values early shows in MEMORY USAGE, which scripts of older logs may have stored.
+    // Brings the counted size up to date. At older group versions this must not repack values, because that would
+    // change the replies of MEMORY USAGE, which scripts may have stored.
     private void Settle() => _databases.Settle(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
 
     private void Take(long bytes, long dataBytes)

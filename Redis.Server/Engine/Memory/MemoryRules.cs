@@ -22,13 +22,16 @@ internal class MemoryRules
     /// <summary>In a table, an argument also needs an entry.</summary>
     public const int BytesPerArgument = CountedSize.PendingEntry;
 
-    /// <summary>The most that a byte of a request is charged. The shortest argument has six.</summary>
+    /// <summary>The highest charge for one byte of a request. The shortest argument takes six bytes in RESP.</summary>
     public const int MaxChargePerByte = ArgumentCopies + (BytesPerArgument / 6);
 
     /// <summary>A buffer that doubles and is then copied twice takes four times its length.</summary>
     public const int BufferCopies = 4;
 
-    /// <summary>EVAL caches a few hundred scripts. Short ones may enter on a full node, to delete keys.</summary>
+    /// <summary>
+    /// A script up to this length is not charged, so that it can delete keys on a full node. EVAL caches only a few
+    /// hundred scripts.
+    /// </summary>
     public const int MaxUnchargedScript = 4096;
 
     // The heap of a process without any data, and the part of it that a collection cannot free.
@@ -45,17 +48,18 @@ internal class MemoryRules
     private const int EvictionSlackDivisor = 128;
     private const int MaxEvictionSlack = 256 * 1024;
 
-    // The data gets two thirds of the heap above the baseline, and an eighth of the smallest heaps.
+    // The data gets two thirds of the heap above the baseline, but at least an eighth of the whole heap.
     private static readonly Share Data = new(2, 3);
     private static readonly Share LeastData = new(1, 8);
 
-    // Of maxmemory: a request that has begun may pass it by an eighth.
+    // A request that has begun may exceed maxmemory by an eighth.
     private static readonly Share Overshoot = new(9, 8);
 
-    // Of the counted size: the memory that data is assumed to take.
+    // Data is assumed to take a quarter more memory than its counted size.
     private static readonly Share RealSize = new(5, 4);
 
-    // Of the heap: what data and buffers may fill for long, and for one command. The collector needs the rest.
+    // The shares of the heap that data and buffers may fill permanently, and during one command. The garbage collector
+    // needs the rest.
     private static readonly Share Usable = new(7, 8);
     private static readonly Share UsableBriefly = new(15, 16);
 
@@ -98,7 +102,9 @@ internal class MemoryRules
     /// <summary>The limit of the results that commands store.</summary>
     public virtual long HardLimit(long heap) => Overshoot.Of(MaxMemory(heap));
 
-    /// <summary>The heap beside the collector's reserve and the data, which may take more than it counts.</summary>
+    /// <summary>
+    /// The heap that remains after the garbage collector's reserve and the assumed real size of the data.
+    /// </summary>
     public virtual long FreeHeap(long heap, long used) => UsableBriefly.Of(heap) - PermanentBytes - RealSize.Of(used);
 
     /// <summary>What a command may allocate, and how much of that may remain as data.</summary>
@@ -112,7 +118,7 @@ internal class MemoryRules
         return (data, data);
     }
 
-    /// <summary>The most data beside which a cache with this maxmemory has space for a request.</summary>
+    /// <summary>The most data that a cache with this maxmemory can hold and still have space for the request.</summary>
     public long MaxUsedFor(RequestSize request, long heap, long maxMemory)
     {
         long hardLimit = HardLimit(heap);
@@ -142,7 +148,9 @@ internal class MemoryRules
         public long Of(long bytes) => bytes / Denominator * Numerator;
     }
 
-    /// <summary><see cref="GroupVersion.TemporaryMemory"/>: only what remains counts towards the limit.</summary>
+    /// <summary>
+    /// From <see cref="GroupVersion.TemporaryMemory"/>, only memory that outlasts a command counts towards the limit.
+    /// </summary>
     private class Version7 : MemoryRules
     {
         public override int BytesPerListArgument => 24;

@@ -5,8 +5,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Memory;
 
 /// <summary>
-/// Estimates the fixed cost of the tables that a transaction creates, which can be many times its length. It counts
-/// what the arguments and the present keys show. A guess that is too high would refuse a transaction that fits.
+/// Estimates the fixed memory cost of the tables that a transaction creates for its sets, sorted sets, streams and
+/// hashes. That cost can be many times the transaction's length. Only tables that are evident from the arguments and
+/// the existing keys count, because too high an estimate would refuse a transaction that fits.
 /// </summary>
 internal sealed class NewTables(CommandContext context)
 {
@@ -45,7 +46,8 @@ internal sealed class NewTables(CommandContext context)
         return false;
     }
 
-    // Lists and hashes without expiry need a table only when their elements outweigh it.
+    // Lists, and hashes without field expiries, cost nothing here. They need a table only when their elements already
+    // take more memory than the table does.
     private long CostOf(Command command, in CommandArgs args)
     {
         AclCategories categories = command.Categories;

@@ -1,14 +1,16 @@
 namespace Redis.Server.Engine.Once;
 
 /// <summary>
-/// A sum of bytes that each leave it at the start of the second in which they expire. Rounding down keeps the sum
-/// independent of records that have expired, which one node's snapshot may still hold and another's not.
+/// The total size of records that expire. A record's bytes are subtracted at the start of the second in which it
+/// expires. Rounding down keeps expired records out of the total, which matters because one node's snapshot may still
+/// hold them and another's may not.
 /// </summary>
 internal sealed class ExpiringBytes
 {
     private const int Resolution = 1000;
 
-    // The bytes by the time at which they leave. The latest addition stays apart, because the next usually joins it.
+    // The byte counts, ordered by the time at which they are subtracted. The newest count is kept in _latest instead,
+    // because the next addition usually has the same time and is merged with it.
     private readonly PriorityQueue<long, long> _queue = new();
     private (long Bytes, long Time) _latest;
     private long _total;

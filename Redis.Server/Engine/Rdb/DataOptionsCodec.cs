@@ -17,7 +17,8 @@ internal static class DataOptionsCodec
 
     public static byte[] Encode(DataOptions options)
     {
-        // Without maxmemory, these two are written only to keep the stream's options at their offset, and are then 0.
+        // MaxMemory and Eviction are omitted without maxmemory. But if the options of the stream of changes follow,
+        // both are written as 0, to keep those options at their offset.
         long[] memory = options is { MaxMemory: 0, ChangeStream: null }
             ? [] : [options.MaxMemory, options.MaxMemory == 0 ? 0 : (long)options.Eviction];
         long[] values =

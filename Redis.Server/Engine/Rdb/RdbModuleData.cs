@@ -28,8 +28,9 @@ internal static class RdbModuleData
     });
 
     /// <summary>
-    /// Skips an auxiliary record that has only counts of 0. RediSearch writes these for its indexes and dictionaries,
-    /// if it is merely loaded. Returns false, in the middle of the record, for any other.
+    /// Skips a module's auxiliary record if it holds only counts of 0. RediSearch writes such records for its indexes
+    /// and dictionaries when it is loaded but unused. For any other record, this returns false and leaves the input in
+    /// the middle of the record.
     /// </summary>
     public static bool TrySkipEmpty(RdbInput input)
     {

@@ -6,7 +6,10 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Rdb;
 
-/// <summary>Saves the <see cref="Reservations"/> in snapshots, newest first, unless there are none.</summary>
+/// <summary>
+/// Saves the <see cref="Reservations"/> in snapshots, newest first. A reservation holds the elements that were popped
+/// for a blocked command (its waiter), until the client's node claims them. Without reservations, nothing is saved.
+/// </summary>
 internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-reservations";
@@ -45,7 +48,10 @@ internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
             Reservations.Add(reservation);
     }
 
-    /// <summary>No client had these elements when the backup was taken, so they belong to its data.</summary>
+    /// <summary>
+    /// Puts the reserved elements back into their keys. No client had received them when the backup was taken, so they
+    /// belong to its data.
+    /// </summary>
     public void RestoreBackup(RdbExtras extras)
     {
         if (context.Version < GroupVersion.Reservations)

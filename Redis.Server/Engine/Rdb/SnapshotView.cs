@@ -27,8 +27,9 @@ internal sealed class SnapshotView : IDisposable
     // A collection of more bytes than this is frozen and written piece by piece.
     private const int LargeValueBytes = 64 * 1024;
 
-    // Once this many bytes of keys wait for the end of a large value, each further byte advances that value by
-    // EarlyPace bytes. The buffer thus stays a fraction of the value, however fast clients write.
+    // Keys that are saved early are buffered while a large value is being written. Once that buffer exceeds this size,
+    // EarlyPace bytes of the large value are written for each further buffered byte. The buffer thus stays a fraction
+    // of the value, however fast clients write.
     private const int UnpacedEarlyBytes = 1024 * 1024;
     private const int EarlyPace = 16;
 
@@ -356,7 +357,7 @@ internal sealed class SnapshotView : IDisposable
             return;
         _isEnded = true;
 
-        // The view outlives its end until the file is synced. It must not keep a flushed database alive meanwhile.
+        // This object stays referenced until the file is synced. It must not keep a flushed database alive meanwhile.
         _sections.Clear();
         _selectedSection = null;
         _frozen.Clear();

@@ -24,7 +24,10 @@ internal sealed class CompiledScripts
         _bytes += BytesOf(script);
     }
 
-    /// <summary>Notes that code has been released. It may also be that of a library.</summary>
+    /// <summary>
+    /// Marks the script with this Lua registry reference as not compiled. Other references, such as a library's, are
+    /// ignored.
+    /// </summary>
     public void Remove(int reference)
     {
         if (!_byReference.Remove(reference, out LinkedListNode<CachedScript>? node))
@@ -35,7 +38,10 @@ internal sealed class CompiledScripts
         node.Value.Compiled = null;
     }
 
-    /// <summary>The code to release next, while there is too much for a process with this memory; else null.</summary>
+    /// <summary>
+    /// Returns the reference of the oldest compiled script if the total is too large for a process with this much
+    /// memory. Otherwise returns null. The newest script is always kept.
+    /// </summary>
     public int? FindExcess(long memory) =>
         _oldestFirst.Count > 1 && _bytes > Math.Max(MinLimit, memory / MemoryDivisor)
             ? _oldestFirst.First!.Value.Compiled : null;

@@ -261,7 +261,9 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         if (library is not null || isRequested)
             return library;
 
-        // The two kinds of engine count differently, and nothing records which of them first loaded the library.
+        // A restored library has loaded before, but perhaps in the other kind of engine (before or after
+        // GroupVersion.ScriptCosts), which counts instructions differently. Nothing records which, so try that one too.
+        // Its compiled code is disposed with it.
         using ScriptEngine other = scripts.CreateEngine(!engine.IsMetered);
         library = Build(other, name, code, codeStart, isRequested, out error);
         library?.Compiled = null;

@@ -16,8 +16,8 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
     private const int MaxDepthErrors = 10_000;
     private const int MaxReplyLength = 512 << 20;
 
-    // A few tables that refer to each other make a huge reply. Not every node converts it, so the work cannot
-    // count for the script. It has this limit of its own, in the same unit.
+    // A few tables that refer to each other can make a huge reply. Not every node converts the reply, so that work
+    // cannot be charged to the script. The conversion has this separate limit, also in instructions.
     private const long MaxWork = 250_000_000;
     private const int ValueCost = 3;
     private const int TableCost = 40;

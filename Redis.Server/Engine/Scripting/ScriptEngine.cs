@@ -16,7 +16,8 @@ namespace Redis.Server.Engine.Scripting;
 /// script must behave identically on all replicas, so newer behavior is switched on only by the group version, the
 /// feature level that all members of the Raft group support. One such feature is "portable" math, which uses this
 /// server's own functions instead of the platform's C library. From <see cref="GroupVersion.ScriptCosts"/> on, a new
-/// engine with a metered state takes over. It is built with all features on, so it has no trace of earlier versions.
+/// engine takes over, which is "metered": it charges each operation by its cost. That engine is built with all features
+/// on, so it has no trace of earlier versions.
 /// </remarks>
 internal sealed class ScriptEngine : IDisposable
 {
@@ -215,7 +216,8 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaOutcome outcome = RunLibrary(library, isRequested, _context.Version, out error);
 
-        // The shortcuts change instruction counts, and nothing records whether a restored library first ran with them.
+        // The shortcuts (fast paths of library functions) change instruction counts, and nothing records whether a
+        // restored library first ran with them. So retry at a group version with the opposite setting.
         if (!isRequested && outcome == LuaOutcome.Stopped && !IsMetered)
         {
             outcome = RunLibrary(library, isRequested, GroupVersion.ScriptShortcuts - (_hasShortcuts ? 1 : 0),
@@ -278,7 +280,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         bool hasShortcuts = version >= GroupVersion.ScriptShortcuts;
 
-        // The shortcuts cover functions of the other two switches, so they are the first to go and the last to come.
+        // The shortcuts replace functions that the other two features set, so switch them off first and on last.
         if (_hasShortcuts && !hasShortcuts)
             _hasShortcuts = Switch(_toggleShortcuts, false);
 

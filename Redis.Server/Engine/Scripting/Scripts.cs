@@ -36,8 +36,9 @@ internal sealed class Scripts : IDisposable
     public FunctionLibraries Libraries { get; }
 
     /// <summary>
-    /// The Lua engine of the group version, created on first use. A new engine ends all references to compiled code, so
-    /// get the engine before any of them.
+    /// The Lua engine for the current group version, created on first use. It is replaced when the version crosses
+    /// ScriptCosts, from which on engines are "metered". That invalidates all references to compiled code, so read this
+    /// property before using any such reference.
     /// </summary>
     public ScriptEngine Engine
     {
@@ -80,7 +81,8 @@ internal sealed class Scripts : IDisposable
             script.IsInferredReadOnly = script.Compiled is not null
                 && CalledCommands.Analyze(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
 
-            // Under earlier group versions, Lua's addresses can show in a script's result.
+            // Limit the compiled code only in a metered engine. In an older one, Lua's addresses can affect a script's
+            // result, so releasing code could be observed.
             if (script.Compiled is not null && engine.IsMetered)
             {
                 _compiled.Add(script);

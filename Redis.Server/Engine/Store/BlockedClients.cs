@@ -55,8 +55,8 @@ internal sealed record BlockedClient(
     public string User { get; set; } = "";
 
     /// <summary>
-    /// The error to reply with instead of serving the command, or empty. The client's node has proposed it, so it
-    /// counts only if the log does not know the rights of <see cref="User"/>.
+    /// The error to reply with instead of serving the command, or empty. The client's node proposes this error. It is
+    /// used only if the rights of <see cref="User"/> are not in the replicated state.
     /// </summary>
     public byte[] PendingError { get; set; } = [];
 
@@ -98,7 +98,8 @@ internal sealed class BlockedClients
     // XREADGROUP with CLAIM (claiming waiters).
     private const long MinWakeInterval = 100;
 
-    // Timeouts are checked ten times a second, as by an idle Redis, so that those in between share an entry and a sync.
+    // Timeouts are checked ten times a second, as in an idle Redis. All that fall into one interval then share a log
+    // entry and a sync.
     private const long TimeoutResolution = 100;
 
     private static readonly Comparer<(long Deadline, EntryPosition Id)> EarliestFirst =
@@ -119,7 +120,9 @@ internal sealed class BlockedClients
     /// <summary>Number of waiters.</summary>
     public int Count => _byId.Count;
 
-    /// <summary>The commands that have been served, and wait only for their node's claim.</summary>
+    /// <summary>
+    /// The blocked commands whose elements have been popped, but not yet claimed by the client's node.
+    /// </summary>
     public Reservations Reservations { get; } = new();
 
     /// <summary>The waiters in order of arrival. A snapshot must save and restore them in this order.</summary>

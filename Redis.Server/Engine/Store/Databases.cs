@@ -111,7 +111,7 @@ internal sealed class Databases
     /// <summary>A time in the form of <see cref="AccessSeconds"/>.</summary>
     public static int ToAccessSeconds(long time) => (int)(time / 1000) & 0xFFFFFF;
 
-    /// <summary>The seconds from such a time until <paramref name="now"/>.</summary>
+    /// <summary>The seconds from a 24-bit access time until <paramref name="now"/>.</summary>
     public static int SecondsSince(int accessSeconds, long now)
     {
         // Access times have 24 bits and wrap around. One from a faster clock gives a huge difference, which means 0.
@@ -240,7 +240,10 @@ internal sealed class Databases
             keyspace.ResetStatistics();
     }
 
-    /// <summary>Sets <see cref="Usage"/>. Times and frequencies cannot be converted, so keys may start anew.</summary>
+    /// <summary>
+    /// Sets <see cref="Usage"/>. Access times and frequencies cannot be converted into each other, so switching between
+    /// them resets the usage of all keys.
+    /// </summary>
     public void Track(KeyUsage? usage)
     {
         bool hadFrequencies = Frequencies is not null;
@@ -342,8 +345,8 @@ internal sealed class Databases
     public long SpareBytes => _keyspaces.Sum(static keyspace => keyspace.SpareBytes);
 
     /// <summary>
-    /// Lets the next <see cref="EndEntry"/> release about this many spare bytes. A table keeps pace only with its own
-    /// new records, and not with large values or other databases.
+    /// Lets the next <see cref="EndEntry"/> release about this many spare bytes by defragmenting. By itself, a key
+    /// table defragments only fast enough for its own new records, and not for large values or other databases.
     /// </summary>
     public void ReleaseSpare(long bytes) => _bytesToDefragment += bytes * KeyTable.DefragmentPace;
 

@@ -12,16 +12,18 @@ namespace Redis.Server.Engine.Store;
 /// out of line while a log entry modifies it, and is packed again when that entry has been applied.
 /// </summary>
 /// <remarks>
-/// MEMORY USAGE counts a record of a long kind as an out-of-line value, which it is in releases up to 0.3.0. The size
-/// of such a value is updated when the log entry ends, so the record has a slot while an entry changes its size.
+/// A key has two sizes: the counted size, for the memory limits, and the "nominal" size, for MEMORY USAGE. The nominal
+/// size treats a long record (LongText or FlatHash) as an out-of-line value, as it was up to release 0.3.0. The nominal
+/// size of such a value is updated only when the log entry ends, so a long record gets an out-of-line slot while an
+/// entry changes its size.
 /// </remarks>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
     // Bytes of records moved per log entry during defragmentation.
     private const int DefragmentStepBytes = 512;
 
-    // Further bytes moved for each byte that the entry added. The free space of old blocks, at least a fifth of them,
-    // is not reused meanwhile. At this pace it is released as fast as new records need space.
+    // Further bytes to move for each byte that the entry added. At least a fifth of the old blocks is free space, which
+    // is not reused during defragmentation. This pace releases it as fast as new records need space.
     public const int DefragmentPace = 4;
 
     // The size of an out-of-line slot in MEMORY USAGE.
@@ -36,7 +38,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private readonly List<int> _modified = [];
     private readonly int[] _prefetched = new int[Prefetch.MaxKeys];
 
-    // How many of those slots have been measured since they were listed.
+    // The number of slots at the start of _modified that MeasureModified has already counted.
     private int _measured;
 
     // Whether memory is given back (Databases.ShrinksValues).
@@ -218,7 +220,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
     }
 
-    /// <summary>Adds the changes in place to <see cref="DataBytes"/>. No value may be in the middle of one.</summary>
+    /// <summary>
+    /// Updates <see cref="DataBytes"/> for the values that were modified in place. No modification may be in progress.
+    /// </summary>
     public void MeasureModified()
     {
         for (; _measured < _modified.Count; _measured++)

@@ -3,7 +3,10 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>Returns when to check a waiter again, and the key from which it can be served now, if any.</summary>
+/// <summary>
+/// Returns the time at which to check a blocked command again. Also gives the key from which that command can be served
+/// now, if there is one.
+/// </summary>
 internal delegate long WakeTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key);
 
 /// <summary>
@@ -109,7 +112,9 @@ internal class Command
 
     public CommandTraits Traits { get; init; }
 
-    /// <summary>What replicas and other groups get. The default for a write is the command itself.</summary>
+    /// <summary>
+    /// How the command is rewritten for Redis replicas and other shard groups. By default, a write is sent verbatim.
+    /// </summary>
     public EffectForm Effect { get; init; }
 
     /// <summary>

@@ -70,7 +70,8 @@ internal enum CommandFlags
 
     /// <summary>
     /// Not a Redis flag: a local command that need not see every acknowledged write, because it concerns only its
-    /// connection, or must work while commits stall. All others wait while the leader may trail a follower.
+    /// connection, or must work while commits stall. Other local commands wait whenever a follower may have committed
+    /// writes that the leader has not applied yet.
     /// </summary>
     NoBarrier = 1 << 28,
 

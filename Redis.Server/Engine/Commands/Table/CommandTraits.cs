@@ -59,8 +59,8 @@ internal enum CommandTraits
     SetsUser = 1 << 15,
 
     /// <summary>
-    /// The handler itself tells <see cref="ReservedKeys"/> what it overwrites, which may be in another database or get
-    /// reserved elements.
+    /// The handler itself notifies <see cref="ReservedKeys"/> of the key that it overwrites. That key may be in another
+    /// database (COPY), or may take over the source's elements that are reserved for blocked clients (RENAME).
     /// </summary>
     ReportsTarget = 1 << 16,
 

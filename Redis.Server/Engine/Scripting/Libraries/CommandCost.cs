@@ -7,9 +7,10 @@ using static Redis.Server.Engine.Commands.WorkCost;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// The instructions that a command counts as for a script, beyond those for its arguments and its reply. A command
-/// that can end early reports its own work (<see cref="CurrentRequest.Work"/>). The others are charged here, by their
-/// arguments and the size of their keys. Removing elements is paid for by adding them.
+/// Computes how many instructions a script is charged for a command that it calls, besides the charges for the
+/// arguments and the reply. A command that can end early reports its own work (<see cref="CurrentRequest.Work"/>). The
+/// others are charged here, by their arguments and the size of their values. Removing elements is free, because the
+/// charge for adding them covers it.
 /// </summary>
 /// <remarks>The figures decide where a script stops, so a change needs a group version.</remarks>
 internal sealed class CommandCost(CommandContext context)
@@ -64,7 +65,9 @@ internal sealed class CommandCost(CommandContext context)
 
     private static long BytesOf(RedisValue value) => value.IsString ? value.Length : 0;
 
-    /// <summary>What old log entries paid for the commands that can end early.</summary>
+    /// <summary>
+    /// The cost of a command that can end early, at group versions before ActualWork. Null for any other command.
+    /// </summary>
     private long? WorstCase(Command command, CommandArgs args) => command.Name switch
     {
         "sunion" or "sunionstore" => OfSources(command, args, SetElement),
@@ -84,8 +87,9 @@ internal sealed class CommandCost(CommandContext context)
     };
 
     /// <summary>
-    /// Whether a difference names its first source again. It then ends at once if both lookups yield one object. For a
-    /// small value that depends on the node, so the work that the handler reports must not count.
+    /// Whether SDIFF or ZDIFF subtracts its first key from itself. The command then ends at once if both lookups yield
+    /// the same object. For a small value, that differs between nodes, so the work that the handler reports must not
+    /// count.
     /// </summary>
     private bool SubtractsItself(Command command, CommandArgs args)
     {
@@ -120,7 +124,10 @@ internal sealed class CommandCost(CommandContext context)
         return sum;
     }
 
-    /// <summary>The elements of the first or the smallest source are looked up in the others.</summary>
+    /// <summary>
+    /// The cost of a difference or an intersection, which looks up the elements of its first or smallest source in the
+    /// other sources.
+    /// </summary>
     private long Filter(Command command, CommandArgs args, int perElement, bool isOfFirst)
     {
         FindSources(command, args);
@@ -137,7 +144,7 @@ internal sealed class CommandCost(CommandContext context)
         return OfValue(walked, perElement) + Math.Min(CountOf(walked) * _keys.Count, total * 2) * Lookup;
     }
 
-    /// <summary>Each pattern of BY or GET looks up a key for each element.</summary>
+    /// <summary>The cost of SORT, in which each BY or GET pattern looks up a key for each element.</summary>
     private long Sort(CommandArgs args)
     {
         RedisValue value = context.Keyspace.Peek(args[1]);
@@ -159,7 +166,7 @@ internal sealed class CommandCost(CommandContext context)
         return Math.Clamp(count, 0, size) * perElement;
     }
 
-    /// <summary>A list is walked node by node from its nearer end.</summary>
+    /// <summary>The cost of reaching an index of a list, which is walked node by node from its nearer end.</summary>
     private long Seek(CommandArgs args)
     {
         if (!Numbers.TryParseInteger(args[2], out long index) || index is > -1000 and < 1000)

@@ -14,7 +14,8 @@ internal static class FloatFormat
     private const int DefaultPrecision = 6;
     private const int MaxPlainDigits = 14;
 
-    // The text of a number usually becomes a new short string, whose allocation nothing else counts.
+    // The instructions that a script is charged for a number's text. That text usually becomes a new short string,
+    // whose allocation nothing else counts.
     private const int TextCost = 25;
 
     private static ReadOnlySpan<double> Decades =>
@@ -30,7 +31,9 @@ internal static class FloatFormat
         return Encoding.ASCII.GetBytes(Format("%.14g", value), destination);
     }
 
-    /// <summary>The instructions that <see cref="Format"/> counts as. Its integers grow with the exponent.</summary>
+    /// <summary>
+    /// The instructions that a script is charged for <see cref="Format"/>, whose big integers grow with the exponent.
+    /// </summary>
     public static int CostOf(double value) =>
         100 + (double.IsFinite(value) && value != 0 ? Math.Abs(Math.ILogB(value)) / 2 : 0);
 

@@ -11,7 +11,8 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
 {
-    // The bytes that count as one instruction: when searched for NUL, when parsed, and for both in old log entries.
+    // A script is charged one instruction for this many bytes that are searched for NUL, or parsed. Before
+    // GroupVersion.ActualWork, LegacyBytes covers both steps.
     private const int SearchedBytes = 256;
     private const int ParsedBytes = 5;
     private const int LegacyBytes = 4;
@@ -37,7 +38,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         }
         finally
         {
-            // With the search for NUL above, a whole document costs no more than in old entries.
+            // Charge only for the part that was parsed. Both charges together never exceed the one by LegacyBytes.
             if (machine.ChargesActualWork)
                 machine.Charge(lua, parser.Position / ParsedBytes);
         }
@@ -45,7 +46,9 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         return 1;
     }
 
-    /// <summary>Each <c>expected</c> is what an error message says that the grammar wants at this place.</summary>
+    /// <summary>
+    /// A recursive-descent parser. Each parameter <c>expected</c> is the text for the error "Expected … but found …".
+    /// </summary>
     private ref struct Parser(ReadOnlySpan<byte> json, LuaMachine machine, LuaThread lua, JsonOptions options,
         ResultBuffer text)
     {
@@ -221,7 +224,10 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
             return isNext;
         }
 
-        /// <summary>Names what comes next. If that is malformed itself, reading it reports why.</summary>
+        /// <summary>
+        /// Creates the error that names the unexpected next token. If that token is malformed, reading it throws its
+        /// own error instead.
+        /// </summary>
         private LuaErrorException Unexpected(string expected)
         {
             char first = Peek();

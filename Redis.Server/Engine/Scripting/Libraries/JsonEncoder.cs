@@ -7,7 +7,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <summary>Implements cjson.encode, compatible with Redis's lua-cjson 2.1.0.</summary>
 internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 {
-    // The instructions that a script is charged for a number that is not plain, and for an escaped character.
+    // The instructions that a script is charged for a number that TryFormatPlain rejects, and for escaped characters.
     private const int UnusualNumberCost = 50;
     private const int ControlCharacterCost = 12;
     private const int EscapeCost = 2;

@@ -34,7 +34,10 @@ internal static class LuaArguments
             throw new LuaErrorException("the result is too large");
     }
 
-    /// <summary>The depth that a script has chosen for a codec, but no more than the managed stack holds.</summary>
+    /// <summary>
+    /// Caps the nesting depth that a script has set for cjson, so that the recursion fits on the managed stack. There
+    /// is no cap before GroupVersion.ScriptCosts.
+    /// </summary>
     public static int LimitDepth(LuaMachine machine, int depth) =>
         machine.IsMetered ? Math.Min(depth, LuaMachine.MaxNesting) : depth;
 

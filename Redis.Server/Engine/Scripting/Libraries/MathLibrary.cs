@@ -20,12 +20,15 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     private const long Rand48Mask = (1L << 48) - 1;
     private const int Rand48DroppedBits = 17;
 
+    // math.random has three generators. It uses the entry's until the script calls math.randomseed, which sets either
+    // _rand48 or _random. A machine is "metered" from GroupVersion.ScriptCosts on. That version also introduced Redis's
+    // seeded sequence, and older log entries must still draw their original numbers.
     private readonly DeterministicRandom _seededRandom = new();
 
-    // The seeded generator after a script has called math.randomseed; otherwise null.
+    // Refers to _seededRandom after math.randomseed at an older group version; otherwise null.
     private DeterministicRandom? _random;
 
-    // In a metered machine, the state of Redis's generator instead: lrand48 of POSIX.
+    // The state of Redis's generator (POSIX lrand48) after math.randomseed in a metered machine; otherwise null.
     private long? _rand48;
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
@@ -214,7 +217,10 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         return (double)((state >> Rand48DroppedBits) % int.MaxValue) / int.MaxValue;
     }
 
-    /// <summary>Reads a bound of math.random. Redis truncates it, which matters once the sequence is Redis's.</summary>
+    /// <summary>
+    /// Reads a bound of math.random. With Redis's generator the bound is truncated, as in Redis, so that a seed yields
+    /// the same numbers. With the other generators it is rounded down.
+    /// </summary>
     private double Bound(LuaThread lua, int index)
     {
         double bound = LuaArguments.Number(lua, index, "random");

@@ -229,6 +229,8 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
             throw new LuaErrorException($"Invalid request to unpack with offset of {offset} and limit of {data.Length}.");
         if (offset > data.Length)
             throw new LuaErrorException($"Start offset {offset} greater than input length {data.Length}.");
+
+        // From GroupVersion.ScriptCosts on (a metered machine), PushNext charges for each decoded value instead.
         machine.Charge(lua, machine.IsMetered ? 0 : data.Length / 4);
         int position = (int)offset, count = 0;
         for (; position < data.Length && (isAll || count < limit); count++)

@@ -11,7 +11,8 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <remarks>
 /// Steps count toward the instruction limit, which stops catastrophic backtracking. Old log entries must stop at the
 /// same point, so the costs are fixed: one step for an item, for each length tried of '*', '+' and '-', and for 16
-/// bytes of a greedy run. A metered machine is charged for each byte of the pattern and the text that a step reads.
+/// bytes of a greedy run. From GroupVersion.ScriptCosts on (a "metered" machine), a step is charged for the bytes of
+/// the pattern and the text that it reads.
 /// </remarks>
 internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> pattern)
 {
@@ -106,7 +107,10 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         }
     }
 
-    /// <summary>Takes the first length of a repetition, and remembers that it can go on to the last.</summary>
+    /// <summary>
+    /// Consumes the first length of a repetition, and pushes a choice so that backtracking can try the other lengths,
+    /// up to the last. Always returns true.
+    /// </summary>
     private bool TryChoose(in PatternItem item, scoped ref ChoiceStack choices, int first, int last)
     {
         AddComplexity();

@@ -17,7 +17,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     // Each command that a script calls counts as this many Lua instructions, plus one per 16 bytes of its reply.
     private const int CallCost = 100;
 
-    // In a metered machine: the cost of waiting for the leader's reply, which takes a log entry, and of a log line.
+    // The instructions that are charged, from GroupVersion.ScriptCosts on, for waiting for the leader's reply (which
+    // takes a log entry) and for a line of redis.log.
     private const int LeaderReplyCost = 50_000;
     private const int LogCost = 1000;
 
@@ -179,7 +180,10 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             _reply.Error(Abandoned);
     }
 
-    /// <summary>Looks up the command. Returns the error if the script may not call it, or null if it may.</summary>
+    /// <summary>
+    /// Looks up the command. Returns the error if the script may not call it, or null if it may. If the call is an
+    /// allowed write, this also records that the script has written.
+    /// </summary>
     private string? ValidateCall(CommandArgs args, out Command? command)
     {
         command = context.Table.Find(args[0]);

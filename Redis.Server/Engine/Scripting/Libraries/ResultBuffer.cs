@@ -14,8 +14,8 @@ internal sealed class ResultBuffer(LuaMachine machine)
 
     private byte[] _buffer = [];
 
-    // The usable part of the buffer. The buffer's size depends on earlier scripts, so a metered script may use it only
-    // up to its limit.
+    // The usable part of the buffer. The buffer's size depends on earlier scripts, so from GroupVersion.ScriptCosts on
+    // (a "metered" machine), the usable part is capped at the script's limit.
     private int _capacity;
 
     public int Length { get; private set; }

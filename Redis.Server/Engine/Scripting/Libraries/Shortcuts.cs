@@ -7,10 +7,12 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// The usual cases of library functions that Prelude.lua implements in Lua. Each returns one result, or none to leave
-/// the call to the prelude (see Shortcuts.lua).
+/// Fast paths for the usual cases of library functions that Prelude.lua implements in Lua. Each function returns 1 with
+/// its result on the stack, or 0 to leave the call to the prelude (see Shortcuts.lua).
 /// </summary>
-/// <remarks>Which cases they take decides a script's instruction count, so a change needs a group version.</remarks>
+/// <remarks>
+/// Which cases take a fast path decides a script's instruction count, so a change needs a group version.
+/// </remarks>
 internal sealed class Shortcuts(LuaMachine machine)
 {
     // Longer results are left to Lua code, which can pause before it allocates.
@@ -19,7 +21,7 @@ internal sealed class Shortcuts(LuaMachine machine)
     // The prelude copies a format's literal text in a few instructions, and the shortcut must not cost more.
     private const int MaxLiteralCost = 32;
 
-    // Stands for a coroutine's instructions after its last hook, which nothing counts.
+    // Covers the instructions that a coroutine runs after its last count hook, which are not counted otherwise.
     private const int CoroutineCost = 100;
 
     // Up to here, LuaBitOp's conversion keeps the low bits of an integer.
@@ -41,7 +43,10 @@ internal sealed class Shortcuts(LuaMachine machine)
         ("string.format", Format), ("string.sub", Substring), ("table.concat", Concat), ("table.insert", Append),
     ];
 
-    /// <summary>The further shortcuts of a metered machine: what loops over bytes and numbers call.</summary>
+    /// <summary>
+    /// The shortcuts that are added from GroupVersion.ScriptCosts on (a "metered" machine). These functions are
+    /// typically called in loops over bytes and numbers.
+    /// </summary>
     public IEnumerable<(string Name, LuaFunction Function)> MeteredFunctions =>
     [
         ("bit.tobit", Bits(static x => x)), ("bit.bnot", Bits(static x => ~x)),

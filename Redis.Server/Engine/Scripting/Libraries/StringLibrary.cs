@@ -72,7 +72,10 @@ internal sealed class StringLibrary(LuaMachine machine)
         return PushNil(lua);
     }
 
-    /// <summary>Finds a substring. Old log entries pay for the whole text, and others for what is compared.</summary>
+    /// <summary>
+    /// Finds a substring. From GroupVersion.ScriptCosts on (a "metered" machine), the script is charged for the bytes
+    /// that are compared. Older log entries are charged for the whole text.
+    /// </summary>
     private int Search(LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> wanted)
     {
         const int MaxPrefix = 16;

@@ -146,7 +146,9 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         }
     }
 
-    /// <summary>A new key that finds no free node makes Lua count all keys, even if the table keeps its size.</summary>
+    /// <summary>
+    /// Adds the cost of inserting a key. If no node is free, Lua counts all keys, even if the table keeps its size.
+    /// </summary>
     private void Insert(LuaTable* table, LuaSlot key)
     {
         if (table->LastFree != null && MainNode(table, Normalize(key))->Value.Type == LuaType.Nil)
@@ -161,7 +163,9 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         _cost += table->ArraySize / ScannedSlots + table->NodeCount * 2;
     }
 
-    /// <summary>The number of arguments is negative if it varies. The hook does not show it then.</summary>
+    /// <summary>
+    /// Adds the cost of a call. If the number of arguments varies, the hook cannot see it, and it is given as -1.
+    /// </summary>
     private void Call(LuaSlot* function, int arguments)
     {
         // Each link of a chain of __call moves all arguments, and adds one.
@@ -189,7 +193,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
             Insert(function[1].Table, function[2]);
     }
 
-    /// <summary>'next' passes over the slots of removed keys.</summary>
+    /// <summary>Adds the cost of 'next', which must skip the slots of removed keys.</summary>
     private void Advance(LuaTable* table, LuaSlot key)
     {
         long size = table->ArraySize, start = 0;
@@ -256,7 +260,8 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         LuaText* header = (LuaText*)key.Bits;
         if (key.IsLongString && header->HasHash == 0)
         {
-            // Lua is about to do the same. A constant may have its hash from an earlier run, so it is always free.
+            // Compute and cache the hash, as Lua is about to do. Only strings that this script created are charged,
+            // because a constant may already have its hash from an earlier run on some nodes.
             header->Hash = HashSeed.Hash(key.Text, 0);
             header->HasHash = 1;
             _cost += isOwnString(key) ? key.Text.Length / HashedBytes : 0;

@@ -4,8 +4,9 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// The memory of one Lua state. <see cref="WorkMeter"/> takes its blocks from here. Earlier group versions use
-/// <see cref="Allocator"/>, which measures a script's allocations as follows.
+/// The memory of one Lua state. From GroupVersion.ScriptCosts on, Lua's allocator is <see cref="WorkMeter"/>, which
+/// takes its blocks from here. Earlier group versions use <see cref="Allocator"/>, which measures a script's
+/// allocations as follows.
 /// </summary>
 /// <remarks>
 /// <para>

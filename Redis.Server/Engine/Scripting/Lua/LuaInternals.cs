@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// The addresses of native functions and of metamethod names in one Lua state, and the switches that need them. Lua
-/// finds a metamethod by the name in its array tmname, so another entry there hides that metamethod in every table.
+/// The addresses of native functions and of metamethod names in one Lua state. This class can also disable a
+/// metamethod. Lua looks up each metamethod by a name in its internal array tmname, so replacing that name hides the
+/// metamethod in every table.
 /// </summary>
 internal sealed unsafe class LuaInternals
 {
@@ -38,7 +39,7 @@ internal sealed unsafe class LuaInternals
         _ = lua.CreateReference();
         lua.Top = top;
 
-        // A script could otherwise add __mode to a metatable that is already set.
+        // Disable weak tables. A script could otherwise add __mode to a metatable that is already set.
         _names[Mode] = _noName;
 
         lua.PushReference(LuaApi.Globals);

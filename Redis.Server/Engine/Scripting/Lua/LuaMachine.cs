@@ -32,8 +32,9 @@ internal enum LuaOutcome
 /// Every replica runs the same script and must stop it at the same point. Instruction counts are the same on all
 /// replicas, but memory use is not. A script therefore pauses after each fixed amount of work (<see cref="OnPause"/>),
 /// and the leader decides for all replicas whether it continues. A failure of this node alone (a node fault) must not
-/// become the script's result, so <see cref="Run"/> throws it. A metered machine leaves all counting to its
-/// <see cref="WorkMeter"/>. The counters of this class are those of old log entries, and must not change.
+/// become the script's result, so <see cref="Run"/> throws it. From GroupVersion.ScriptCosts on, the machine is
+/// "metered": it leaves all counting to its <see cref="WorkMeter"/>. The counters of this class serve only older log
+/// entries, and the way they count must not change.
 /// </remarks>
 internal sealed unsafe class LuaMachine : IDisposable
 {
@@ -59,7 +60,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     // If a script grows the heap by more than this, its thread's stack may be large, and is shrunk.
     private const long MaxRetainedStack = 64 << 10;
 
-    // The instructions that a call of a direct function counts as, besides what the function charges.
+    // The instructions that are charged for calling a direct function (see PushFunction), besides its own charges.
     private const int DirectCallCost = 10;
 
     // The depth of calls up to which catching an error costs nothing extra.
@@ -124,7 +125,10 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <summary>Whether work is charged by what it costs (<see cref="Formats.GroupVersion.ScriptCosts"/>).</summary>
     public bool IsMetered => _meter is not null;
 
-    /// <summary>Whether the script was stopped for its memory without a verdict, alike on every replica.</summary>
+    /// <summary>
+    /// Whether the meter stopped the script for its memory use. That happens identically on every replica, without a
+    /// decision by the leader.
+    /// </summary>
     public bool IsOutOfMemory => _meter is { IsOutOfMemory: true };
 
     /// <summary>Set while a script compiles a chunk (<see cref="WorkMeter.IsCompiling"/>).</summary>
@@ -213,7 +217,9 @@ internal sealed unsafe class LuaMachine : IDisposable
     private long WorkDone => (_instructionLimit - _instructionsLeft) * InstructionBytes + _heap.Charged;
 
     /// <summary>Pushes <paramref name="function"/> as a Lua function.</summary>
-    /// <remarks>A direct function raises its errors itself. Any other needs a wrapper that looks for them.</remarks>
+    /// <remarks>
+    /// A "direct" function raises its Lua errors itself. Any other needs a Lua wrapper that checks for ErrorSentinel.
+    /// </remarks>
     public void PushFunction(LuaThread lua, LuaFunction function, bool isDirect = false)
     {
         LuaApi.lua_pushinteger(lua.Handle, _functions.Count);
@@ -344,7 +350,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>
-    /// Charges work that old log entries did not pay for. Lua may collect garbage, and the script may pause.
+    /// Charges instructions in a metered machine, and does nothing in any other, because older log entries were not
+    /// charged for this work. During the call, Lua may collect garbage, and the script may pause.
     /// </summary>
     /// <exception cref="LuaErrorException">The script must stop.</exception>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -536,8 +543,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>
-    /// A function that fails may have scanned its arguments, and has left a value on the stack for each level of its
-    /// recursion.
+    /// Charges for an exception from a managed function. The function may have scanned its arguments, so their length
+    /// counts. So does the depth of its recursion, which has left one value on the stack for each level.
     /// </summary>
     private void ChargeException(LuaThread lua, int arguments)
     {

@@ -29,7 +29,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     private const long BytesPerSample = 256 << 20;
     private const int MinSampleInterval = 16;
 
-    // A sample stands for the instructions since the last one, but for no more work than this or its own.
+    // A sample's cost is multiplied by the number of instructions since the last sample. The product is capped at this
+    // value, or at the sample's own cost if that is higher.
     private const long MaxEstimate = 100_000;
     private const int HookCost = 6;
 
@@ -47,7 +48,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     private const int FreshBytes = 12;
     private const long LargeBlock = 1 << 20;
 
-    // The owners of blocks that count for no script. Those of the state stay so when they are resized.
+    // A block's owner is the number of a script, which is positive, or one of these two values, which count for no
+    // script. A block that belongs to the Lua state keeps that owner when it is resized.
     private const long OfState = 0;
     private const long Uncounted = -1;
 
@@ -133,8 +135,9 @@ internal sealed unsafe class WorkMeter : IDisposable
     public bool IsCompiling { get; set; }
 
     /// <summary>
-    /// The addresses of the functions that stand for '%' and '^', which are single instructions in Redis. Their own
-    /// instructions count a third: more would stop scripts that are short in Redis, and less prolong endless ones.
+    /// The addresses of the Lua functions that implement '%' and '^', which are single instructions in Redis. Only a
+    /// third of their instructions are charged. A higher charge would stop scripts that are short in Redis, and a lower
+    /// one would let endless scripts run longer.
     /// </summary>
     public (long Modulo, long Power) Operators { get; set; }
 
@@ -152,7 +155,10 @@ internal sealed unsafe class WorkMeter : IDisposable
         _ = LuaApi.lua_gc(_main, LuaApi.StopCollector);
     }
 
-    /// <summary>Call before the arguments of a script are pushed. They count for it only once they grow.</summary>
+    /// <summary>
+    /// Call before the arguments of a script are pushed. Their blocks are charged to the script only if it resizes
+    /// them.
+    /// </summary>
     public void Begin() => _owner = Uncounted;
 
     public void Start(long instructions, long memory)
@@ -226,8 +232,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     }
 
     /// <summary>
-    /// Makes sure that a managed function may allocate, which the allocator cannot refuse. Returns false if the script
-    /// must stop.
+    /// Checks beforehand that a managed function may allocate this much, because the allocator cannot refuse a managed
+    /// caller. Collects garbage if necessary. Returns false if the script must stop.
     /// </summary>
     public bool TryReserve(long bytes)
     {
@@ -259,7 +265,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         _closeFor -= executed;
         if (cost * _interval > MaxEstimate)
         {
-            // The estimate falls short, so look closely for as long as another such instruction would matter.
+            // The cap makes the estimate too low for so expensive an instruction, so sample more often for a while.
             int wanted = (int)Math.Max(MaxEstimate / cost, 1);
             _closeInterval = _closeFor > 0 ? Math.Min(_closeInterval, wanted) : wanted;
             _closeFor = Math.Max(_closeFor, Math.Max(cost / 2, 64 * wanted));
@@ -300,7 +306,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         if (IsStopping)
             return false;
 
-        // Lua does not retry the allocation of a stack or a buffer.
+        // A refusal that is still pending is final, because Lua does not retry the allocation of a stack or a buffer.
         IsOutOfMemory = _refusedSize != 0;
         bool continues = !IsOutOfMemory && Used < _limit;
         if (continues && (_heldBytes >= _collectAtBytes || Used >= _collectAtWork))
@@ -335,7 +341,10 @@ internal sealed unsafe class WorkMeter : IDisposable
         return false;
     }
 
-    /// <summary>Garbage may grow as large as the data, so that collections take a fixed share of the time.</summary>
+    /// <summary>
+    /// Schedules the next collection. Garbage may grow as large as the data, so that collections take a fixed share of
+    /// the time.
+    /// </summary>
     private void OnCollected()
     {
         long least = Math.Clamp(_memoryLimit / 16, 256 << 10, 4 << 20);
@@ -435,6 +444,10 @@ internal sealed unsafe class WorkMeter : IDisposable
         return true;
     }
 
+    /// <summary>
+    /// Decides about an allocation above the ceiling. The first attempt is refused, which makes Lua collect garbage.
+    /// The retry, recognized by its size, succeeds if the block then fits.
+    /// </summary>
     private bool MayExceed(nint block, nuint size, long growth)
     {
         if (!_heap.CanRefuse)
