@@ -74,7 +74,8 @@ public readonly record struct AppendReply(long Term, bool Success, long Match, E
 
     /// <summary>
     /// For how long after receiving <see cref="Round"/> the follower helps to elect no other leader, or zero if it
-    /// makes no such promise. If a transport omits it, <see cref="RaftOptions.LeaseReads"/> saves no round.
+    /// makes no such promise. If a transport omits this field, reads need a heartbeat round even with
+    /// <see cref="RaftOptions.LeaseReads"/>.
     /// </summary>
     public TimeSpan Lease { get; init; }
 

@@ -439,8 +439,8 @@ public sealed class RaftServer
 
     /// <summary>
     /// Sets how many messages with entries or reads are worth sending to a member in one round trip. With 1, the
-    /// default, they are batched until a reply arrives, which is best if the processor or the disk is the delay. The
-    /// value has no bearing on safety, and lasts until the leader or the term changes.
+    /// default, they are batched until a reply arrives, which is best if the processor or the disk causes most of the
+    /// delay. The value has no bearing on safety, and lasts until the leader or the term changes.
     /// </summary>
     /// <param name="nodeId">A member's id. A follower ignores all but its leader's.</param>
     /// <param name="depth">1 or more. More than 32 counts as 32.</param>
@@ -464,8 +464,8 @@ public sealed class RaftServer
     /// </summary>
     /// <param name="nodeId">A member's id. Nothing happens unless this server leads.</param>
     /// <param name="bytes">
-    /// No more is sent once the member has not acknowledged this many payload bytes, plus 64 per entry. 0, the default,
-    /// turns it off.
+    /// The most bytes that the member may leave unacknowledged, counted as payload bytes plus 64 per entry. With 0, the
+    /// default, no additional entries are sent.
     /// </param>
     /// <exception cref="ArgumentOutOfRangeException">The number of bytes is negative.</exception>
     public void SetMaxUnsyncedBytes(int nodeId, long bytes)
@@ -529,9 +529,10 @@ public sealed class RaftServer
     }
 
     /// <summary>
-    /// Reports that data is arriving from a member, which its heartbeats or replies may be queued behind: a part of a
-    /// long <see cref="AppendRequest"/> or <see cref="SnapshotRequest"/>, or proposals that a follower forwards. That
-    /// counts as contact in both directions, so a slow link causes no election. It confirms no read and no lease.
+    /// Reports that data is arriving from a member, whose heartbeats or replies may be queued behind that data. The
+    /// data is a part of a long <see cref="AppendRequest"/> or <see cref="SnapshotRequest"/>, or proposals that a
+    /// follower forwards. That counts as contact in both directions, so a slow link causes no election. It confirms no
+    /// read and no lease.
     /// </summary>
     /// <param name="from">The sender's id.</param>
     /// <param name="term">The term in which it sent the data.</param>

@@ -70,7 +70,7 @@ internal sealed class Election
         if (_state.Now < _state.ElectionDeadline)
             return;
 
-        // A refusal shows that the voters are not slow.
+        // A campaign that times out without any refusal may have met slow voters, so the next one waits longer.
         if (_state.Role == RaftRole.Candidate && !_votes.ContainsValue(false))
             _state.TimedOutCampaigns = Math.Min(_state.TimedOutCampaigns + 1, MaxExtraTimeouts);
 

@@ -16,13 +16,15 @@ internal sealed class Leadership
     private readonly long[] _readsBeforeRound = new long[RememberedRounds];
     private readonly List<Peer> _peers = [];
 
-    // The index of the last entry in each size class, which ranges from a power of two to just below the next.
+    // The index of the last entry in each size class. Class N holds the payloads of 2^N to 2^(N+1)-1 bytes.
     private readonly long[] _lastOfSizeClass = new long[32];
 
     // Scratch space for quorum computations, with one element per voter. Its length is thus the number of voters.
     private long[] _quorumValues = [];
+
+    // The last round that all voters were asked to confirm. MarkRound advances Round without changing this field.
     private long _broadcastRound;
-    private int _roundDepth; // of the slowest link that the last confirmed round needed
+    private int _roundDepth; // the pipeline depth of the slowest link that the last confirmed round needed
     private bool _isVoter;
     private MemberVote _ownVoteKind;
     private bool _isJoint;
@@ -56,7 +58,8 @@ internal sealed class Leadership
     public long Reads { get; set; }
 
     /// <summary>
-    /// Whether waiting reads may begin a round: a majority has answered the last one, or the links to it are pipelined.
+    /// Whether waiting reads may begin a round. They may if a majority has answered the last round, or if the links to
+    /// that majority allow another round in flight (pipelining).
     /// </summary>
     public bool MayBeginRound
     {

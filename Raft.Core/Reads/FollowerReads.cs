@@ -33,7 +33,9 @@ internal sealed class FollowerReads(RaftState state)
     /// <summary>Whether a request is outstanding.</summary>
     public bool IsRequestPending => _lastSent > _lastConfirmed;
 
-    /// <summary>The depth of the link to the leader (see <see cref="Pipelining"/>).</summary>
+    /// <summary>
+    /// How many requests are worth sending to the leader per round trip (see <see cref="Pipelining"/>).
+    /// </summary>
     public int Depth { get; set; }
 
     /// <summary>The id of the next request. It is positive, and differs between the runs of a server.</summary>
@@ -117,8 +119,8 @@ internal sealed class FollowerReads(RaftState state)
     {
         while (_confirmed.Count > 0 && _confirmed[0].Index <= state.Delivered)
         {
-            // The leader may have counted this server's request as a voter's, without knowing that the voter's disk
-            // is gone. That disk may have helped to elect a later leader.
+            // The leader may have counted this server's request as a voter's confirmation, without knowing that the
+            // voter's disk was wiped. Before the wipe, the voter may have helped to elect a later leader.
             if (IsWiped)
             {
                 _mustFail = true;
@@ -142,7 +144,10 @@ internal sealed class FollowerReads(RaftState state)
         return any;
     }
 
-    /// <summary>The leader replies again if it finds that the reads need not wait for announced entries.</summary>
+    /// <summary>
+    /// Handles a second reply with a lower read index. The first index may cover entries that the leader had not yet
+    /// committed (see FollowerCommit). The leader replies again if it finds that the reads need not wait for them.
+    /// </summary>
     private void LowerIndexes(in ReadIndexReply reply)
     {
         for (int i = 0; i < _confirmed.Count && _confirmed[i].RequestId <= reply.ReadId; i++)

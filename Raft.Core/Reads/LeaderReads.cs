@@ -13,10 +13,13 @@ internal sealed class LeaderReads(RaftState state)
     private readonly RingBuffer<Batch> _local = new();
     private readonly RingBuffer<Batch> _remote = new();
 
-    // Followers' reads that were given an announced index. A round may show that the commit index is enough for them.
+    // Followers' reads whose read index covers announced entries, which a follower may commit before the leader does
+    // (see FollowerCommit). A round may show that the leader's commit index is enough for these reads.
     private readonly RingBuffer<Batch> _provisional = new();
 
-    /// <summary>Whether to begin a round now: reads want one, and need not wait for an earlier one.</summary>
+    /// <summary>
+    /// Whether to begin a round now: some reads have no round yet, and the rounds in flight allow another.
+    /// </summary>
     public bool NeedsRound => (IsWaiting(_local) || IsWaiting(_remote) || IsWaiting(_provisional))
         && state.Leadership is { MayBeginRound: true };
 
@@ -67,8 +70,9 @@ internal sealed class LeaderReads(RaftState state)
         {
             // The follower sent this request in the current term after its reads arrived, and the follower and this
             // leader together are a majority. So no later leader can have committed anything before those reads, and no
-            // heartbeat round is needed. The request names no store id, so the follower itself checks that it is the
-            // voter. For that, the entries up to the read index must name its disk.
+            // heartbeat round is needed. The request carries no store id, so the follower itself must check that its
+            // disk was not wiped. It can do so only if the configuration at the read index lists its store id
+            // (IsVoterAt).
             Reply(batch);
             if (leadership.Announced > state.Committed)
                 _provisional.Add(batch);
@@ -142,7 +146,10 @@ internal sealed class LeaderReads(RaftState state)
         return any;
     }
 
-    /// <summary>The read index, without the announced entries that no follower had committed.</summary>
+    /// <summary>
+    /// Returns the batch's read index. The index is lowered to the commit index once it is known that no follower had
+    /// committed more when the reads arrived.
+    /// </summary>
     private long IndexOf(in Batch batch) =>
         batch.Index > state.Committed && FollowerCommit.IsCommitIndexCurrent(state, batch.NextRound)
             ? state.Committed : batch.Index;

@@ -8,6 +8,8 @@ internal sealed class FollowerAppend(RaftState state, long runId)
 {
     // The term to which the following fields belong. They are reset in a new term.
     private long _term;
+
+    // The highest index up to which this log is known to match the leader's.
     private long _verified;
 
     // The highest index acknowledged to the leader.
@@ -22,7 +24,10 @@ internal sealed class FollowerAppend(RaftState state, long runId)
     // Whether an acknowledgement waits for the log to be synced.
     private bool _isReplyPending;
 
-    /// <summary>Without lease reads, this server votes as soon as the leader's connection closes.</summary>
+    /// <summary>
+    /// How long this server promises to vote for no other leader. Without lease reads it promises nothing, because it
+    /// votes as soon as the leader's connection closes.
+    /// </summary>
     private TimeSpan Lease => state.Options.LeaseReads ? state.Options.ElectionTimeout : TimeSpan.Zero;
 
     public void Receive(int from, in AppendRequest request)
@@ -85,8 +90,8 @@ internal sealed class FollowerAppend(RaftState state, long runId)
     }
 
     /// <summary>
-    /// Called while a long message of the leader arrives. Its heartbeats may be queued behind that message, so this
-    /// server acts as if one had arrived in each tick.
+    /// Called while a long message of the leader arrives. The leader's heartbeats may be queued behind that message, so
+    /// this server acts as if a heartbeat had arrived in each tick.
     /// </summary>
     public void OnReceiving()
     {

@@ -2,8 +2,8 @@ namespace Raft.Core;
 
 /// <summary>
 /// The rules by which a follower commits before its leader. If the two form a majority, the leader announces what it
-/// has synced, and the follower commits that once it has synced it too. This is the leader's own commit rule, evaluated
-/// one message earlier. A client may then have seen any announced entry, so every read index covers
+/// has synced, and the follower commits those entries after its own sync. This is the leader's own commit rule,
+/// evaluated one message earlier. A client may then have seen any announced entry, so every read index covers
 /// <see cref="Leadership.Announced"/>, until the followers have reported that they are not ahead.
 /// </summary>
 internal static class FollowerCommit
@@ -49,11 +49,13 @@ internal static class FollowerCommit
     /// <param name="verified">The index up to which this log is known to match that of the term's leader.</param>
     public static void Advance(RaftState state, long announced, long verified)
     {
-        // A wiped disk belongs to no majority, and the leader may not have noticed it yet.
+        // IsVoter is false if this server's disk was wiped. It then counts towards no majority, although the leader may
+        // not have noticed the wipe yet.
         if (state.IsVoter)
             state.Commit(Math.Min(announced, Math.Min(verified, state.Synced)));
     }
 
+    /// <summary>Returns the index to announce to the peer, or 0 if there is nothing to announce.</summary>
     private static long IndexFor(RaftState state, Peer peer, long last)
     {
         // An announcement costs a message, and reads wait for it, so it goes no further than the peer needs.

@@ -260,7 +260,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         return shouldQuiesce ? state.Options.IdleHeartbeatInterval : TimeSpan.Zero;
     }
 
-    /// <summary>A witness gets the entries that have waited for its heartbeat, if any, in place of it.</summary>
+    /// <summary>Sends a heartbeat. If entries are waiting for a witness, they are sent instead.</summary>
     private void SendPeriodicHeartbeat(Peer peer)
     {
         bool hasSentEntries = peer.IsWitness && SendTo(peer);
@@ -339,8 +339,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         && (peer.InFlight < state.Options.MaxAppendsInFlight || HasCapacity(peer));
 
     /// <summary>
-    /// Whether a full message fits beside the bytes in flight. Many small messages must queue no more on a link than
-    /// the full ones that <see cref="RaftOptions.MaxAppendsInFlight"/> allows.
+    /// Whether a full message fits beside the bytes in flight. Many small messages must not queue more bytes on a link
+    /// than the full messages that <see cref="RaftOptions.MaxAppendsInFlight"/> allows.
     /// </summary>
     private bool HasCapacity(Peer peer) =>
         peer.BytesInFlight / FullAppendBytes(peer) < state.Options.MaxAppendsInFlight - 1;

@@ -18,10 +18,13 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     // The round in which the peer was asked to quiesce; 0 if it was not asked.
     private long _quiescenceRound;
 
-    // The run of the peer that acknowledged last, the latest round in an acknowledgement that named its run, and the
-    // highest announcement that another run may have received.
+    // A run lasts from a start of the peer to its next restart. This is the run id in the latest acknowledgement.
     private long _runId;
+
+    // The latest round that the peer has echoed in an acknowledgement with a run id.
     private long _reportedRound;
+
+    // The value of HighestAnnounced when the run id last changed. An earlier run may have committed that far.
     private long _announcedToEarlierRun;
 
     public int Id { get; } = member.Id;
@@ -114,7 +117,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>The highest index that the peer was allowed to commit in this term.</summary>
     public long HighestAnnounced { get; set; }
 
-    /// <summary>The latest round that the peer answered with an <see cref="AppendReply"/>, and its promise.</summary>
+    /// <summary>
+    /// The latest round that the peer answered with an <see cref="AppendReply"/>, and for how long the peer then
+    /// promised to vote for no other leader.
+    /// </summary>
     public (long Round, TimeSpan Duration) Lease { get; set; }
 
     /// <summary>The number of unacknowledged requests that carry entries.</summary>
@@ -123,7 +129,9 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>The payload bytes of the unacknowledged requests.</summary>
     public long BytesInFlight { get; private set; }
 
-    /// <summary>The depth of the link to the peer (see <see cref="Pipelining"/>).</summary>
+    /// <summary>
+    /// How many requests are worth sending to the peer per round trip (see <see cref="Pipelining"/>).
+    /// </summary>
     public int Depth { get; set; }
 
     /// <summary>See <see cref="RaftServer.SetMaxUnsyncedBytes"/>.</summary>
@@ -207,8 +215,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
 
     /// <summary>
     /// Whether the peer may have committed beyond the leader's commit index before a round began. An acknowledgement in
-    /// that round disproves it, because it covers all that its sender has committed early. A restarted peer, however,
-    /// has forgotten what it committed.
+    /// that round rules this out, because the peer acknowledges every entry that it has committed early. A restarted
+    /// peer, however, has forgotten what it committed.
     /// </summary>
     public bool MayHaveCommittedBeyond(long committed, long round) =>
         (_reportedRound >= round ? _announcedToEarlierRun : HighestAnnounced) > committed;

@@ -387,7 +387,7 @@ internal sealed class RaftState
     /// <summary>
     /// Whether the state machine is faulty and a snapshot that ends at <paramref name="last"/> can replace its state.
     /// The snapshot must cover every delivered entry, or installing it would roll the state back. A state machine that
-    /// is held is repaired by a snapshot that includes the entry.
+    /// cannot apply the entry at HeldAt is repaired by a snapshot that includes that entry.
     /// </summary>
     public bool IsRepairedBy(EntryId last)
     {

@@ -5,6 +5,7 @@ namespace Raft.Core;
 /// <summary>A growable ring buffer: a queue with indexed access that does not allocate in the steady state.</summary>
 internal sealed class RingBuffer<T>
 {
+    // The length is always a power of two, so that a mask can wrap a position.
     private T[] _items = new T[4];
     private int _head;
 
