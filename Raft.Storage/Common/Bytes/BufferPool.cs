@@ -14,8 +14,8 @@ namespace Raft.Storage;
 /// </summary>
 internal static class BufferPool
 {
-    // The pool keeps dozens of buffers of each size, which must not fill a small heap. The blocks of the log and of
-    // send queues are always pooled.
+    // The pool keeps dozens of buffers of each size, which must not fill a small heap. The lower limit ensures that the
+    // blocks of the log and of send queues are always pooled.
     private static readonly int LargestPooled = 1 << BitOperations.Log2(
         (ulong)Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 1024, 256 * 1024, 4 * 1024 * 1024));
 
@@ -25,7 +25,7 @@ internal static class BufferPool
     /// <summary>Rents an uninitialized buffer of at least the given length.</summary>
     public static byte[] Rent(int length) => Get(length, isPooled: length <= LargestPooled);
 
-    /// <summary>Allocates an uninitialized buffer that is not returned.</summary>
+    /// <summary>Allocates an uninitialized buffer that the caller will not return to the pool.</summary>
     public static byte[] Allocate(int length) => Get(length, isPooled: false);
 
     /// <summary>Returns a buffer to the pool. The caller must not use it afterwards.</summary>
@@ -46,7 +46,8 @@ internal static class BufferPool
         }
         catch (OutOfMemoryException) when (mayRetry)
         {
-            // Under a heap limit, the runtime keeps empty regions for small objects while it refuses a large one.
+            // Under a heap limit, the runtime may refuse a large object while it keeps empty regions for small ones. An
+            // aggressive collection releases those regions.
             GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
             return Get(length, isPooled, mayRetry: false);
         }

@@ -10,7 +10,8 @@ namespace Raft.Storage;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class Crc32C
 {
-    // The instruction takes three cycles, but one can begin in each. So three adjacent lanes are summed side by side.
+    // The CRC instruction takes three cycles, but the processor can start one in every cycle. So the checksums of three
+    // adjacent blocks of the input (lanes) are computed side by side.
     private const int LaneBytes = 256;
 
     // For each byte of the CRC register and each of its values: the register after a lane of zeros.
@@ -52,7 +53,7 @@ public static class Crc32C
             third = BitOperations.Crc32C(third, LittleEndian(words[i + (2 * count)]));
         }
 
-        // A CRC is linear: that of two parts is that of the first followed by zeros, XOR that of the second.
+        // A CRC is linear: crc(A followed by B) = crc(A followed by as many zeros as B has bytes) XOR crc(B).
         return SkipLane(SkipLane(first) ^ second) ^ third;
     }
 

@@ -39,7 +39,7 @@ public static class Affinity
     private static readonly bool IsChecked = Environment.GetEnvironmentVariable(Variable) == "1";
 
     [ThreadStatic]
-    private static int _roles; // one bit for each
+    private static int _roles; // one bit for each ThreadRole
 
     /// <summary>Gives this thread a role until the result is disposed.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -49,7 +49,7 @@ public static class Affinity
             return default;
 
         int outer = _roles;
-        // Consensus is added to the outer roles. Any other role replaces them, except for Consensus.
+        // Consensus is added to the outer roles. Any other role replaces the outer roles, but keeps an outer Consensus.
         int kept = role == ThreadRole.Consensus ? outer : outer & Bit(ThreadRole.Consensus);
         _roles = Bit(role) | kept;
         return new Scope(outer);

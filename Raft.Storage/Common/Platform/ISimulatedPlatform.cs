@@ -23,13 +23,15 @@ internal interface ISimulatedPlatform
     /// <summary>The process's cache of the simulated name servers' answers.</summary>
     NameCache Names { get; }
 
-    /// <summary>The content of the one file that is written but never synced: the apply mark.</summary>
+    /// <summary>The content of the file raft.applying (see ApplyMark), which is written but never synced.</summary>
     byte[]? MarkFile => null;
 
     /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
     int? LongAppendBytes => null;
 
-    /// <summary>The same for a forwarded proposal.</summary>
+    /// <summary>
+    /// The size above which a forwarded proposal uses a separate connection; null for the usual size.
+    /// </summary>
     int? LargeProposalBytes => null;
 
     /// <summary>

@@ -6,6 +6,7 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 internal sealed class SharedJob : IDisposable
 {
+    // The values of _state.
     private const int Idle = 0;
     private const int Running = 1;
     private const int Signalled = 2; // queued, or running and due to run again
@@ -38,7 +39,7 @@ internal sealed class SharedJob : IDisposable
             _threads.Post(_run);
     }
 
-    /// <summary>Signals at a time of <see cref="BootClock"/>, in place of the time of an earlier call.</summary>
+    /// <summary>Signals at a time of <see cref="BootClock"/>. This replaces any time that was set earlier.</summary>
     public void SignalAt(TimeSpan due) => _timer.Set(due);
 
     /// <summary>Like <see cref="SignalAt"/>, after a delay.</summary>

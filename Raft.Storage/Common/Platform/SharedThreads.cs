@@ -131,7 +131,8 @@ internal sealed class SharedThreads
     {
         lock (_lock)
         {
-            // A periodic burst of short jobs uses every idle thread, so idle time alone would never end any.
+            // A periodic burst of short jobs uses every idle thread, so no thread may ever stay idle for long enough.
+            // Surplus threads therefore also end if the whole pool is idle at this moment.
             bool isUnused = _idle.Count == _workers.Count;
             while (_workers.Count > KeptThreads && _idle is [var oldest, ..]
                 && (isUnused || Environment.TickCount64 - oldest.Since >= IdleMilliseconds))

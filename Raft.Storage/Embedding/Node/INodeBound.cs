@@ -8,13 +8,15 @@ namespace Raft.Storage.Node;
 /// </summary>
 internal interface INodeBound<TResult> : IVersionedEntries
 {
-    /// <summary>What a snapshot would lose, as last seen; null if nothing. Read by any thread.</summary>
+    /// <summary>
+    /// What a snapshot would fail to restore, according to the latest check; null if nothing. Read by any thread.
+    /// </summary>
     string? SnapshotLoss => null;
 
     /// <summary>The type that decides the form of a digest.</summary>
     Type StateType => GetType();
 
-    /// <summary>The timer that the latest entry has fired; null if it was no timer's. Read on the apply loop.</summary>
+    /// <summary>The timer that the latest entry has fired; null if it fired none. Read on the apply loop.</summary>
     FiredTimer? Fired => null;
 
     /// <summary>Returns to the initial state if an earlier node has used the instance. Called before Bind.</summary>
@@ -26,7 +28,9 @@ internal interface INodeBound<TResult> : IVersionedEntries
     {
     }
 
-    /// <summary>Throws if bytes that were proposed directly to the node would stop it.</summary>
+    /// <summary>
+    /// Checks bytes that are proposed directly to the node. Throws if applying them would stop the node.
+    /// </summary>
     void CheckPayload(ReadOnlyMemory<byte> payload);
 
     /// <summary>
@@ -40,7 +44,9 @@ internal interface INodeBound<TResult> : IVersionedEntries
     {
     }
 
-    /// <summary>Returns a result that may leave the apply loop.</summary>
+    /// <summary>
+    /// Returns the result in a form that shares nothing mutable with the state, for use outside the apply loop.
+    /// </summary>
     TResult Detach(TResult result) => result;
 
     /// <summary>Tries out a snapshot, and describes what it would lose; null if nothing.</summary>
@@ -57,7 +63,7 @@ internal interface INodeBound<TResult> : IVersionedEntries
 
     /// <summary>
     /// Captures a digest for the test cluster that does not depend on the build from whose snapshot the state was
-    /// restored. Null if the state machine's other digests serve, or if there is none.
+    /// restored. Null if the state machine's other digests already have that property, or if there is none.
     /// </summary>
     /// <param name="coversAllFields">Whether to digest all stored fields, which may include unmarked caches.</param>
     Action<Stream>? CaptureDeployDigest(bool coversAllFields) => null;

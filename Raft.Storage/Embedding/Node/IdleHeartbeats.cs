@@ -3,8 +3,8 @@ using Raft.Core;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Turns on <see cref="RaftOptions.IdleHeartbeatInterval"/> once a process runs many nodes. With few nodes, heartbeats
-/// cost too little to justify that an idle leader's silent failure is noticed later.
+/// Turns on <see cref="RaftOptions.IdleHeartbeatInterval"/> once a process runs many nodes. The longer interval delays
+/// the detection of a failed leader. With few nodes, heartbeats cost too little to justify that delay.
 /// </summary>
 internal sealed class IdleHeartbeats : IDisposable
 {
@@ -41,6 +41,7 @@ internal sealed class IdleHeartbeats : IDisposable
             Interlocked.Decrement(ref _nodes);
     }
 
-    // A test cluster must behave the same however many other tests run.
+    // Whether a node uses the real disk and clock. Other nodes are left out, because a test cluster must behave the
+    // same however many other tests run.
     private static bool IsReal(RaftNodeOptions options) => options is { Disk: null, TimeProvider: BootClock };
 }

@@ -58,7 +58,9 @@ internal enum NodeReply : byte
     /// </summary>
     State = 6,
 
-    /// <summary>A joining node must offer the application version in the number. Since protocol 7.</summary>
+    /// <summary>
+    /// A joining node needs at least the application version in the reply's number. Since protocol 7.
+    /// </summary>
     VersionRequired = 7,
 }
 

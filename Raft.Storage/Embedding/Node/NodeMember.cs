@@ -15,10 +15,11 @@ internal sealed class NodeMember
 {
     private const int FirstSegmentBytes = 256 * 1024;
 
-    // A larger entry would leave much of a block unused.
+    // The largest entry that is copied into a pooled block. A larger one would leave much of a block unused.
     private const int MaxCopiedBytes = PayloadBlock.StandardCapacity / 4;
 
-    // What these results of Propose mean to the queue of calls.
+    // Results of Propose, named after their effect. RequestQueue keeps a proposal queued after the first, and dequeues
+    // it without an answer of its own after the second.
     private const ProposeResult RetryLater = ProposeResult.NotLeader;
     private const ProposeResult AlreadyAnswered = ProposeResult.Accepted;
 
@@ -39,6 +40,8 @@ internal sealed class NodeMember
     private volatile bool _isMember;
     private volatile bool _isStopped;
     private volatile bool _hasRecovered;
+
+    // The index that must be applied before HasRecovered is true; 0 while a new member does not know it yet.
     private long _recoveryIndex;
 
     /// <param name="options">The node's settings.</param>
@@ -56,7 +59,8 @@ internal sealed class NodeMember
         _loop = loop;
         _poolsPayloads = poolsPayloads;
 
-        // Half of the timeout is left for the transfer itself.
+        // Before a transfer of leadership, the program's leader work gets half of the timeout to end. The other half is
+        // left for the transfer itself.
         Leadership = new LeadershipSignal(new LeaderWork(options.Timeout / 2, logger));
         RaftTracing tracing = new(
             () => logger.IsEnabled(LogLevel.Trace) ? RaftTrace.All : RaftTrace.Off, logger);
@@ -455,7 +459,8 @@ internal sealed class NodeMember
         if (Replica.ForwardedBytes > _options.Raft.MaxUncommittedBytes)
             return ProposeResult.Overloaded;
 
-        // A read makes a follower probe its idle leader, so that the proposal does not wait out a dead one's interval.
+        // A read makes a follower probe its idle leader, so that the proposal does not wait for the whole idle
+        // heartbeat interval if that leader has failed.
         if (!mustQueueAfterForwarded && RaftSteps.IsQuiescent(server))
             Replica.RequestRead(new ReadRequest<bool>(static () => true));
 

@@ -231,7 +231,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal ILogger Logger => _logger;
 
-    /// <summary>How long a watch trusts the absence of changes.</summary>
+    /// <summary>How long a watch waits for a change before it checks that this node is still up to date.</summary>
     internal TimeSpan WatchTimeout =>
         TimeSpan.FromMilliseconds(Math.Clamp(_options.Timeout.TotalMilliseconds, 100, int.MaxValue));
 
@@ -290,7 +290,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     /// <summary>Like <see cref="ReadAsync"/>, but allocates nothing. Await the result only once.</summary>
     /// <param name="read">As in <see cref="ReadAsync"/>.</param>
-    /// <param name="argument">Passed to the function, which so needs no closure.</param>
+    /// <param name="argument">Passed to the function, so that it needs no closure.</param>
     /// <param name="cancellationToken">Cancels the wait.</param>
     /// <inheritdoc cref="ReadAsync" path="/exception"/>
     public ValueTask<T> ReadValueAsync<TArgument, T>(
@@ -586,7 +586,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             ReplicaFiles files = _options.OpenFiles();
             _member.Replica.Open(files);
 
-            // A member has data to serve, so it starts and reports the fault.
+            // Only a new node refuses to start with a state that cannot be stored. An existing member has data to
+            // serve, so it starts and reports that fault.
             if (!files.IsMember)
                 _typed?.CheckInitialState();
 
@@ -613,7 +614,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         await Platform.CancelAsync(_stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Keeps bytes out of the log at which a typed state machine would stop all nodes.</summary>
+    /// <summary>
+    /// Returns a failed task if a typed state machine cannot read the payload, and otherwise null. In the log, such a
+    /// payload would stop all nodes.
+    /// </summary>
     private Task<TResult>? RefuseUnreadable(ReadOnlyMemory<byte> payload)
     {
         try
@@ -749,7 +753,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             _options.Address);
     }
 
-    /// <summary>Closes the files. A write cannot be cancelled, so with a hung disk that goes on unobserved.</summary>
+    /// <summary>
+    /// Closes the files. A write cannot be cancelled, so if the disk hangs, this method returns after a time limit, and
+    /// the closing continues in the background.
+    /// </summary>
     private async Task CloseAsync()
     {
         Task closing = Platform.Run(Close, CancellationToken.None);

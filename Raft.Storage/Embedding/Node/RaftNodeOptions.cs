@@ -81,11 +81,12 @@ public sealed record RaftNodeOptions
     public bool AllowDowngrade { get; init; }
 
     /// <summary>
-    /// The newest version of the program's logic that this build can apply, together with the earlier ones. Once every
-    /// member with data offers a version, the leader makes it the <see cref="RaftNode{TResult}.ActiveVersion"/> through
-    /// the log. That version never falls, and a node that offers less neither starts nor joins. To keep a rollback
-    /// possible, deploy a new build with the old number first. Set it in code: an old build that read a newer number
-    /// from its configuration would apply new entries by its old rules. A witness ignores this setting. Default: 0.
+    /// The newest version of the program's logic that this build can apply, together with the earlier ones. The node
+    /// offers this version to its cluster. Once every member with data offers a version, the leader makes it the
+    /// <see cref="RaftNode{TResult}.ActiveVersion"/> through the log. That version never falls, and a node that offers
+    /// less neither starts nor joins. To keep a rollback possible, deploy a new build with the old number first. Set it
+    /// in code: an old build that read a newer number from its configuration would apply new entries by its old rules.
+    /// A witness ignores this setting. Default: 0.
     /// </summary>
     public int ApplicationVersion { get; init; }
 
@@ -117,8 +118,8 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The log growth in bytes that triggers a snapshot; at least 1. Nodes take snapshots one at a time, so the log may
-    /// grow further while a node waits. Low disk space triggers a snapshot earlier, and so do commands that have
-    /// together taken five seconds and ten times as long as the latest snapshot, unless the interval is
+    /// grow further while a node waits. Low disk space triggers a snapshot earlier. So do slow commands, once applying
+    /// them has taken both five seconds and ten times as long as the latest snapshot, unless the interval is
     /// <see cref="long.MaxValue"/>. Default: 64 MiB or 1.5 times the latest snapshot, whichever is more, so that a
     /// large state is not rewritten for a few changes.
     /// </summary>
@@ -205,7 +206,10 @@ public sealed record RaftNodeOptions
     /// <summary>Called with each entry before the state machine applies it.</summary>
     internal Action<LogEntry>? EntryObserver { get; init; }
 
-    /// <summary>Keeps apart the digests of builds that a test has put into one assembly.</summary>
+    /// <summary>
+    /// Mixed into the digest version, so that a test's builds with different types of state are not compared although
+    /// they share an assembly.
+    /// </summary>
     internal long DigestSalt { get; init; }
 
     /// <summary>The protocol version that the node offers; a test may set that of an earlier release.</summary>

@@ -31,7 +31,7 @@ internal sealed class DeterminismCheck<TResult>
     // For each stopped node, the instance that still holds its final state.
     private readonly Dictionary<int, (FinalState State, IStateMachine<TResult> Machine)> _stopped = [];
 
-    // The reasons why a deploy was not checked, or only in part.
+    // The reasons why a deploy (a restart with another build) was not checked, or only in part.
     private readonly SortedSet<string> _gaps = new(StringComparer.Ordinal);
     private ILoggerFactory? _loggers;
     private string? _failure;
@@ -170,7 +170,7 @@ internal sealed class DeterminismCheck<TResult>
         }
     }
 
-    /// <summary>Like a node, it leaves a state machine alone whose program has no versions.</summary>
+    /// <summary>Sets the active version. As on a real node, the setter is not called for version 0.</summary>
     private static void SetVersion(IStateMachine<TResult> machine, int version)
     {
         if (version > 0)
@@ -245,6 +245,8 @@ internal sealed class DeterminismCheck<TResult>
         // Only the newest build can apply every entry, apart from those of versions that it has retired.
         FinalState newest = states.MaxBy(state => (state.Options.ApplicationVersion, state.Build.Number))!;
         int oldest = newest.Options.OldestApplicationVersion;
+
+        // The index of the last entry of a retired version; 0 if there is none.
         long retired = _entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
         if (retired == 0)
             return Replay(states, newest, newest.Build.Create(newest.Node), after: 0);
@@ -310,7 +312,7 @@ internal sealed class DeterminismCheck<TResult>
             return false;
         }
 
-        // Such fields may be caches that reads have filled, so they fail no test.
+        // Private fields may be caches that reads have filled, so a difference in them causes only a warning.
         if (mayHideFields
             && DeployDigestOf(restored, coversAllFields: true) != DeployDigestOf(replayed, coversAllFields: true))
         {
@@ -328,7 +330,8 @@ internal sealed class DeterminismCheck<TResult>
 
         try
         {
-            // A node that was restarted with the same build has a later state, which was saved.
+            // A state has no snapshot if its node was restarted with the same build. The node's later state is checked
+            // instead.
             return state.Snapshot is { } snapshot ? Restore(newest, snapshot, state.ActiveVersion) : null;
         }
         catch (Exception exception)
@@ -338,6 +341,7 @@ internal sealed class DeterminismCheck<TResult>
         }
     }
 
+    /// <summary>The state of a stopped node. Index is its applied index, and Version is its DigestVersion.</summary>
     private sealed record FinalState(
         int Node, TestBuild<TResult> Build, RaftNodeOptions Options, long Index, int ActiveVersion, long Version,
         UInt128 Digest)

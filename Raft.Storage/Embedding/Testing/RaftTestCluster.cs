@@ -267,8 +267,9 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     }
 
     /// <summary>
-    /// Digests are compared if their assemblies are equal, as those of a test's builds are. A build with another type
-    /// of state must not seem to differ.
+    /// Returns a number that is mixed into the digest version. By default, nodes compare digests if their state
+    /// machines come from the same assembly, as all builds in a test do. Each type of state gets its own salt, so that
+    /// a build with another type is not reported as diverged.
     /// </summary>
     private long DigestSaltOf(IStateMachine<TResult> machine, TestBuild<TResult> build)
     {

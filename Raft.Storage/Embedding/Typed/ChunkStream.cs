@@ -63,7 +63,7 @@ internal sealed class ChunkStream(long limit = long.MaxValue) : StreamBase
         return _length == other._length ? null : Math.Min(_length, other._length);
     }
 
-    /// <summary>Returns the next bytes, up to the end of their chunk.</summary>
+    /// <summary>Returns the next bytes, at most to the end of their chunk, and moves the position past them.</summary>
     private Span<byte> Advance(int count)
     {
         Span<byte> rest = _chunks[(int)(Position / ChunkSize)].AsSpan((int)(Position % ChunkSize));

@@ -19,7 +19,10 @@ internal static class TypedEntry
     /// <summary>Fires the earliest due timer. Skipping the entry removes the timer. Since protocol 4.</summary>
     public const byte Tick = 4;
 
-    /// <summary>A command follows, in the <see cref="ImageFormat"/>, as are its timers. Since protocol 5.</summary>
+    /// <summary>
+    /// A command follows, in the <see cref="ImageFormat"/>. The timers that it sets use that format too. Since protocol
+    /// 5.
+    /// </summary>
     public const byte ImageCommand = 5;
 
     /// <summary>Like <see cref="Tick"/>, but the timers that it sets are images. Since protocol 5.</summary>
@@ -109,7 +112,10 @@ internal sealed class CommandCodec<TCommand>(
         throw new SerializationException("The entry was not proposed by a RaftStateMachine.");
     }
 
-    /// <summary>Reads a command in the way that it, its entry, or the tick of its timer prescribes.</summary>
+    /// <summary>
+    /// Reads a command. An image is recognized by its first byte. For any other command, the kind of the entry decides
+    /// the format. For a timer's command, that entry is the tick which fires the timer.
+    /// </summary>
     public TCommand Decode(ReadOnlySpan<byte> entry, ReadOnlyMemory<byte> command)
     {
         try
@@ -125,7 +131,10 @@ internal sealed class CommandCodec<TCommand>(
         }
     }
 
-    /// <summary>What a digest covers of a timer's command. Its bytes depend on the build that set the timer.</summary>
+    /// <summary>
+    /// Returns the bytes that stand for a timer's command in a digest. An image's bytes depend on the build that set
+    /// the timer, so its values are hashed instead.
+    /// </summary>
     public byte[] DigestOf(byte[] command)
     {
         if (!_codec.IsImage(command))
@@ -145,7 +154,10 @@ internal sealed class CommandCodec<TCommand>(
         return digest.ToArray();
     }
 
-    /// <summary>Members learn of an upgrade at different entries, so it must not decide about a refusal.</summary>
+    /// <summary>
+    /// Encodes the command for older readers if possible, and otherwise in the newest form. Members learn of an upgrade
+    /// at different entries, so a refusal must not depend on whether there are older readers.
+    /// </summary>
     private byte[] EncodeImageTimer(TCommand command)
     {
         try
@@ -158,7 +170,10 @@ internal sealed class CommandCodec<TCommand>(
         }
     }
 
-    /// <summary>Decides as the entry's release did. A timer that it has accepted can only be reported.</summary>
+    /// <summary>
+    /// Accepts or refuses the timer as the release that wrote the entry did. If that release accepted a timer that
+    /// loses data, the loss is only logged.
+    /// </summary>
     private byte[] EncodeLegacyTimer(string name, TCommand command, int entryProtocol, int protocol)
     {
         LegacyFormat legacy = _codec.Legacy!;

@@ -120,6 +120,8 @@ internal sealed record DictionaryState(
             return this;
 
         byte[]? value = removes ? null : command[(HeaderSize + keyLength)..].ToArray();
+
+        // After a restore, the term makes the version jump above all versions of the old cluster.
         return With(new DictionaryChange(key, value, Math.Max(Version + 1, RestoredTerms.FirstVersion(term))));
     }
 

@@ -5,14 +5,15 @@ namespace Raft.Storage.Node;
 
 /// <summary>
 /// Remembers which entries the state machine has refused, and stops a new build that decides otherwise during its
-/// replay. A stricter parser would drop acknowledged commands, and a higher limit would apply refused ones. Passing
-/// over a refused entry instead would miss what Apply had changed before it threw. Used by the apply loop, and after it
-/// has stopped.
+/// replay. A stricter parser would drop acknowledged commands, and a higher limit would apply refused ones. The replay
+/// cannot simply skip a refused entry, because Apply may have changed the state before it threw. Used by the apply
+/// loop, and by the node's disposal once the loop has stopped.
 /// </summary>
 /// <remarks>
 /// The file is written when the node stops, so accepted proposals pay nothing for it. It has a CRC-32C, the store id,
-/// the last applied index and the refused indexes; a skipped index is negative. Each later refusal is appended without
-/// a sync, as its index and a check value. After a crash the file is still true, but may cover fewer entries.
+/// the last applied index and the refused indexes; the index of an entry that the operator has skipped is stored
+/// negated. Each later refusal is appended without a sync, as its index and a check value. After a crash the file is
+/// still true, but may cover fewer entries.
 /// </remarks>
 internal sealed class RefusalRecord
 {
@@ -106,7 +107,10 @@ internal sealed class RefusalRecord
         Write(bytes, _length);
     }
 
-    /// <summary>Skipping an applied entry changes the state, so later entries may rightly end otherwise.</summary>
+    /// <summary>
+    /// Records a skipped entry. If an earlier run applied it, the state now differs from that run's. Later entries may
+    /// then rightly have other outcomes, so their recorded outcomes are discarded.
+    /// </summary>
     public void OnSkipped(long index)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -162,7 +166,7 @@ internal sealed class RefusalRecord
         }
         catch (Exception exception)
         {
-            // The record is only a safeguard, so the node goes on, or stops as it was told to.
+            // The record is only a safeguard, so a failure must neither stop the node nor disturb its shutdown.
             if (!_hasWarned)
                 _logger.LogWarning("Cannot write '{File}': {Reason}", Path, exception.Message);
 

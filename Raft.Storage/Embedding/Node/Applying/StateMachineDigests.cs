@@ -46,6 +46,8 @@ internal sealed class StateMachineDigests<TResult>(
         {
             Action<Stream>? captured = getBlockedReason() is null ? machine.CaptureDigest() : null;
             version = machine.DigestVersion ^ options.DigestSalt;
+
+            // Assigned last, so that it stays null if the state machine throws above.
             write = captured;
         });
         if (write is null)

@@ -68,7 +68,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         Snapshots = new StateMachineSnapshots<TResult>(
             machine, _durable, Version, _results, watchers, Watchdog, () => Replica, options);
 
-        // A database of its own needs no replay. A program that has turned snapshots off may not implement Save.
+        // Snapshots normally limit how long a restart replays the log. But a state machine with its own database needs
+        // no replay. A program that has turned snapshots off may not implement Save.
         _limitsReplayTime = _durable is null && options.SnapshotInterval < long.MaxValue;
     }
 
@@ -124,8 +125,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     }
 
     /// <summary>
-    /// Handles the proposals that an installed snapshot may cover. One with a token and no stored result has not taken
-    /// effect, so it is repeated only if no later call may have.
+    /// Handles the proposals that an installed snapshot may cover. A proposal with a token but no stored result has not
+    /// taken effect. To preserve the order of the calls, it is repeated only if it keeps its place in the queue and no
+    /// later proposal may have taken effect.
     /// </summary>
     public void OnCovered(IEnumerable<Request> proposals, bool keepPlace)
     {
@@ -273,7 +275,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         bool isInDatabase = _durable?.Holds(entry.Id) == true;
         if (entry.Type == EntryType.Application && TokenEntry.VersionOf(entry.Payload.Span) is { } version)
         {
-            // The checkpoint of a database has supplied the version of the entries that it holds.
+            // If the database already holds this entry, its checkpoint has set the version, and Raise does nothing.
             Version.Raise(version, entry.Id);
             SetApplied(entry.Id, entry.Time);
         }

@@ -4,7 +4,10 @@ using Raft.Core;
 
 namespace Raft.Storage.Node;
 
-/// <summary>A timer that an entry has fired, with its serialized command. The entry itself holds neither.</summary>
+/// <summary>
+/// A timer that an entry has fired, with its serialized command. The entry's payload holds neither the name nor the
+/// command.
+/// </summary>
 internal readonly record struct FiredTimer(string Name, byte[] Command);
 
 /// <summary>Streams applied entries to the subscribers of <see cref="RaftNode{TResult}.Watch"/>.</summary>

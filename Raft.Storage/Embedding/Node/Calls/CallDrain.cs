@@ -6,7 +6,7 @@ internal sealed class CallDrain(NodeMember member, RequestQueue requests, TimeSp
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(2);
 
-    // The calls in flight other than proposals and reads, which the request queue counts.
+    // The number of calls in flight, without proposals and reads. The request queue counts those.
     private int _calls;
 
     /// <summary>Counts a call until the result is disposed of.</summary>

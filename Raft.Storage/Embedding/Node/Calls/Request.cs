@@ -143,7 +143,7 @@ internal abstract class Request : IThreadPoolWorkItem
     }
 
     /// <summary>Runs the read function. Called between entries, with exclusive access to the state machine.</summary>
-    /// <returns>Whether it has its result. The caller must then call <see cref="Schedule"/>, or execute it.</returns>
+    /// <returns>Whether a result awaits delivery. If so, call <see cref="Schedule"/> or Execute.</returns>
     public virtual bool TryRead() => throw new NotSupportedException();
 
     /// <summary>Processes the answer, on the thread pool.</summary>

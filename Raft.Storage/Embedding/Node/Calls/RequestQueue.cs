@@ -207,8 +207,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         {
             bool isUnknown = request is { Verdict: Verdict.Unknown, IsRead: false };
             request.MayBeApplied |= isUnknown;
-            // A refused proposal is not retried, because later ones have passed it. A proposal whose result was lost
-            // in a snapshot is retried if it has a token, which returns the stored result.
+            // A refused proposal is not retried, because later ones have overtaken it. A proposal whose result was lost
+            // in a snapshot is retried if it has a token, because the retry then gets the stored result.
             bool mayRetry = isUnknown ? request.HasToken : request.IsRead;
             bool isExpired = request.DeadlineNode.List is null || request.Deadline <= _time.Elapsed();
             if (mayRetry && !isExpired && !IsStopped && !request.Cancellation.IsCancellationRequested)

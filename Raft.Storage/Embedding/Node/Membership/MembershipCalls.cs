@@ -38,6 +38,8 @@ internal sealed class MembershipCalls<TResult>(
         node.EnsureRunning();
         requests.Submit(); // earlier proposals are appended before the transfer blocks the log
         member.Leadership.Work.ExemptCaller();
+
+        // Start another transfer whenever the previous one has ended, until this node no longer leads.
         Task transfer = Task.CompletedTask;
         using Deadline deadline = new(options, cancellationToken);
         do

@@ -22,7 +22,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     // The reply for a change that is appended but not committed. Peers parse this text, so it must not change.
     private const string InDoubt = "the members are being changed";
 
-    // The number in a refusal is its kind. Release 0.3.0 sends 0, and this text if the refusal is transient.
+    // The values of Number in a refusal. Release 0.3.0 always sends 0. Its refusal is transient if the text contains
+    // OldNoMajority.
     private const int Transient = 1;
     private const int Permanent = 2;
     private const string OldNoMajority = "there would be no majority";
@@ -103,6 +104,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         {
             NodeAnswer answer = await AskAsync(address, question, () => wasSent = true, cancellationToken)
                 .ConfigureAwait(false);
+
+            // Send the application version only on request, because an earlier release would not understand it.
             if (answer.Reply == NodeReply.VersionRequired && answer.Number <= member.ApplicationVersion)
             {
                 question = question with { Offer = member.ApplicationVersion };
@@ -177,7 +180,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         return new(NodeReply.Retry, InDoubt);
     }
 
-    /// <summary>Stops a joining node that offers too little. The version never falls, so retries would fail.</summary>
+    /// <summary>
+    /// Stops this joining node, because its application version is below the cluster's. The cluster's version never
+    /// falls, so retries would fail.
+    /// </summary>
     private MembershipReply StopBelow(int required)
     {
         string reason = VersionState.Refusal("the cluster", required, member.ApplicationVersion);

@@ -7,8 +7,8 @@ namespace Raft.Storage.Node;
 
 /// <summary>A node's mutual TLS: the certificate that it presents, and those that it accepts.</summary>
 /// <remarks>
-/// Sessions are never resumed. .NET validates the peer's certificate again then, but a resumed session lacks the
-/// intermediate certificates, so a valid peer would be refused.
+/// Sessions are never resumed. On resumption, .NET validates the peer's certificate again, but a resumed session lacks
+/// the intermediate certificates, so a valid peer would be refused.
 /// </remarks>
 internal sealed class NodeTls
 {
@@ -21,6 +21,8 @@ internal sealed class NodeTls
         _options = options;
         _initial = TlsHandshake.CreateContext(
             Prepare(options.Certificate!), [.. options.CertificateChain ?? []], options.Authorities!);
+
+        // Watch the files only if the program has not replaced the certificate that was loaded from them.
         if (options.CertificateFiles is { } files
             && ReferenceEquals(files.Current.TargetCertificate, options.Certificate))
         {
@@ -34,11 +36,17 @@ internal sealed class NodeTls
 
     public SslClientAuthenticationOptions ClientTo(string host) => ClientTo(host, Current);
 
-    /// <summary>Loads renewals until the result is disposed; null if the certificate did not come from files.</summary>
+    /// <summary>
+    /// Periodically loads a renewed certificate until the result is disposed; null if the certificate did not come from
+    /// files.
+    /// </summary>
     public IDisposable? WatchFiles(ILogger logger) => _files is null ? null : _options.TimeProvider.CreateTimer(
         _ => Poll(logger), null, RenewableCertificate.PollInterval, RenewableCertificate.PollInterval);
 
-    /// <summary>The nodes share their authorities, so they accept a pair with which this one accepts itself.</summary>
+    /// <summary>
+    /// Loads a renewed certificate and key, provided that this node can complete a handshake with itself using them.
+    /// All nodes trust the same authorities, so the others will then accept them too.
+    /// </summary>
     public void Poll(ILogger logger)
     {
         string host = RaftNodeOptions.SplitAddress(_options.Address, nameof(_options.Address)).Host;
@@ -82,7 +90,7 @@ internal sealed class NodeTls
         return policy;
     }
 
-    /// <summary>Prepares a copy, because the certificate stays the application's.</summary>
+    /// <summary>Prepares a copy, because the application still owns the certificate.</summary>
     private static X509Certificate2 Prepare(X509Certificate2 certificate)
     {
         try

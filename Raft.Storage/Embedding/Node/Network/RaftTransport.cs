@@ -73,7 +73,8 @@ public abstract class RaftTransport
 
         public async Task<Transport> ConnectAsync(string address, CancellationToken cancellation)
         {
-            // The node connects and cancels on its own threads, and under its locks. The program's code may block.
+            // The node connects and cancels on its own threads, and under its locks. The program's code may block, so
+            // both the call and its cancellation move to the thread pool.
             CancellationTokenSource relay = new();
             using CancellationTokenRegistration relaying = cancellation.Register(() => _ = Platform.CancelAsync(relay));
             await Platform.Yield();

@@ -50,7 +50,8 @@ internal sealed class StateMachineSnapshots<TResult>(
             : results.HasResults ? NodeSnapshotContent.ResultsAndState
             : NodeSnapshotContent.State;
 
-        // A Save that was left empty would lose the state, although the log could have kept it.
+        // If the program has left Save empty, a snapshot would lose the state. So a snapshot that only shortens a
+        // restart fails if nothing is written, and the log is kept.
         bool needsBytes = !isBackup && replica().Snapshots.IsOnlyForReplay
             && machine is not (NoState or WitnessStateMachine<TResult>);
         return new SnapshotCapture(

@@ -10,11 +10,11 @@ namespace Raft.Storage.Node;
 /// diverge without noticing.
 /// </summary>
 /// <remarks>
-/// Once the leader is connected to all members, it makes the newest version that all of them speak, from 3 on, the
-/// required one and notifies the members. Every node stores the required version in its metadata file, and from then on
-/// rejects connections of older peers. An older release also refuses to open a metadata file that holds a required
-/// version. New entry formats are proposed only after this upgrade. Methods are called under the consensus lock;
-/// properties may be read by any thread.
+/// Once the leader is connected to all members, it finds the newest version that all of them speak. If that is 3 or
+/// more, the leader makes it the required version and notifies the members. Every node stores the required version in
+/// its metadata file, and from then on rejects connections of older peers. An older release also refuses to open a
+/// metadata file that holds a required version. New entry formats are proposed only after this upgrade. Methods are
+/// called under the consensus lock; properties may be read by any thread.
 /// </remarks>
 /// <param name="offered">The version that this node is configured to speak.</param>
 /// <param name="network">Reaches the other members.</param>
@@ -30,6 +30,8 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     // For each member, the connection on which the required version was last sent.
     private readonly Dictionary<int, IFrameQueue> _notified = [];
     private ReplicaFiles? _files;
+
+    // When IsUpgradeImminent began to count UpgradeDelay. It is never reset.
     private long? _expectedSince;
     private volatile int _required; // 0 until the cluster's first upgrade
 
@@ -69,7 +71,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     /// </summary>
     /// <param name="server">This node's server.</param>
     /// <param name="isBootstrapping">Whether this node waits for the cluster's initial members.</param>
-    /// <param name="initialVoters">How many there are, if this node has just joined; otherwise 0.</param>
+    /// <param name="initialVoters">The number of initial members, if this node has just joined; otherwise 0.</param>
     public bool IsUpgradeImminent(RaftServer server, bool isBootstrapping, int initialVoters)
     {
         Member[] others = [.. server.Configuration.Members.Where(member => member.Id != server.NodeId)];
@@ -86,7 +88,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
         if (_required == 0 && server.Configuration.Members.Count(member => member.IsVoter) < initialVoters)
             return true;
 
-        // A member that is down during a rolling upgrade prevents it, whatever it spoke.
+        // A member that is down during a rolling upgrade prevents the upgrade, whichever version it last spoke.
         if (_required > 0 && others.Any(member => network.ProtocolOf(member.Id) == 0))
             return false;
 

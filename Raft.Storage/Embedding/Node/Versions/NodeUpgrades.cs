@@ -21,8 +21,9 @@ internal enum EntryFit
 }
 
 /// <summary>
-/// A node's part in rolling upgrades, of both the library's protocol and the application's version. Methods that take a
-/// server are called under the consensus lock.
+/// A node's part in rolling upgrades, of both the library's protocol and the application's version. A node's offer is
+/// the newest application version that its build can apply. Methods that take a server are called under the consensus
+/// lock.
 /// </summary>
 internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, ILogger logger)
 {
@@ -85,7 +86,8 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
         if (next <= 0)
             return;
 
-        // A full disk must not stop reads, and a version below this node's offer would defer them for ever.
+        // Calls may be waiting for this node's offer to become active. Release them if the append fails, because a full
+        // disk must not stop reads. Also release them if the version is below the offer, or they would wait for ever.
         bool isAppended = member.Append(server, TokenEntry.ForVersion(next), out _) == ProposeResult.Accepted;
         if (!isAppended || next < options.ApplicationVersion)
             versions.ReleaseCalls();
@@ -136,8 +138,8 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
     }
 
     /// <summary>
-    /// Checks an entry that may be too new for the cluster. It waits only for an upgrade that is imminent, because
-    /// later proposals wait with it. Otherwise it is converted, or refused.
+    /// Checks an entry that may be too new for the cluster. The entry waits only for an upgrade that is imminent,
+    /// because later proposals wait with it. Otherwise it is converted, or refused.
     /// </summary>
     public EntryFit Fit(RaftServer server, ReadOnlyMemory<byte> entry, Request request)
     {

@@ -5,28 +5,29 @@ namespace Raft.Storage.Node;
 
 /// <summary>
 /// The leader's part of the application version (<see cref="VersionState"/>): it appends the lowest version that the
-/// members with data offer, once that exceeds the active one. Used under the consensus lock.
+/// members with data offer, once that exceeds the active one. A member's offer is the newest version that its build can
+/// apply. Used under the consensus lock.
 /// </summary>
 /// <remarks>
 /// A member names its offer in the handshake, and the offer counts only while that connection is open and the member
 /// replies. A member that is down therefore holds the version back, because it may return with any build. One that
 /// restarts with a lower offer just as the entry is appended stops when it reaches the entry.
 /// <para>
-/// An offer also waits until its member has replayed its log. Otherwise a build that fails in the replay would leave
-/// the cluster with a version that the earlier build refuses, and neither build could run.
+/// An offer also counts only once its member has replayed its log. Otherwise a build that fails in the replay would
+/// leave the cluster with a version that the earlier build refuses, and neither build could run.
 /// </para>
 /// </remarks>
 /// <param name="options">The node's settings.</param>
 /// <param name="state">The version of this node's state.</param>
 /// <param name="offerOf">What a member offers; null while this node has no connection to it.</param>
 /// <param name="reports">Tell which members have replayed their logs.</param>
-/// <param name="logger">Learns what the version waits for.</param>
+/// <param name="logger">Gets the reason why the version cannot be raised yet.</param>
 internal sealed class VersionCoordinator(
     RaftNodeOptions options, VersionState state, Func<int, int?> offerOf, VersionReports reports, ILogger logger)
 {
     private (long Term, int Version) _proposed;
 
-    // What was last logged as holding the version back. The member is 0 for the protocol.
+    // What was last logged as holding the version back. Member is 0 if the obstacle is the cluster's protocol.
     private (int Member, int? Offer)? _obstacle;
     private volatile string? _waitReason;
     private long? _awaitsReplaysSince;
@@ -40,7 +41,7 @@ internal sealed class VersionCoordinator(
     /// </summary>
     public bool DefersCalls => !_hasReleasedCalls && options.ApplicationVersion > state.Required;
 
-    /// <summary>Whether proposals wait. That is also so while this build could not apply them.</summary>
+    /// <summary>Whether proposals wait. They also wait while this build lacks the code of the active version.</summary>
     public bool DefersProposals => DefersCalls || LacksActiveVersion;
 
     /// <summary>Why a build without the code of the active version takes no proposals, or null. Thread-safe.</summary>
@@ -119,7 +120,8 @@ internal sealed class VersionCoordinator(
                 continue;
             }
 
-            // Members that were restarted together end their replays at about the same time. A slow one holds no calls.
+            // Members that were restarted together end their replays at about the same time. Calls wait for a slower
+            // member for at most an election timeout.
             _awaitsReplaysSince ??= Platform.Timestamp;
             if (Platform.ElapsedSince(_awaitsReplaysSince.Value) > server.Options.ElectionTimeout)
                 ReleaseCalls();

@@ -4,7 +4,7 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Node;
 
 /// <summary>What a member with data tells the others about its application versions.</summary>
-/// <param name="Replayed">Its offer, once it has applied the log that it started with; until then 0.</param>
+/// <param name="Replayed">The member's ApplicationVersion, once it has replayed its log; until then 0.</param>
 /// <param name="Oldest">The oldest version under which it may still apply an entry, or send one to a new node.</param>
 /// <param name="RetiresBefore">The versions below this one are to be retired on all members.</param>
 internal readonly record struct VersionReport(int Replayed, int Oldest, int RetiresBefore);
@@ -18,6 +18,7 @@ internal sealed class VersionReports(RaftNodeOptions options, IPeerLinks links, 
     private readonly Dictionary<int, VersionReport> _received = [];
     private readonly Dictionary<int, (IFrameQueue Connection, VersionReport Report)> _sent = [];
 
+    /// <summary>This node's report. The next call of Send passes a change on to the other members.</summary>
     public VersionReport Own { get; set; }
 
     /// <summary>The latest report of another member; all zeros if there has been none.</summary>
@@ -35,6 +36,8 @@ internal sealed class VersionReports(RaftNodeOptions options, IPeerLinks links, 
             return;
         }
 
+        // The tables have no entry for this node. So a table with as many entries as there are members must include a
+        // node that is not a member.
         if (Math.Max(_received.Count, _sent.Count) >= server.Configuration.Members.Count)
         {
             _received.ForgetRemoved(server.Configuration);
@@ -56,7 +59,8 @@ internal sealed class VersionReports(RaftNodeOptions options, IPeerLinks links, 
     {
         Affinity.Require(ThreadRole.Consensus);
 
-        // A joining node drops what arrives before its Raft runs, so its first report is answered.
+        // A joining node drops the frames that arrive before its Raft runs, so it may have missed this node's report.
+        // After a member's first report, make Send repeat ours.
         if (!_received.ContainsKey(member))
             _sent.Remove(member);
 

@@ -7,20 +7,22 @@ namespace Raft.Storage.Node;
 /// the consensus lock, except for <see cref="NeedsSnapshot"/>.
 /// </summary>
 /// <remarks>
-/// A snapshot alone would not do that. Raft keeps the entries before it for lagging followers, and a new node replays
-/// them if they begin with the first one. So the log never keeps an entry of an older version than its snapshot's.
+/// A snapshot alone would not do that. Raft keeps some entries before the snapshot for lagging followers, and a new
+/// node replays them if the log still begins at index 1. So after a snapshot, this class compacts the log through the
+/// entry that made the snapshot's version active.
 /// </remarks>
 internal sealed class VersionRetirement(RaftReplica replica, VersionState state, VersionReports reports)
 {
     private const int MaxBytesPerRead = 1024 * 1024;
 
+    // The version in this node's latest snapshot, which is the oldest that it still needs.
     private volatile int _oldest;
     private volatile int _retiresBefore;
 
     /// <summary>Whether a snapshot would now retire the versions that some member has asked for.</summary>
     public bool NeedsSnapshot => _oldest < _retiresBefore && _retiresBefore <= state.Active;
 
-    /// <summary>Asks all members to retire the versions below one that is committed.</summary>
+    /// <summary>Asks all members to retire the versions below the given one, which must be committed.</summary>
     public void Request(int version)
     {
         Affinity.Require(ThreadRole.Consensus);
@@ -56,7 +58,7 @@ internal sealed class VersionRetirement(RaftReplica replica, VersionState state,
             ReadOnlySpan<LogEntry> entries =
                 log.SliceIfIntact(next, int.CreateSaturating(last - next + 1), MaxBytesPerRead).Span;
             if (entries.IsEmpty)
-                return last; // the damaged entry may be that one
+                return last; // the damaged entry may be the one that raised the version
 
             foreach (ref readonly LogEntry entry in entries)
             {

@@ -10,9 +10,10 @@ namespace Raft.Storage.Node;
 /// </summary>
 /// <remarks>
 /// The version is replicated state. A log entry raises it (<see cref="VersionCoordinator"/>), and snapshots and the
-/// checkpoints of a database hold it. A node stops at any of these if it offers less, so no build applies an entry
-/// under a version that it does not know. The highest version that the node has met is also kept in a file. That is
-/// only a safeguard, which refuses such a build before it votes or changes a file.
+/// checkpoints of a database hold it. A build offers the newest version that it can apply. A node stops at an entry,
+/// snapshot or checkpoint whose version exceeds that offer, so no build applies an entry under a version that it does
+/// not know. The highest version that the node has met is also kept in a file. That is only a safeguard, which refuses
+/// such a build before it votes or changes a file.
 /// </remarks>
 /// <param name="options">The node's settings.</param>
 /// <param name="onChanged">Passes the active version to the state machine.</param>
@@ -42,7 +43,7 @@ internal sealed class VersionState(RaftNodeOptions options, Action<int> onChange
         $"Application version {active} is active in {subject}, but this node's "
         + $"{nameof(RaftNodeOptions.ApplicationVersion)} is {offered}. Start a build that offers {active} or more.";
 
-    /// <summary>Records the version of a member's files.</summary>
+    /// <summary>The file that holds the highest version which a member has met.</summary>
     public static NumberFile FileOf(ReplicaFiles files) =>
         new(files, ReplicaFiles.VersionName, "the application version");
 
@@ -67,7 +68,10 @@ internal sealed class VersionState(RaftNodeOptions options, Action<int> onChange
         EnsureOffered(_required);
     }
 
-    /// <summary>Applies a version entry. A new leader may have repeated it, or have proposed a lower version.</summary>
+    /// <summary>
+    /// Applies a version entry. An entry that does not raise the version is ignored, because a new leader may have
+    /// proposed the same version again, or a lower one.
+    /// </summary>
     /// <exception cref="StorageException">This build offers less.</exception>
     public void Raise(int version, EntryId entry)
     {

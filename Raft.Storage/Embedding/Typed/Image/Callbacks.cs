@@ -25,7 +25,8 @@ internal sealed record Callbacks(
     /// <summary>Calls <see cref="OnDeserialized"/> on an object that has been read.</summary>
     /// <remarks>
     /// A method with the attribute was often written for a serializer that skips private fields, and release 0.5.0
-    /// never called it. It would add to what is already restored, so it must leave the object as it was stored.
+    /// never called it. Here the private fields are already restored, and such a method might add their content a
+    /// second time. So the stored values are compared before and after the call, and must be equal.
     /// </remarks>
     /// <param name="target">The object.</param>
     /// <param name="shape">Its shape.</param>
@@ -52,7 +53,7 @@ internal sealed record Callbacks(
                 $"{Subject()} throws '{exception.InnerException?.Message}'. {Cure}", exception);
         }
 
-        // A class may unpack what it packs before it is written.
+        // OnDeserialized may have unpacked what OnSerializing packs, so pack the object again for the comparison.
         OnSerializing?.Invoke(target);
         ReadOnlyMemory<byte>? found = DigestWriter.TryWriteRow(catalog, target, shape);
         OnSerialized?.Invoke(target);
@@ -65,7 +66,8 @@ internal sealed record Callbacks(
         string Subject() => $"The [OnDeserialized] method of {shape.Type.DisplayName()}";
     }
 
-    // A class that has both serves two serializers, and expects only one of them to call.
+    // The interface takes precedence over the attribute. A class that has both supports two serializers, and expects
+    // only one of the two methods to be called.
     private static Action<object>? Find<TInterface, TAttribute>(
         Type type, ShapeCatalog catalog, Action<TInterface> call)
     {

@@ -5,8 +5,9 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Collects where an image may come from a build with other types, and judges those places by the
-/// <see cref="ImageNotes"/>, which an <see cref="ImageReader"/> meets last.
+/// Collects the signs that an image (a serialized value) was written by a build with other types. They are checked at
+/// the end, because the check needs the writer's <see cref="ImageNotes"/>, which an <see cref="ImageReader"/> reads
+/// last.
 /// </summary>
 internal sealed class ChangeCheck(ImageFormat format)
 {
@@ -24,11 +25,14 @@ internal sealed class ChangeCheck(ImageFormat format)
                 + "the new one. To drop it, mark the type "
                 + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)]."));
 
+    /// <summary>Records a stored member that this build's class lacks.</summary>
     public void AddUnknown(ObjectShape holder, string name, bool hasData) =>
         CollectionsMarshal.GetValueRefOrAddDefault(_unknown ??= [], (holder, name), out _) |= hasData;
 
+    /// <summary>Records a collection that, unlike its member's initializer, has no comparer or cannot grow.</summary>
     public void AddOtherKind(Slot slot, Shape shape) => (_otherKinds ??= []).Add((slot, shape));
 
+    /// <summary>Records an enum in which several names have the same value.</summary>
     public void AddAliased(ScalarShape shape) => (_aliased ??= []).Add(shape);
 
     /// <param name="notes">The notes of the image, if it has any.</param>
@@ -47,12 +51,16 @@ internal sealed class ChangeCheck(ImageFormat format)
     {
         foreach (((ObjectShape shape, string name), bool isNotZero) in _unknown!)
         {
+            // A note says whether the member held data. Without one, any value but null, 0 and false counts as data.
             if (ImageNotes.Find(notes, shape.Type, name, format.Catalog.Names) ?? isNotZero)
                 throw Lacks(shape, name);
         }
     }
 
-    /// <summary>Leaves to the adapter what fits this build, but meant something else according to the notes.</summary>
+    /// <summary>
+    /// Throws if a value fits this build's types, but meant something else to its writer. ImageFormat then reads the
+    /// image again through the adapter.
+    /// </summary>
     private void EnsureMeaningIsUnchanged(JsonElement? notes, bool isAdapted)
     {
         foreach (ScalarShape shape in _aliased ?? [])
@@ -63,6 +71,7 @@ internal sealed class ChangeCheck(ImageFormat format)
 
         foreach ((Slot slot, Shape shape) in _otherKinds ?? [])
         {
+            // True: the writer chose this collection itself. False: the member has changed since. Null: unknown.
             bool? isOwn = ImageNotes.IsOwnKind(notes, slot, shape);
             if (isOwn == true)
                 continue;

@@ -3,18 +3,25 @@ using System.Reflection;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// A comparer made from a lambda, or a <see cref="Lazy{T}"/> that has not run, is code. Its method has no name that
-/// outlasts a build, so an image says where the program creates an equivalent one: in the constructor of the object
-/// that holds it, or in the initial state.
+/// Handles values that are code: a comparer made from a lambda, or a <see cref="Lazy{T}"/> that has not run. The name
+/// of such a method may change with each build, so it cannot be stored. An image (a serialized value) instead records
+/// where the program creates equivalent code: in the constructor of the object that holds the value, or in the initial
+/// state.
 /// </summary>
 internal static class CodeValues
 {
-    /// <summary>The origin of a value that its holder's constructor creates. Others name a member.</summary>
+    /// <summary>
+    /// The origin of a value that its holder's constructor creates. Any other origin names a member of the initial
+    /// state.
+    /// </summary>
     public const string FromConstructor = "constructor";
 
     private const int MaxDepth = 8;
 
-    /// <summary>Whether the constructor of a holder puts equivalent code into a slot, or its collection.</summary>
+    /// <summary>
+    /// Whether the constructor of a holder puts equivalent code into a field (slot), either as its value or as the
+    /// comparer of its collection.
+    /// </summary>
     public static bool IsMadeByConstructor(object code, ShapeCatalog catalog, object holder, Slot slot)
     {
         Initializers initializers = ((ObjectShape)catalog.Of(holder.GetType())).Initializers;
@@ -25,6 +32,8 @@ internal static class CodeValues
         object? made = slot.Field.GetValue(prototype);
         return AreEquivalent(code, slot.Field.GetValue(holder) == code ? made : ComparerOf(made, catalog), 0);
 
+        // Delegates are compared by method and target, scalars by value, and other objects field by field. Code that
+        // captures the holder matches code that captures the prototype.
         bool AreEquivalent(object? one, object? other, int depth) => one == other
             || (one == holder && other == prototype)
             || (one is not null && one.GetType() == other?.GetType() && depth < MaxDepth
@@ -44,6 +53,8 @@ internal static class CodeValues
         List<object?> key = [];
         return catalog.Of(code.GetType()) is CodeShape && Add(code, 0) ? key : null;
 
+        // Appends a value and all that it captures to the key. Below the top level, the only mutable objects allowed
+        // are delegates and the compiler's closures, whose type names begin with '<'.
         bool Add(object? value, int depth)
         {
             bool isLeaf = value is null || (value is not Delegate && catalog.Of(value.GetType()).IsDeeplyImmutable);

@@ -67,6 +67,7 @@ internal sealed class ArrayShape : CollectionShape
             return array;
         }
 
+        // Convert each element's number into one index per dimension. The last dimension varies fastest.
         int[] position = new int[array.Rank];
         for (int i = 0; i < items.Count; i++)
         {
@@ -101,6 +102,8 @@ internal sealed class MutableCollectionShape : CollectionShape
         _heap = type.GetProperty(nameof(PriorityQueue<,>.UnorderedItems));
         _layout = HashLayout.For(type);
         _isList = type.Is(typeof(List<>));
+
+        // These collections list later additions first (a dictionary within each bucket), so Build adds in reverse.
         _addsInFront =
             add.Name == "Push" || type.Is(typeof(ConcurrentBag<>)) || type.Is(typeof(ConcurrentDictionary<,>));
     }
@@ -111,7 +114,8 @@ internal sealed class MutableCollectionShape : CollectionShape
 
     public override bool Accepts(int[] layout, int count) => _layout?.Accepts(layout, count) == true;
 
-    // A priority queue lists its heap in order. Enqueued in that order, no element moves, so ties end alike.
+    // A priority queue lists its elements in the order of its heap. If they are enqueued in that order, none moves, so
+    // elements of equal priority are later dequeued in the same order as from the original.
     public override IEnumerable<(object? Key, object? Value)> Entries(object collection) => _heap is null
         ? base.Entries(collection)
         : ((IEnumerable)_heap.GetValue(collection)!).Cast<ITuple>().Select(pair => (pair[0], pair[1]));
@@ -248,7 +252,10 @@ internal sealed class FrozenShape : CollectionShape
 
     public override object? CreateShell(int[]? layout) => null;
 
-    /// <summary>Some of the classes keep the order of keys that share a bucket, and the others reverse it.</summary>
+    /// <summary>
+    /// Restores the stored order. Some frozen classes keep the order of keys that share a bucket, and others reverse
+    /// it. So if the first attempt gives another order, the entries are frozen again in reverse.
+    /// </summary>
     public override object Build(CollectionContent content)
     {
         object?[][] entries = [.. content.Items.Cast<object?>().Chunk(Value is null ? 1 : 2)];
@@ -263,7 +270,7 @@ internal sealed class FrozenShape : CollectionShape
 
 /// <summary>
 /// An F# Map or Set. As in System.Text.Json, it is enumerated and built through its public members. Its elements are
-/// images, because that serializer supports neither unions nor all keys.
+/// stored in the ImageFormat, because System.Text.Json supports neither unions nor all keys.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A type without the constructor is refused.")]
 [UnconditionalSuppressMessage("Trimming", "IL2062", Justification = "A type without the constructor is refused.")]
@@ -273,7 +280,7 @@ internal sealed class FSharpShape(ShapeCatalog catalog, Type type) : CollectionS
 {
     public const string Namespace = "Microsoft.FSharp.Collections";
 
-    /// <summary>All that release 0.5.0 stored. It is always null.</summary>
+    /// <summary>The only field that release 0.5.0 stored for these types. Its value is always null.</summary>
     public const string EarlierField = "serializedData";
 
     private readonly ConstructorInfo _create = type.GetConstructors().Single();

@@ -16,8 +16,9 @@ namespace Raft.Storage.Typed;
 internal readonly record struct CollectionContent(IList Items, object? Comparer, int[]? Layout);
 
 /// <summary>
-/// A framework collection. It is stored as its elements and built again, because its fields hold hash codes that are
-/// valid only in one process. All access is by reflection, since Native AOT cannot instantiate generic code for it.
+/// Describes how a collection class of .NET is serialized. A collection is stored as its elements and built again,
+/// because its fields hold hash codes that are valid only in one process. All access is by reflection, since Native AOT
+/// cannot instantiate generic code for it.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = Kept)]
@@ -136,7 +137,10 @@ internal abstract class CollectionShape : Shape
     public virtual object? ComparerOf(object collection) =>
         _comparer?.GetValue(collection) is { } comparer && comparer != DefaultComparer ? comparer : null;
 
-    /// <summary>What decides, besides the elements, how the collection behaves; null if nothing.</summary>
+    /// <summary>
+    /// Returns the layout: the numbers that affect the collection's behavior besides its elements, such as an array's
+    /// bounds or a hash table's free slots. Null if none need to be stored.
+    /// </summary>
     public virtual int[]? LayoutOf(object collection) => null;
 
     /// <summary>Whether a layout, which may be that of another class, is valid for so many elements.</summary>
@@ -162,8 +166,8 @@ internal abstract class CollectionShape : Shape
     public abstract object Build(CollectionContent content);
 
     /// <summary>
-    /// Creates an object that others can refer to before its content is known, as they must in a cycle. Null if the
-    /// content decides the class.
+    /// Creates a shell: an empty object that others can refer to before its content is known, as they must in a cycle.
+    /// Null if the content decides the class.
     /// </summary>
     public virtual object? CreateShell(int[]? layout) => RuntimeHelpers.GetUninitializedObject(Type);
 
@@ -188,7 +192,10 @@ internal abstract class CollectionShape : Shape
         return Build(new CollectionContent(items, ComparerOf(collection), LayoutOf(collection)));
     }
 
-    /// <summary>A key that has changed since it was added is misplaced, and building cannot reproduce that.</summary>
+    /// <summary>
+    /// Throws if a key has changed since it was added. Such a key is at the wrong place in its collection, which a
+    /// restore cannot reproduce.
+    /// </summary>
     public void EnsureKeysAreInPlace(object collection)
     {
         if (_contains is null)

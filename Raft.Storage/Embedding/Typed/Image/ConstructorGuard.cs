@@ -5,8 +5,8 @@ using System.Reflection.Metadata;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Keeps a constructor from ending the process when it gets arguments that its program would never pass: zeros and
-/// nulls, or the values that its members have by now.
+/// Keeps a constructor from ending the process. The serializer runs constructors to learn the initial values of
+/// members. It passes arguments that the program might never pass: zeros and nulls, or the members' current values.
 /// </summary>
 internal sealed class ConstructorGuard
 {
@@ -24,7 +24,8 @@ internal sealed class ConstructorGuard
         _asserts = Array.Exists(callees, callee => callee.Name is nameof(Debug.Assert) or nameof(Debug.Fail)
             && (callee.DeclaringType == typeof(Debug) || callee.DeclaringType == typeof(Trace)));
 
-        // A recursion may end only for valid arguments, and nothing catches an overflow of the stack.
+        // Besides Exit and FailFast, a recursive call is dangerous if the constructor gets zeros. The recursion may end
+        // only for valid arguments, and a stack overflow cannot be caught.
         bool getsZeros = Array.Exists(constructor.GetParameters(), parameter => !parameter.HasDefaultValue);
         MayEndProcess = Array.Exists(callees, callee => callee.DeclaringType == typeof(Environment)
             ? callee.Name is nameof(Environment.FailFast) or nameof(Environment.Exit)
@@ -53,7 +54,10 @@ internal sealed class ConstructorGuard
         }
     }
 
-    /// <summary>Precedes the listener that ends the process. It leaves all other assertions to that one.</summary>
+    /// <summary>
+    /// Runs before the default listener, which ends the process. It throws for an assertion within a guarded
+    /// constructor, and leaves all others to the default listener.
+    /// </summary>
     private sealed class AssertionListener : TraceListener
     {
         private static readonly AssertionListener Instance = new();

@@ -7,15 +7,16 @@ using System.Text.Unicode;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// A shortcut for the usual command, an object of scalars and bytes, which every node reads for every entry. The image
-/// is compared with the text that this build would write around the values. The shortcut decides nothing: on any
-/// difference it leaves the image to the <see cref="ImageReader"/>. Thread-safe.
+/// A fast path for reading commands, which every node does for every entry. It handles flat objects, whose fields are
+/// all scalars or byte arrays. The image (the serialized command) is compared with the text that this build would write
+/// around the values. The fast path never refuses an image: on any difference it leaves the image to the
+/// <see cref="ImageReader"/>. Thread-safe.
 /// </summary>
 internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 {
     private const int MaxTypes = 64;
 
-    // These end a string that needs no unescaping.
+    // A string needs no unescaping if the first of these bytes in it is its closing quote.
     private static readonly SearchValues<byte> Special =
         SearchValues.Create([(byte)'"', (byte)'\\', .. Enumerable.Range(0, ' ').Select(control => (byte)control)]);
 
@@ -26,7 +27,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 
     private static ReadOnlySpan<byte> TypedStart => "[{\"$type\":\""u8;
 
-    /// <summary>Null unless the image is flat, and one of its type has been learned.</summary>
+    /// <summary>Null unless the image is flat, and Learn has seen an image of the same type.</summary>
     public object? TryRead(ReadOnlySpan<byte> image)
     {
         try
@@ -85,7 +86,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
         return rest.SequenceEqual("}]"u8) || IsOnlyNotes(rest) ? target : null;
     }
 
-    // Notes matter only to a build with other members.
+    // The writer's notes (ImageNotes) matter only to a build whose class has other members, so they are skipped.
     private static bool IsOnlyNotes(ReadOnlySpan<byte> rest)
     {
         ReadOnlySpan<byte> label = "},{\"$notes\":"u8;
@@ -98,6 +99,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 
     private static bool TrySet(object target, Slot slot, ReadOnlySpan<byte> token)
     {
+        // Null stands for the literal null, a string with escapes, or any other token that is not read here.
         object? value = token switch
         {
             [(byte)'"', .. var text, (byte)'"'] when slot.Type == typeof(string) =>
@@ -112,7 +114,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
         return value is not null || (slot.AllowsNull && token.SequenceEqual("null"u8));
     }
 
-    // An empty array may be the shared one, which is left to the image reader.
+    // Decodes Base64. An empty array is left to the image reader, because it may stand for Array.Empty.
     private static byte[]? TryDecode(ReadOnlySpan<byte> text)
     {
         if (text.Length < 4)

@@ -48,7 +48,8 @@ internal static class FrameworkTypes
         typeof(ImmutableArray<>.Builder), typeof(DnsEndPoint),
     ];
 
-    // Likewise, by name, so that a program without them does not load or link their assemblies.
+    // These have plain fields too. They are listed by name, so that a program without them does not load or link their
+    // assemblies.
     private static readonly HashSet<string> ByFieldsElsewhere =
     [
         "System.Net.Mail.MailAddress", "System.Security.Claims.Claim", "System.Security.Claims.ClaimsIdentity",
@@ -117,7 +118,7 @@ internal static class FrameworkTypes
         if (type.IsGenericType)
             return GenericPartsOf(catalog, type) ?? Lookups.PartsOf(catalog, type);
 
-        // Equal names are one object.
+        // Equal XML names must be the same object, so they are restored through Get.
         if (type.FullName is "System.Xml.Linq.XName" or "System.Xml.Linq.XNamespace")
         {
             MethodInfo get = type.GetMethod("Get", [typeof(string)])
@@ -127,7 +128,8 @@ internal static class FrameworkTypes
 
         if (type.IsAssignableTo(typeof(JsonNode)) && !(type.IsAbstract && type != typeof(JsonValue)))
         {
-            // A node in a state keeps its place in its tree, which may be stored through other members too.
+            // A node in a state keeps its place in its tree, which may be stored through other members too. The parts
+            // are the parent and the index in it, or else the JSON text and whether names ignore case.
             bool hasParents = catalog.Purpose == ImagePurpose.State;
             return Of<JsonNode>(
                 [typeof(JsonNode), typeof(int), typeof(string), typeof(bool)],
@@ -212,7 +214,7 @@ internal static class FrameworkTypes
     {
         if (type.Is(typeof(ImmutableArray<>)))
         {
-            // Equality is that of the arrays, so the shared empty one matters.
+            // Two ImmutableArrays are equal only if they wrap the same array, so an empty one is restored as Empty.
             FieldInfo array = type.AllFields().Single();
             object empty = type.GetField("Empty")!.GetValue(null)!;
             return new PartsShape(type, Places(catalog, array.FieldType),
@@ -240,7 +242,8 @@ internal static class FrameworkTypes
         if (type.Is(typeof(BlockingCollection<>)))
             return BlockingPartsOf(catalog, type);
 
-        // In a state, memory keeps sharing its array. Elsewhere that array may be a large buffer from a pool.
+        // In a state, a Memory keeps sharing its array. Elsewhere only its content is stored, because the array may be
+        // a large buffer from a pool.
         if ((type.Is(typeof(Memory<>)) || type.Is(typeof(ReadOnlyMemory<>))) && catalog.Purpose != ImagePurpose.State)
         {
             MethodInfo toArray = type.GetMethod("ToArray")!;
@@ -276,7 +279,7 @@ internal static class FrameworkTypes
         }
     }
 
-    // Such a list subscribes to items that have change events, and a restore would not do that again.
+    // A BindingList subscribes to items that have change events, and a restore would not do that again.
     private static bool IsPlainBindingList(Type type) =>
         type.Definition().FullName == "System.ComponentModel.BindingList`1"
         && !type.GenericTypeArguments[0].IsAssignableTo(typeof(INotifyPropertyChanged));

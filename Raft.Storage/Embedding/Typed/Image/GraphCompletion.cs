@@ -18,7 +18,7 @@ internal sealed class GraphCompletion(ShapeCatalog catalog)
 {
     private readonly List<PendingCollection> _pending = [];
     private readonly List<(object Target, ObjectShape Shape, bool LacksMembers)> _callbacks = [];
-    private HashSet<object>? _keys; // those with a callback
+    private HashSet<object>? _keys; // the keys of collections that have an OnDeserialized callback
 
     public void Add(PendingCollection collection) => _pending.Add(collection);
 
@@ -28,8 +28,9 @@ internal sealed class GraphCompletion(ShapeCatalog catalog)
     public void AddKey(object key) => (_keys ??= new(ReferenceEqualityComparer.Instance)).Add(key);
 
     /// <summary>
-    /// Builds the open collections, and runs the callbacks. A key's hash may depend on another of these collections, or
-    /// on the key's own callback, so each is built once more after those.
+    /// Builds the pending collections, and runs the OnDeserialized callbacks. A key's hash may depend on another
+    /// pending collection, or on the key's own callback. If either is possible, all collections are first built
+    /// provisionally, and then again after the keys' callbacks. The other callbacks run last.
     /// </summary>
     public void Run()
     {
@@ -41,7 +42,7 @@ internal sealed class GraphCompletion(ShapeCatalog catalog)
             }
             catch (Exception exception) when (exception is not OutOfMemoryException)
             {
-                // If the cause is not the order, the second round fails too.
+                // A key may still be incomplete. Any other failure recurs when the collection is built again below.
             }
         }
 

@@ -8,8 +8,9 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// The fields in which a class caches GetHashCode. Hash codes of strings differ between processes, so a restored key
-/// with its stored hash code would never be found again. Such fields get their initializers instead. That loses nothing
-/// even if the detection is wrong: no other code can see them, and a writer checks that they come out the same.
+/// with its stored hash code would never be found again. Such fields are not stored, and a restore gives them their
+/// initial values. That loses nothing even if the detection is wrong: no other code can see them, and a writer checks
+/// that a restore would compute the same values.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
@@ -28,7 +29,7 @@ internal static class HashCaches
             return [];
         }
 
-        // A native program has no IL.
+        // A Native AOT program has no IL to inspect, so the fields are chosen by their declarations.
         if (MethodBodies.FieldsUsedBy(hashing) is not { } used)
             return Array.FindAll(candidates, field => field.IsHashCode() && field.IsPrivate && field.Name[0] != '<');
 
@@ -70,7 +71,10 @@ internal static class HashCaches
                 step => step.Code != ILOpCode.Stfld && step.Operand.HasSameMetadataDefinitionAs(field)));
     }
 
-    /// <summary>Refuses an object that a restore would give another hash code. An earlier program is warned.</summary>
+    /// <summary>
+    /// Refuses an object that a restore would give another hash code. A program that was compiled for release 0.4.0 or
+    /// earlier only gets a warning.
+    /// </summary>
     /// <param name="value">The object, which is not changed.</param>
     /// <param name="shape">Its shape.</param>
     /// <param name="format">The format that writes it.</param>
@@ -86,7 +90,9 @@ internal static class HashCaches
             + "on demand or in OnDeserialized.";
         format.Warn(catalog.EarlierRelease is null ? throw new SerializationException(fault) : fault);
 
-        // A reader passes at least these. The constructor must not get hold of live objects that it could change.
+        // Returns a constructor argument that a real restore would pass too: an immutable value, or a copy of an
+        // unshared collection of such values; otherwise null. The constructor must not get hold of live objects that it
+        // could change.
         object? ArgumentFor(object? part) => IsImmutable(part) ? part
             : catalog.Of(part!.GetType()) is CollectionShape items && !shared.Contains(part)
                 && items.Entries(part).All(entry => IsImmutable(entry.Key) && IsImmutable(entry.Value))

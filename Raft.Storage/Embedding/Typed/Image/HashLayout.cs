@@ -26,7 +26,10 @@ internal abstract class HashLayout
     /// <inheritdoc cref="CollectionShape.Accepts"/>
     public abstract bool Accepts(int[] layout, int count);
 
-    /// <summary>Creates a collection with a layout. The function adds the element with a number to it.</summary>
+    /// <summary>
+    /// Creates a collection with a layout. The callback gets the collection and an element's position, and adds that
+    /// element.
+    /// </summary>
     public abstract object Build(CollectionContent content, int count, Action<object, int> add);
 
     private static FieldInfo Field(Type type, string name) =>
@@ -77,7 +80,8 @@ internal abstract class HashLayout
                     continue;
                 }
 
-                // The list of free slots is still empty, so the next addition goes after this slot.
+                // Mark the slot as free, and count it as used. The collection's free list is set only at the end, so
+                // the next addition goes after this slot.
                 Array entries = (Array)_entries.GetValue(collection)!;
                 object entry = entries.GetValue(slot)!;
                 _next.SetValue(entry, StartOfFreeList - successor);
@@ -123,6 +127,8 @@ internal abstract class HashLayout
             object collection = type
                 .GetConstructor([typeof(int), typeof(int), type.GetProperty("Comparer")!.PropertyType])!
                 .Invoke([locks, buckets, content.Comparer]);
+
+            // An unlimited budget keeps the table from growing while it is filled.
             _budget.SetValue(collection, int.MaxValue);
             for (int i = 0; i < count; i++)
                 add(collection, i);

@@ -6,16 +6,21 @@ using static Raft.Storage.Typed.StoredGraph;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Rewrites an image of another build for the types of this one, after the <see cref="ImageReader"/> has refused it.
-/// Values are kept. A collection's class, comparer and layout, and sharing, are dropped where they no longer fit. What
-/// cannot be adapted is copied, so that the reader refuses it with the member's name.
+/// Rewrites an image (a value in the ImageFormat) that another build wrote, so that it fits this build's types. It runs
+/// after the <see cref="ImageReader"/> has refused it. Values are kept. A collection's class, comparer and layout, and
+/// sharing, are dropped where they no longer fit. What cannot be adapted is copied, so that the reader refuses it with
+/// the member's name.
 /// </summary>
 internal sealed class ImageAdapter(
     ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json, Func<string, bool> warn)
 {
     private readonly StoredGraph _graph = new(image);
     private readonly JsonElement? _notes = Member(image[image.GetArrayLength() - 1], ImageFormat.Notes);
+
+    // For each stored object id, the shapes in which the object has been written, with their new ids.
     private readonly Dictionary<int, List<(Shape Shape, int Id)>> _written = [];
+
+    // Objects that are nested too deeply to be written in place. They follow the root.
     private readonly Queue<(JsonElement Value, ObjectShape Shape, int Id)> _deferred = new();
     private int _lastId;
 
@@ -85,7 +90,10 @@ internal sealed class ImageAdapter(
             json.Flush();
     }
 
-    /// <summary>False if there is no converter, or if it was added after the value was stored.</summary>
+    /// <summary>
+    /// Reads a value with its JsonConverter, and passes the result to the reader. False if there is no converter, or if
+    /// it was added after the value was stored.
+    /// </summary>
     private bool TryConvert(JsonElement stored, Shape? shape)
     {
         if (shape is not ConvertedShape converted)
@@ -107,7 +115,10 @@ internal sealed class ImageAdapter(
         return true;
     }
 
-    /// <summary>Null if the stored type matters, and this build has none that fits.</summary>
+    /// <summary>
+    /// Chooses this build's shape for a stored value. Null if the stored type matters, and this build has none that
+    /// fits.
+    /// </summary>
     private Shape? ShapeOf(JsonElement stored, Place place)
     {
         Shape declared = Sequences.ClassFor(place, catalog);
@@ -120,7 +131,10 @@ internal sealed class ImageAdapter(
             : declared is ScalarShape || Sequences.ContentOf(declared, catalog) is not null ? declared : null;
     }
 
-    /// <summary>A value names no class if that was the declared type. It may have got an abstract base since.</summary>
+    /// <summary>
+    /// A stored value names no class if its class was the declared type. If the declared type is now abstract, returns
+    /// the only derived class that has all the stored fields; otherwise null.
+    /// </summary>
     private ObjectShape? FindOnlyClass(JsonElement stored, Shape declared)
     {
         if (declared is not RefusedShape { Type.IsAbstract: true } || declared.Type.IsFramework()
@@ -137,10 +151,14 @@ internal sealed class ImageAdapter(
         return only;
     }
 
+    /// <summary>Whether a stored collection must become like its member's initializer, which has changed.</summary>
     private bool TakesInitialKind(Place place, Shape shape) =>
         place is Slot slot && slot.NeedsInitialKind(shape) && ImageNotes.IsOwnKind(_notes, slot, shape) == false;
 
-    /// <summary>Writes the type and the id. An object is written again for a member that cannot share it.</summary>
+    /// <summary>
+    /// Writes the type, and for a shared object its id or a reference. Returns true for a reference; otherwise the
+    /// caller must write the content. An object is written again if no earlier copy fits the member's type.
+    /// </summary>
     private bool TryWriteReference(JsonElement value, Shape shape, Place place, out bool isShared)
     {
         List<(Shape Shape, int Id)>? forms = place.IsReference && Member(value, ImageFormat.Id) is { } stored
@@ -170,7 +188,10 @@ internal sealed class ImageAdapter(
         return true;
     }
 
-    /// <summary>The comparer may be new, or its class renamed, and the default would not find the same keys.</summary>
+    /// <summary>
+    /// Makes the reader use the initializer's comparer, if the member has gained one or the stored comparer's class is
+    /// gone. The default comparer would not find the same keys.
+    /// </summary>
     private void ReplaceLostComparer(JsonElement value, CollectionShape shape, Place place)
     {
         if (shape.Comparer is not null && (Member(value, ImageFormat.Comparer) is { } comparer
@@ -240,7 +261,7 @@ internal sealed class ImageAdapter(
         json.WriteEndArray();
     }
 
-    // The content is an image of its own, which is adapted when it is read.
+    // Copies a reference to a static instance. Its content is an image of its own, which is adapted when it is read.
     private bool TryWriteStatic(JsonElement value)
     {
         if (Member(value, ImageFormat.Static) is not { } name)
@@ -263,6 +284,8 @@ internal sealed class ImageAdapter(
             Slot? slot = shape.TryFind(field.Name, out int index) ? shape.Slots.ElementAtOrDefault(index)
                 : shape.FindRespelled(field.Name) is { } similar && !value.TryGetProperty(similar.StoredName, out _)
                     ? similar : null;
+
+            // For a field that this build lacks, write only whether it held data.
             json.WritePropertyName(slot?.StoredName ?? field.Name);
             if (slot is null)
                 json.WriteBooleanValue(!ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(field.Value)));

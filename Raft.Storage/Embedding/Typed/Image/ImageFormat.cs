@@ -8,7 +8,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Writes and reads exact images of the values of one type. Thread-safe.</summary>
+/// <summary>
+/// Serializes the values of one type as images, which are exact copies of their object graphs in JSON. Thread-safe.
+/// </summary>
 /// <remarks>
 /// <para>
 /// An image is a JSON array of the root and of the objects that were too deep to be written in place. It is its own
@@ -40,7 +42,10 @@ internal sealed class ImageFormat
     public static readonly JsonEncodedText Comparer = JsonEncodedText.Encode("$comparer");
     public static readonly JsonEncodedText Layout = JsonEncodedText.Encode("$layout");
     public static readonly JsonEncodedText Value = JsonEncodedText.Encode("$value");
+
+    // Only in images that stay in memory: the index of an object that is handed to the reader in a list.
     public static readonly JsonEncodedText Passed = JsonEncodedText.Encode("$passed");
+
     public static readonly JsonEncodedText Json = JsonEncodedText.Encode("$json");
     public static readonly JsonEncodedText Notes = JsonEncodedText.Encode("$notes");
     public static readonly JsonDocumentOptions AnyDepth = new() { MaxDepth = JsonCursor.MaxDepth };
@@ -87,7 +92,7 @@ internal sealed class ImageFormat
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            // Writing the state reports this.
+            // The same failure is reported later, when the state is written.
         }
     }
 
@@ -128,12 +133,17 @@ internal sealed class ImageFormat
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
     public void Write(Stream destination, object? value) => Write(destination, value, new ImageWriter(this));
 
-    /// <summary>Streams the image. It is read back first if that runs a constructor for the first time.</summary>
+    /// <summary>
+    /// Streams the image. If reading it would run a constructor that no restore has run yet, the image is first read
+    /// back as a test.
+    /// </summary>
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
     public void WriteRestorable(Stream destination, object? value) =>
         Write(destination, value, new ImageWriter(this), triesConstructors: true);
 
-    /// <summary>Checks that a value can be stored, and read if that depends on the program's code.</summary>
+    /// <summary>
+    /// Checks that a value can be stored. If reading it runs code of the program, it is also read back.
+    /// </summary>
     /// <returns>False if the image would exceed the limit, which ends the check.</returns>
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
     public bool TryOut(object? value, long limit)
@@ -214,7 +224,7 @@ internal sealed class ImageFormat
         }
         catch (SerializationException) when (writer.HasExceededLimit)
         {
-            // As intended.
+            // The writer has stopped at the difference, as intended.
         }
 
         return writer.Path.From(Root.Type);
@@ -305,6 +315,7 @@ internal sealed class ImageFormat
         using ChunkStream trial = new();
         try
         {
+            // The first pass discards its output. It finds the shared objects, which the second pass writes with ids.
             using Utf8JsonWriter json = new(Stream.Null, ImageWriter.Options);
             writer.WriteFirst(json, value, Root, skipsScalars: true);
             json.Reset(triesConstructors && writer.HasUntriedConstructor ? trial : destination);
