@@ -72,7 +72,8 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
     {
         string path = Path.Combine(directory, name);
 
-        // Only for backups and archive files does RemoveAbandoned clean up after an interrupted gradual deletion.
+        // An interrupted gradual deletion leaves an unfinished file. RemoveAbandoned cleans that up only for backups
+        // and archive files, so other files are deleted at once.
         if (BackupName.IsUnfinished(name + BackupName.Unfinished))
             FileSync.DeleteGradually(path, path + BackupName.Unfinished);
         else

@@ -26,7 +26,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     // A node that is taking its snapshot sends a keep-alive every five seconds.
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(20);
 
-    // The backup that the store is receiving, or has refused. A node whose own disk is full fails before it is set.
+    // The backup that the store is receiving, or has refused. It is still null if a node's own disk was full, so that
+    // failure does not delete any of the archive.
     private BackupContents? _uploading;
 
     /// <summary>Writes and verifies the backup, and then deletes old ones.</summary>

@@ -30,8 +30,9 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
 
     /// <summary>
     /// Whether the destination is a storage program. A mount whose server is down never answers, and must not hold up
-    /// the start, so the lookup has a thread of its own. Without an answer, the destination counts as a directory: that
-    /// is what such mounts hold, and the larger heap that follows can load all that the node has stored.
+    /// the start, so the lookup has a thread of its own. Without an answer, the destination counts as a directory,
+    /// which is what such mounts hold. The node then reserves no memory for programs, so its heap is large enough for
+    /// all that it has stored.
     /// </summary>
     public static bool IsProgram(string destination, Func<string, bool> isFile)
     {

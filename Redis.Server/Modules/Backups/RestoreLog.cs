@@ -61,7 +61,8 @@ internal sealed class RestoreLog(CommandContext context, Func<long> now, ILogger
 
     public void WarnIfStalled()
     {
-        // During a replay the entries are old, although they keep coming.
+        // During a replay, the timestamps are old even though the restore advances. So also require that the progress
+        // is unchanged since the last check.
         long time = now();
         RestoreProgress? progress = _restoring.Progress;
         RestoreProgress? previous = _seen;

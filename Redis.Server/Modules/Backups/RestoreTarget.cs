@@ -61,7 +61,7 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     /// <summary>The lines of ACL LIST; null if this login may not read them, or the group does not reply.</summary>
     public string[]? ListUsers()
     {
-        // A restored user may have lost its login, which no retry brings back.
+        // Retry only briefly: the restore may have invalidated this tool's login, and no retry would then succeed.
         TimeSpan usual = _leader.RetryTimeout;
         _leader.RetryTimeout = ListTimeout;
         try

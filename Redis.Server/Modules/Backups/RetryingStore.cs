@@ -10,12 +10,12 @@ internal sealed class TransferException(string message, Exception? inner = null)
 /// <param name="Retries">How often a failed transfer is repeated.</param>
 internal sealed record DownloadOptions(TimeSpan Timeout, int Retries)
 {
-    /// <summary>A cloud's program takes a second to start, so several should run at once.</summary>
+    /// <summary>A cloud provider's program takes a second to start, so several should run at once.</summary>
     public const int MaxConcurrent = 8;
 
     /// <summary>
-    /// How many programs may run beside a process with this much memory. Each takes up to 64 MB, and together they get
-    /// a third of a container, whose limit is 4/3 of the initial heap's.
+    /// How many storage programs may run beside a process with this default heap. Each takes up to 64 MB, and together
+    /// they get a third of the container. The container is 4/3 of the heap, which gives one program per 144 MB of heap.
     /// </summary>
     public static int ConcurrentFor(long memory) => (int)Math.Clamp(memory / (144L << 20), 1, MaxConcurrent);
 
@@ -98,7 +98,10 @@ internal sealed class RetryingStore(
         }
     }
 
-    /// <summary>A program fails alike for a file that is gone, such as a segment that a longer one replaced.</summary>
+    /// <summary>
+    /// Whether the store no longer lists the file, for example because a longer segment has replaced it. A program's
+    /// failure does not distinguish that from a broken transfer.
+    /// </summary>
     private bool IsAbsent(string name)
     {
         try

@@ -35,7 +35,8 @@ internal static class ArchiveEviction
             recent.Add(inventory.Files.Descending.Where(file => start?.Supersedes(file) != true && !file.IsBase));
         }
 
-        // Old moments go first. The entries after the newest start go from their end, so that the rest stays usable.
+        // First delete the files that the newest backup or base snapshot supersedes, oldest first. Then delete the
+        // later segments, newest first, so that the remaining ones can still be replayed.
         long needed = backup.Size + (OverheadBytes * backup.Groups.Count);
         long freed = 0;
         List<ArchiveName> evicted = [];
@@ -65,7 +66,10 @@ internal static class ArchiveEviction
         return true;
     }
 
-    /// <summary>A storage program does not report its free space, so it is sent a file of that size.</summary>
+    /// <summary>
+    /// Whether the store has this much free space. A storage program does not report its free space, so it is sent a
+    /// probe file of that size.
+    /// </summary>
     private static bool HasSpace(IBackupStore store, string group, long bytes)
     {
         if (store.FreeBytes is { } free)

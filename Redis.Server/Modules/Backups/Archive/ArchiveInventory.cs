@@ -24,13 +24,13 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// <summary>A backup is named by the clock of the machine that took it, which may differ by this much.</summary>
     private const long ClockTolerance = TimeSpan.MillisecondsPerMinute;
 
-    // Listings are ten uploads apart, unless the store forbids them.
+    // Bounds _storedSizes for a store that forbids listings. Otherwise a listing clears it every ten upload intervals.
     private const int MaxUnlistedFiles = 1024;
 
     // The sizes of the files that were stored since the last listing.
     private readonly Dictionary<ArchiveName, long> _storedSizes = [];
 
-    // Only base snapshots and the few segments that had to be read.
+    // The results of verifying files. It holds only base snapshots, and the few segments that had to be read.
     private readonly Dictionary<ArchiveName, bool> _isIntact = [];
 
     // The newest first.
@@ -71,7 +71,9 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
             _isIntact[file] = true;
     }
 
-    /// <summary>Finds the sizes of the segments. Returns false if that needs more time than this.</summary>
+    /// <summary>
+    /// Finds the sizes of the segments. Returns false if the time limit passed before all were found.
+    /// </summary>
     /// <exception cref="IOException">A file cannot be read. The sizes that were found before it are kept.</exception>
     public bool Measure(TimeSpan limit)
     {
@@ -136,7 +138,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         List<ArchiveName> ranges = ArchiveCatalog.Ranges(
             Files.Where(file => file.Last <= verified || (file.First <= verified && IsIntact(file))));
 
-        // Times settle the usual case. To find its index in a backup, a group may have to download all other groups.
+        // Timestamps settle the usual case. That avoids NewestStart, which may have to download the data of all other
+        // groups to find this group's index in a backup.
         if (ranges is [.., var last] && last.Last >= verified && (last.First == 1 || HasBackupAfter(last.From)))
             return (last.Last, last.To);
 

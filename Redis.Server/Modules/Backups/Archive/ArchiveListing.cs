@@ -9,7 +9,7 @@ internal readonly record struct SizedFile(ArchiveName Name, long? Size);
 /// <remarks>
 /// An archive gains a million files a year, whose names would not fit into a small heap as objects. Consecutive files
 /// differ little, so they are kept in blocks of variable-length differences, at about 12 bytes for each file. Readers
-/// decode one file at a time, and must not collect them.
+/// decode one file at a time, and must not copy all files into a collection.
 /// </remarks>
 internal sealed class ArchiveListing : IEnumerable<ArchiveName>
 {

@@ -79,8 +79,9 @@ internal sealed class ArchiveSegment : IDisposable
     }
 
     /// <summary>
-    /// Whether a log that begins with these entries may have been begun by a release that imported data into its first
-    /// snapshot, and yet kept the entries before that snapshot. The log itself does not show such an import.
+    /// Whether a log that begins with these entries may lack imported data. Early releases imported data only into the
+    /// first snapshot, and yet kept the entries before it. The log does not show such an import, so this checks the
+    /// log's first group version.
     /// </summary>
     public static bool MayLackImport(IEnumerable<LogEntry> entries) => entries
         .FirstOrDefault(entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Version, ..] })

@@ -6,9 +6,10 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>The work of <see cref="LogArchiver"/> during one term of leadership, with one destination.</summary>
 /// <remarks>
-/// The checkpoint only says that some leader stored the entries somewhere. Nodes may not share their destination, and
-/// files may be deleted. So the leader inspects the store when its term begins, and periodically: a replay must lead
-/// from the newest snapshot there to the checkpoint. It stores what is missing, and reports what it cannot replace.
+/// The checkpoint is the replicated record of the last archived entry. It only says that some leader stored the entries
+/// somewhere: nodes may not share their destination, and files may be deleted. So the leader inspects the store when
+/// its term begins, and then periodically. A replay must lead from the store's newest snapshot to the checkpoint. The
+/// leader stores what is missing, and reports what it cannot replace.
 /// </remarks>
 internal sealed class ArchiveTerm : IDisposable
 {
@@ -100,7 +101,10 @@ internal sealed class ArchiveTerm : IDisposable
         }
     }
 
-    /// <summary>Whether to upload now. The space that a backup has freed in a full store is left to it.</summary>
+    /// <summary>
+    /// Whether to upload now. In a full store, uploads pause during a backup, so that they do not take the space that
+    /// the backup has freed for itself.
+    /// </summary>
     public bool IsDue => (HasElapsed(_uploadedAt, intervals: 1) || HasLargeBacklog())
         && !(_isStoreFull && Backups.IsRunningAt(_node.Group.Time));
 
@@ -203,8 +207,9 @@ internal sealed class ArchiveTerm : IDisposable
     }
 
     /// <summary>
-    /// Stores a snapshot if an earlier release has begun the archive without one, because imported keys are in no
-    /// entry. This node may lack them too, so it first has to agree with all voters. Tried once per inspection.
+    /// Stores a snapshot if an earlier release has begun the archive without one, because imported keys are in no log
+    /// entry. This node may lack those keys too, so its digest must first agree with those of all voters. This is tried
+    /// once per inspection.
     /// </summary>
     /// <exception cref="IOException">The store has failed.</exception>
     public void CoverImport()
@@ -269,7 +274,8 @@ internal sealed class ArchiveTerm : IDisposable
     }
 
     /// <summary>
-    /// In a full store, prefers new entries to old ones. Returns false if only a backup or the operator can help.
+    /// Handles a full store: deletes the oldest files, or else skips the entries that a newer backup covers. Returns
+    /// false if only another backup or the operator can help.
     /// </summary>
     private bool MakeSpace()
     {
@@ -346,7 +352,10 @@ internal sealed class ArchiveTerm : IDisposable
         CommitGap(before);
     }
 
-    /// <summary>Stores the node's snapshot unless it ends by the given index, and returns its last entry.</summary>
+    /// <summary>
+    /// Stores the node's latest snapshot if it reaches beyond the given index. Returns the snapshot's last entry either
+    /// way.
+    /// </summary>
     private LogPoint WriteBase(long after)
     {
         using Stream snapshot = _node.Control.Snapshots.OpenLatest();
@@ -370,7 +379,8 @@ internal sealed class ArchiveTerm : IDisposable
     /// <summary>Records that the archive skips from an entry to <see cref="Position"/>.</summary>
     private void CommitGap(LogPoint before)
     {
-        // GAP, which older members know too, can only describe a gap that begins at the checkpoint.
+        // RAFT.BACKUP GAP, which older members know too, can only describe a gap that begins at the checkpoint.
+        // ReportGap records any other.
         bool isGap = before.Index > 0;
         if (isGap)
             LogGap(before.Time, Position.Time);

@@ -3,9 +3,10 @@ using System.Globalization;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Publishes a group's skipped entries as the names of empty files, <c>archive-GROUP-skip-INDEX-ORDINAL-TERM</c>. A
-/// replay must know of a skip before it reaches the entry, but the log has it later, perhaps long after the replay's
-/// target. The files are never deleted. The leader uses one instance for its term.
+/// Publishes the entries that operators have skipped in a group's log, as the names of empty files:
+/// <c>archive-GROUP-skip-INDEX-ORDINAL-TERM</c>. A replay must know of a skip before it reaches the entry, but the log
+/// records the skip only later, perhaps long after the replay's target. The files are never deleted. The leader uses
+/// one instance for its term.
 /// </summary>
 internal sealed class ArchivedSkips(IBackupStore store, string group, long term)
 {

@@ -6,9 +6,9 @@ namespace Redis.Server.Modules.Backups;
 /// Finds the cluster that a point-in-time restore means, and replays the groups that it had at that moment.
 /// </summary>
 /// <remarks>
-/// File names show only when each group wrote. Which groups form a cluster, whether it has keys, and which cluster it
-/// has replaced is replicated state. So candidates are replayed, the newest first, and <see cref="ClusterChoice"/>
-/// decides by the results.
+/// File names show only when each group wrote. Only the replicated state shows which groups form a cluster, whether the
+/// cluster has keys, and which cluster it has replaced. So candidates are replayed, the newest first, and
+/// <see cref="ClusterChoice"/> decides by the results.
 /// </remarks>
 /// <param name="history">The snapshots and entries.</param>
 /// <param name="target">The moment to restore.</param>
@@ -72,7 +72,7 @@ internal sealed class ClusterReplay(
             && !groups.Exists(group => group.Topology?.AssignedSlotCount > count);
     }
 
-    /// <summary>Marks those of a group's slots as importing that their source has not given up.</summary>
+    /// <summary>Marks a group's slots as importing if a source of the migration still has them.</summary>
     private static ReplayedGroup ImportAgain(ReplayedGroup group, HashSet<int> slotsOfSources)
     {
         List<SlotRange> ranges = [];
@@ -137,7 +137,7 @@ internal sealed class ClusterReplay(
 
     /// <summary>
     /// Whether the beginning of a group's log is gone, and no other group ended before it. The group may then have
-    /// existed at the moment, and must not get a neighbor's data in place of its own.
+    /// existed at the target moment, and must not be restored from another cluster that shares the store.
     /// </summary>
     private bool MayBePruned(ClusterFacts group, List<ClusterFacts> all) =>
         !history.Ranges.Any(range => range.Group == group.Id && range.First == 1)
@@ -153,7 +153,8 @@ internal sealed class ClusterReplay(
                 $"there are logs of several groups: {string.Join(", ", groups)}. Choose with --cluster");
         }
 
-        // A time in the target's own history means that history, unless the target was then an empty replacement.
+        // If the cluster that is restored into existed at the target time, use its own history. The exception is a
+        // cluster that had no keys then and began after another had ended, because it may be that one's replacement.
         if (!target.IsLatest && FindClusters(ownGroups, own) is [var mine]
             && (mine.MayHaveKeys || !groups.Exists(other => other.EndedBefore(mine))))
         {
@@ -182,8 +183,8 @@ internal sealed class ClusterReplay(
                 clusters.Add(facts);
         }
 
-        // A cluster that is empty now may have been flushed. Its backups show that, unless they are another cluster's,
-        // which this group had left or not yet joined.
+        // A cluster without keys may have been flushed, so it counts as having keys if its backups have some. Ignore
+        // the backups of another cluster, which this group had left or not yet joined.
         return clusters.ConvertAll(cluster =>
         {
             if (cluster.MayHaveKeys || BackupsOf(cluster.Id) is not { MayHaveKeys: true } all)
@@ -242,9 +243,9 @@ internal sealed class ClusterReplay(
     }
 
     /// <summary>
-    /// Finds the latest states from which the restore can complete a migration; null if there are none. A source
-    /// deletes a key after the target has imported it, so it must not be ahead of the target. It may be behind: the key
-    /// is then in both groups, and migrates again.
+    /// Finds the latest states from which the restore can complete a migration; null if there are none. A source group
+    /// deletes a key after the importing group has stored it, so the source's state must not be the later one. It may
+    /// be the earlier one: the key is then in both groups, and migrates again.
     /// </summary>
     /// <param name="ends">The groups at the ends of their logs.</param>
     /// <param name="common">The earliest of these ends.</param>
@@ -259,7 +260,7 @@ internal sealed class ClusterReplay(
 
         if (!AgreeOnSlots(groups))
         {
-            // Without an importing group, the target has completed a batch, and the source has not heard of it.
+            // If no group is importing, the destination has completed a batch, and the source does not know that yet.
             bool hasImporter = groups.Exists(group => SlotsOf(group, SlotRole.Importing).Length > 0);
             Dictionary<string, ReplayedGroup> sources = groups
                 .Where(group => hasImporter ? SlotsOf(group, SlotRole.Importing).Length == 0

@@ -37,7 +37,7 @@ internal sealed class DirectoryHistory : IHistorySource
                     snapshot, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
             }
 
-            // The evidence of a loss must not be newer than the copy either.
+            // Likewise, LossCheck reads its evidence of lost writes first, so that it is not newer than the copied log.
             string logName = DirectoryCheck.FindLog(path);
             LossCheck check = new(new PosixDisk(), path, logName);
             DirectoryCheck.CopyLog(path, scratch);

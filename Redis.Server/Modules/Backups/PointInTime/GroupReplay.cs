@@ -167,7 +167,7 @@ internal sealed class GroupReplay(
         throw new IOException($"group {group} has no backup or snapshot that is as old as {target}");
     }
 
-    /// <summary>Runs on another thread, so it leaves the tool's output alone.</summary>
+    /// <summary>Runs on another thread, so it writes to standard error instead of the tool's output.</summary>
     private void ReportDownload(string name, string path)
     {
         if (new FileInfo(path) is { Exists: true } file)

@@ -24,7 +24,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
 
     private DownloadSlots Slots => field ??= new DownloadSlots(MaxDownloads);
 
-    /// <summary>All ranges, as of the last listing. There may be millions, so callers must not collect them.</summary>
+    /// <summary>All ranges, as of the last listing. There may be millions, so do not copy them into a list.</summary>
     public IEnumerable<LogRange> Ranges => _listings.SelectMany(listing => listing.All);
 
     /// <summary>The clusters that have backups.</summary>
@@ -42,8 +42,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public void OnFailed(FailedDownload download) => _failed[download.Name] = download;
 
     /// <summary>
-    /// Throws if a file that reaches this time could not be fetched. Nothing may then be concluded about the end
-    /// of the group's log, because an earlier target would drop writes that the store has.
+    /// Throws if a file with writes at or after this time could not be fetched. The group's log must not be taken to
+    /// end before such a file, because restoring only that far would drop writes that the store has.
     /// </summary>
     /// <exception cref="IOException">There is such a file.</exception>
     public void RequireDownloadsFrom(string group, long time)

@@ -43,11 +43,12 @@ internal sealed class DownloadSlots(int count)
 }
 
 /// <summary>
-/// Downloads the archive's files that a reader will need next, while it works on the current one. The window opens
-/// gradually, so that a reader of few files fetches few, and it is narrower for large files, which wait in memory.
+/// Downloads the archive's files that a reader will need next, while it works on the current one. The window (the
+/// number of files fetched at a time) grows gradually, so that a reader of few files fetches few. It is smaller for
+/// large files, because they wait in memory.
 /// </summary>
 /// <param name="plan">The files in the order in which they are expected to be read.</param>
-/// <param name="slots">Their number is the widest window. With one, nothing is fetched ahead.</param>
+/// <param name="slots">Their count limits the window. With a single slot, nothing is fetched ahead.</param>
 internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
 {
     // A reader may skip planned files, but seldom more than this many in a row.
@@ -100,7 +101,7 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
         return excerpt;
     }
 
-    /// <summary>One that nobody waits for ends by itself, or when the store is stopped.</summary>
+    /// <summary>A download on its own thread. If it is abandoned, it ends by itself or when the store stops.</summary>
     private sealed class Download
     {
         private readonly BackgroundThread _thread;
