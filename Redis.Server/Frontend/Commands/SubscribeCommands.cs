@@ -57,11 +57,13 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     /// <summary>Handles a subscribe command.</summary>
     private LocalResult Begin(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
-        // A node that is held or outside a cluster refuses, except on a module's port (the Sentinel port).
+        // A node refuses while it is outside a cluster or held before an entry, except on a module's port (the Sentinel
+        // port).
         if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining or NodeState.Held)
             && client.Session.ModulePort is null)
         {
-            // Libraries ignore the error of a subscription, and repeat it only on a new connection.
+            // Client libraries ignore the error of a subscription, and subscribe again only on a new connection. So the
+            // connection is ended.
             if (!reply.IsMuted)
                 client.Lifecycle.GiveUp();
 
@@ -134,6 +136,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
 
     private static void AddIntents(SubscriptionChange change, byte[][] names, SubscriptionKind kind, bool subscribes)
     {
+        // An unsubscribe command without names covers the current subscriptions and those earlier in this change.
         Subscriptions current = change.Client.ApplySide.Subscriptions;
         if (names.Length == 0)
             names = [.. current.NamesOf(kind), .. change.Intents.Keys.Select(static topic => topic.Name)];

@@ -53,7 +53,8 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         {
             Enable(client, modes, redirect, prefixes);
 
-            // A target on this node has nothing to fetch from another, so its read barrier suffices.
+            // The REDIRECT target, if any, is on this node. It has no invalidations to fetch from another node, so its
+            // read barrier suffices.
             clients.Find(redirect)?.FetchInvalidationsAsync ??= static () => Task.CompletedTask;
             reply.Ok();
         }
@@ -80,7 +81,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         return session;
     }
 
-    /// <summary>Finds the member that has the REDIRECT target.</summary>
+    /// <summary>Asks the other members which of them has the REDIRECT target, and then enables tracking.</summary>
     private LocalResult EnableAcrossNodes(
         ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
     {

@@ -3,9 +3,9 @@ using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<stri
 namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
-/// What the configuration (file and command line) says about the group-wide options, as far as this process has read
-/// or written it. A restart with other values changes the whole group, so CONFIG REWRITE must neither look like such an
-/// edit nor undo one that still waits for its restart.
+/// The values that the configuration (file and command line) gave the group-wide options when this process last read or
+/// wrote it. If an operator edits such a value, the next restart changes it for the whole group. CONFIG REWRITE must
+/// therefore neither be mistaken for an edit, nor undo an edit that is pending until the restart.
 /// </summary>
 /// <param name="table">The options, just loaded.</param>
 /// <param name="reload">Reads the configuration as the next start would.</param>
@@ -14,10 +14,10 @@ internal sealed class ConfiguredValues(OptionTable table, Func<OptionTable> relo
     private readonly HashSet<Option> _setHere = [];
     private OptionValues _known = ValuesOf(table);
 
-    /// <summary>The values after the last CONFIG REWRITE, without edits that wait; null before the first.</summary>
+    /// <summary>The values after the last CONFIG REWRITE, without pending edits; null before the first.</summary>
     public OptionValues? Rewritten { get; private set; }
 
-    /// <summary>Records a CONFIG SET at this node, which the next rewrite saves even over an edit.</summary>
+    /// <summary>Records a CONFIG SET at this node. The next rewrite saves it, even if that undoes an edit.</summary>
     public void OnSet(IEnumerable<Option> options) => _setHere.UnionWith(options);
 
     /// <summary>The options that were edited in the file, and whose lines a rewrite must keep.</summary>

@@ -1,6 +1,6 @@
 namespace Redis.Server.Frontend.Configuration;
 
-/// <summary>A module, as far as the configuration knows it.</summary>
+/// <summary>The part of a module that the configuration uses: it adds the module's options.</summary>
 internal interface IOptionSource
 {
     void AddOptions(ServerOptions options);

@@ -150,6 +150,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
         _ = new ConnectionLoop(node, client).RunAsync(isOverLimit);
     }
 
+    /// <summary>Whether a client's TLS buffers may grow. If not, the client is logged and counted as evicted.</summary>
     private bool MayGrow(ClientConnection client, TlsMemory limit)
     {
         if (limit.MayGrow() || client.IsReplica || client.Session.IsExemptFromEviction)

@@ -17,7 +17,8 @@ internal sealed class MaxClientsLimit
 
     private const string Name = "maxclients";
 
-    // Each segment of 16 MiB is an open file, and the log may reach four times its limit.
+    // How far the log's size limit may rise for each descriptor that clients do not need. Each segment of 16 MiB is an
+    // open file, and the log may reach four times its limit.
     private const long LogBytesPerDescriptor = 4 << 20;
 
     private readonly long _maxClients;

@@ -8,8 +8,8 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Eviction;
 
 /// <summary>
-/// On the leader, proposes the deletion of keys while the data exceeds maxmemory. Writes may pass that a little, and
-/// then wait (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
+/// On the leader, proposes the deletion of keys while the data exceeds maxmemory. Writes may exceed maxmemory a little,
+/// and then wait (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
 /// </summary>
 internal sealed class Evictor
 {
@@ -24,7 +24,8 @@ internal sealed class Evictor
     private readonly VictimSampler _sampler;
     private readonly Action _propose;
 
-    // One entry at a time, so that each choice sees the deletions before it.
+    // An eviction is scheduled or in the log. There is only one at a time, so that each choice of victims sees the
+    // earlier deletions.
     private bool _isBusy;
 
     // The last attempt proposed nothing, so the next waits for a tick instead of for a write.
@@ -49,13 +50,16 @@ internal sealed class Evictor
         applyLoop.EntriesApplied += CheckTarget;
     }
 
-    /// <summary>The limit of the data, if this node may evict keys below it; otherwise null. Thread-safe.</summary>
+    /// <summary>
+    /// The group's maxmemory if this node leads and the policy evicts keys; otherwise null. Thread-safe.
+    /// </summary>
     public long? OwnLimit =>
         _group.State.Role == RaftRole.Leader && _context.Budget.EvictsForWrites ? _context.Budget.MaxMemory : null;
 
     private long LimitForConnections => _connections?.DataLimit ?? MemoryBudget.Unlimited;
 
-    // The limit that a large write, or the leader's heap or connections, set below maxmemory, if any.
+    // The size below maxmemory to which the data must shrink, or Unlimited. A large waiting write, the leader's full
+    // heap or its TLS connections can require that.
     private long Target
     {
         get
@@ -97,13 +101,13 @@ internal sealed class Evictor
         bool mayPropose = IsDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
         long target = Target;
 
-        // Connections cannot use the gaps that evicted records leave.
+        // TLS connections cannot use the gaps that evicted records leave, so that spare memory is released.
         long excess = mayPropose ? _context.Budget.UsedBytes - LimitForConnections : 0;
         if (excess > 0)
             _context.Databases.ReleaseSpare(excess);
 
-        // The writes that wait in the log come before this entry, so it names victims for them too. It deletes only as
-        // many as are needed then.
+        // The uncommitted writes are applied before the eviction entry, so the entry names victims for their bytes too.
+        // When it is applied, it deletes only as many victims as are needed.
         IReadOnlyList<Victim> victims = [];
         if (mayPropose)
         {

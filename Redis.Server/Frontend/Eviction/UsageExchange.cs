@@ -7,13 +7,14 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Eviction;
 
 /// <summary>
-/// Sets up the <see cref="KeyUsage"/> that the policy needs, and sends its reports to all other members. So reads at a
-/// follower count, and any member can take over as the leader. The request is <see cref="GroupClients"/>'s verb
-/// <c>USED report</c>. Reports for a member that fails or lags are dropped. Apply thread only, unless stated otherwise.
+/// Sets up the <see cref="KeyUsage"/> that the eviction policy needs, and reports to all other members which keys were
+/// used here. Reads at a follower thus count for LRU and LFU, and any member can take over as the leader. A report is
+/// sent as the request <c>USED report</c> of <see cref="GroupClients"/>. Reports for a member that fails or lags are
+/// dropped. Apply thread only, unless stated otherwise.
 /// </summary>
 internal sealed class UsageExchange
 {
-    // A longer report does not wait for the next tick, because a busy cache turns over within a few ticks.
+    // A report of this size is sent without waiting for a tick, because a busy cache turns over within a few ticks.
     private const int EagerBytes = 512 * KeyUsage.RecordLength;
     private const int MaxQueuedBytes = 1 << 20;
 

@@ -44,7 +44,8 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
 
         long? diskFreeBytes = group.DiskFreeBytes;
 
-        // The warnings of releases before 0.8.0 keep their places, and all others come last.
+        // Warn writes the warnings of releases before 0.8.0 at their original places, and removes them from this table.
+        // The remaining warnings are written last.
         OrderedDictionary<string, string> warnings = getWarnings(diskFreeBytes);
         Warn("held", "access", "cluster", "options", "maxmemory", "memory", "time");
         // Optional features of the server insert their own fields at named places like this one.

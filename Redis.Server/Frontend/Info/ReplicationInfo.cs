@@ -132,7 +132,10 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
     private static (string Host, int Port) LeaderOf(RaftStatus? status) =>
         status?.Configuration.Find(status.Leader) is { } leader ? HostPort.Parse(leader.Address) : ("", 0);
 
-    /// <summary>The members that answer. Libraries pass their number to WAIT, so a dead one must not count.</summary>
+    /// <summary>
+    /// The followers that are connected and responding. Client libraries pass the number of replicas to WAIT, so a dead
+    /// member must not count.
+    /// </summary>
     private IEnumerable<ReplicaStatus> Followers(RaftStatus? status, ReplicationOffsets offsets)
     {
         // Standalone followers report themselves as masters, so no client may be sent to them as replicas.

@@ -113,7 +113,7 @@ internal sealed class IncomingCopy : IDisposable
 
     private void Load()
     {
-        // Allocated first, because there may be no memory when they are needed.
+        // These empty replacements are allocated first, because there may be no memory left after a failure.
         RdbReader emptyReader = new(Stream.Null, new DataOptions());
         Databases emptyDatabases = new();
         try

@@ -3,7 +3,7 @@ namespace Redis.Server.Frontend.Memory;
 /// <summary>
 /// Starts a background collection whenever the heap has grown by a tenth. By itself, the runtime lets old garbage grow
 /// about as large as the data. A collection is cheap, because most data is in blocks that hold no references.
-/// Each check also looks at the <see cref="ResidentLimit"/>, because connections take memory without announcing it.
+/// Each check also enforces the <see cref="ResidentLimit"/>, because connections allocate without notifying it.
 /// </summary>
 internal sealed class GarbageLimit(IManagedHeap heap, ResidentLimit? resident = null) : IDisposable
 {

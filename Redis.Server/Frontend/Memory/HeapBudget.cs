@@ -7,21 +7,21 @@ namespace Redis.Server.Frontend.Memory;
 /// data, they would all die at the same time.
 /// </summary>
 /// <remarks>
-/// This is where the megabytes of a container of 512 go on a full node. The shares that decide whether a write runs are
-/// replicated, and are in <see cref="MemoryRules"/>. All others are named here.
+/// The table shows how a node that is full of data uses a container of 512 MB, in megabytes. The shares that decide
+/// whether a write runs are replicated, and are in <see cref="MemoryRules"/>. All others are defined in this class.
 /// <code>
 ///  16  the kernel: sockets, page tables, and pages of the program and the files    KernelDivisor
 ///  40  native memory: the runtime, compiled code, stacks and OpenSSL               NativeBytes
 /// 456  the managed heap                                                            HeapFor
-///      312  the data, as counted                                                   MemoryRules.MaxMemory
-///       18  more of it, for a request that has begun                               MemoryRules.HardLimit
+///      312  the data, as counted for maxmemory                                     MemoryRules.MaxMemory
+///       18  extra data, for a request that has begun                               MemoryRules.HardLimit
 ///       38  the collector: the young generation, and gaps in its regions           HeadroomDivisor
 ///       88  all the rest, whose bounds are rarely reached together:
 ///           up to 78 that the data takes beyond its count                          MemoryRules.FreeHeap
 ///           up to 36 for one command                                               MemoryRules.FreeHeap
 ///           19 for the cache of the log                                            LogCacheDivisor
 ///           19 each for the entries that are not committed, and not applied        QueueDivisor
-///           14 for the keys that clients have cached, and more beside less data    TrackingDivisor
+///           14 for the keys that clients have cached (more if the data is small)   TrackingDivisor
 ///           4 for the queue of a snapshot                                          SnapshotQueueDivisor
 ///           57 each for a slow member's invalidations, and a slow Redis replica    RelayDivisor, ReplicaLagDivisor
 ///           garbage, clients' buffers, and old values that a snapshot needs        no bound of their own
@@ -35,7 +35,9 @@ internal static class HeapBudget
     /// <summary>The table of keys that clients have cached gets 1/32 of the heap, even on a full node.</summary>
     public const int TrackingDivisor = 32;
 
-    /// <summary>It may borrow half of what the data leaves unused. The other half is for large requests.</summary>
+    /// <summary>
+    /// That table may also borrow half of the memory that the data leaves unused. The other half is for large requests.
+    /// </summary>
     public const int TrackingLoanDivisor = 2;
 
     /// <summary>The invalidations that wait for a slow member get at most 1/8 of the heap.</summary>
@@ -44,7 +46,7 @@ internal static class HeapBudget
     /// <summary>A log on a tmpfs is compacted at 1/24 of the heap.</summary>
     public const int LogInMemoryDivisor = 24;
 
-    /// <summary>Clients keep buffers of 1/24 of the heap, even if that is full.</summary>
+    /// <summary>Clients may keep buffers of 1/24 of the heap, even when the heap is full.</summary>
     public const int ClientBuffersDivisor = 24;
 
     /// <summary>A connection reads ahead by at most 1/2048 of the heap.</summary>
@@ -68,7 +70,8 @@ internal static class HeapBudget
     // The kernel's memory for this process counts towards a container's limit, and gets 1/32 of it.
     private const int KernelDivisor = 32;
 
-    // In a small container that is too little: the pages of the program, and 1/50 for page tables and sockets.
+    // In a small container, 1/32 is too little. The kernel gets at least ProgramBytes for the pages of the program,
+    // plus 1/50 of the container for page tables and sockets.
     private const long ProgramBytes = 8 << 20;
     private const int KernelTablesDivisor = 50;
 
@@ -77,7 +80,8 @@ internal static class HeapBudget
     private const int QueueDivisor = 24;
     private const int SnapshotQueueDivisor = 128;
 
-    // Beside incoming data, a quarter of the heap stays free. A small heap needs these bytes, or half of itself.
+    // DataCapacity leaves a quarter of the heap as working memory. In a small heap it leaves WorkingBytes instead, but
+    // never more than half of the heap.
     private const int WorkingDivisor = 4;
     private const long WorkingBytes = 64 << 20;
 
@@ -96,7 +100,7 @@ internal static class HeapBudget
     public static long ResidentFor(long container) =>
         container - Math.Max(container / KernelDivisor, ProgramBytes + (container / KernelTablesDivisor));
 
-    /// <summary>The container in which the runtime chooses this heap.</summary>
+    /// <summary>The size of the container in which the runtime would choose this heap by default.</summary>
     public static long ContainerOfDefault(long heap) => heap / 3 * 4;
 
     /// <summary>The inverse of <see cref="HeapFor"/>.</summary>
@@ -127,13 +131,17 @@ internal static class HeapBudget
         return megabytes;
     }
 
-    /// <summary>Gives a node its heap, and the defaults that follow from it if it is limited.</summary>
+    /// <summary>
+    /// Records a node's heap in its options. A limited heap also sets the defaults of maxmemory and the log cache.
+    /// </summary>
     public static void Apply(ServerOptions options, NodeHeap heap)
     {
         options.Heap = heap;
         if (!heap.IsLimited)
             return;
 
+        // The first value is this release's default. The second applies while the group may have members of releases up
+        // to 0.5.0, so it follows their rules and their heap, which is the runtime's default.
         options.Data.SetDefaultMaxMemory(
             MaxMemoryFor(heap.Bytes), MemoryRules.Of(GroupVersion.MemoryBudget).MaxMemory(heap.DefaultBytes));
         options.Raft.CapDefaultLogMaxCacheSize(heap.Bytes / LogCacheDivisor);

@@ -5,34 +5,35 @@ namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
 /// Frees memory that only this node holds, before an entry needs it. The <see cref="MemoryBudget"/> cannot count such
-/// memory: unsent replies, or old values that a snapshot has yet to write. An entry must not fail, but those can.
+/// memory: unsent replies, or old values that a snapshot has yet to write. Applying an entry must not fail, whereas a
+/// connection or a snapshot may.
 /// </summary>
 /// <remarks>
-/// The runtime's limit applies to committed memory, which includes gaps and empty regions. It may refuse an array for
-/// the large object heap rather than give those up, so the heap is compacted here.
+/// The runtime's limit applies to committed memory, which includes gaps and empty regions. The runtime may refuse a
+/// large array rather than release that unused memory, so this class compacts the heap itself.
 /// </remarks>
 internal sealed class HeapPressure
 {
     private const long MaxHeadroom = 128 << 20;
     private const long LargeBytes = 4 << 20;
 
-    // The young generation and the collector's own tables take more than its share of a small heap: an eighth, within
-    // these bounds.
+    // In a small heap, the young generation and the collector's tables need more than HeapBudget gives the collector.
+    // They get an eighth of the heap, within these bounds.
     private const int CollectorDivisor = 8;
     private const long MinCollectorBytes = 20 << 20;
     private const long MaxCollectorBytes = 24 << 20;
 
-    // Compacting a larger heap could take an election timeout, so there only a large allocation is worth it.
+    // Compacting a heap above this size could take an election timeout, so it is done only for a large allocation.
     private const long MaxSmallHeap = 1 << 30;
 
-    // Collections that measure the heap are this many times their duration apart, and at least this many milliseconds.
+    // The interval between two measurements is 50 times the duration of the last one, and at least 1000 ms.
     private const int MeasurementSpacing = 50;
     private const int MinMeasurementInterval = 1000;
 
     // Without a heap limit, the system needs a part of the machine's memory too.
     private const int MachineHeadroomDivisor = 8;
 
-    // DataLimit stays 1/32 of the heap below a full one.
+    // DataLimit leaves a margin of 1/32 of the heap below the point at which the heap counts as full.
     private const int MarginDivisor = 32;
 
     // DataLimit is measured again when the data has grown by 1/128 of the heap.
@@ -41,7 +42,7 @@ internal sealed class HeapPressure
     // DataLimit is at least 1/16 of the heap. Below that, something else fills the heap, and evicting would not help.
     private const int LeastDataDivisor = 16;
 
-    // A snapshot is hurried once the data is this many times the free heap, and by at most the second factor.
+    // The bounds of SnapshotPaceFor, which is the ratio of the data to the free heap. A lower ratio counts as 0.
     private const int MinSnapshotPace = 3;
     private const int MaxSnapshotPace = 32;
 
@@ -52,8 +53,8 @@ internal sealed class HeapPressure
     private long _nextMeasurement;
 
     /// <summary>
-    /// While live objects fill the heap, the counted data that would fit. This defends against data that takes more
-    /// memory than it counts. Thread-safe.
+    /// How much data, as counted for maxmemory, fits into the heap. It is Unlimited unless live objects fill the heap.
+    /// This defends against data that takes more memory than is counted for it. Thread-safe.
     /// </summary>
     public long DataLimit => Volatile.Read(ref _dataLimit);
 
@@ -68,8 +69,8 @@ internal sealed class HeapPressure
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
 
     /// <summary>
-    /// The same for a holder of old values. It grows with every write, by more than the write announces, so it must
-    /// give way before the collector is short of space.
+    /// Registers a keeper, which is a holder of old values. A keeper grows with every write, by more than the write
+    /// announces, so it must release its memory before the collector is short of space.
     /// </summary>
     public void AddKeeper(Func<bool> isHolding, Action release)
     {
@@ -112,7 +113,7 @@ internal sealed class HeapPressure
             ReleaseUntil(HasSpaceFor, bytes);
     }
 
-    /// <summary>The same for memory that a script takes outside the heap. Apply thread only.</summary>
+    /// <summary>Makes space for memory that a script allocates outside the heap. Apply thread only.</summary>
     public void MakeNativeSpaceFor(long bytes)
     {
         if (ResidentLimit.OfProcess is { } limit && !limit.MakeSpaceFor(bytes))
@@ -145,7 +146,7 @@ internal sealed class HeapPressure
         long minData = memory / LeastDataDivisor;
         long live = data < minData ? 0 : ProcessUsage.ObjectBytes;
 
-        // A large heap is not stopped for what may be only garbage.
+        // A blocking collection of a large heap is avoided unless the last full collection left it nearly full.
         if (live > full && memory > MaxSmallHeap && MeasureSurvivors() < nearlyFull)
             live = 0;
         if (live > full)
@@ -154,7 +155,7 @@ internal sealed class HeapPressure
             live = ProcessUsage.ObjectBytes;
         }
 
-        // What this node alone holds gives way before any write does.
+        // Release the memory that only this node holds before limiting any write.
         for (int i = 0; live > full && i < _holders.Count; i++)
         {
             if (!_holders[i].IsHolding())
@@ -216,8 +217,8 @@ internal sealed class HeapPressure
         bytes <= HeapBytes - Headroom - ProcessUsage.ObjectBytes - MeasureUnusedBytes(bytes);
 
     /// <summary>
-    /// The committed memory without objects, if it counts for these bytes. That is what the last collection has left,
-    /// and what a background collection has freed since.
+    /// The committed memory without objects: what the last collection left unused, and what a background collection has
+    /// freed since. Returns 0 for a small allocation in a large heap, which is not worth a compaction.
     /// </summary>
     private static long MeasureUnusedBytes(long bytes)
     {

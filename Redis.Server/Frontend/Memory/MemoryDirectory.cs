@@ -10,7 +10,8 @@ internal static class MemoryDirectory
 {
     private const long Megabyte = 1 << 20;
 
-    // The log's size is checked at each tick. At the speed of memory, it grows by tens of megabytes in a usual one.
+    // The log's size is checked at each tick. A log in memory can grow by tens of megabytes during a tick of the
+    // default length, so a small log gets shorter ticks.
     private const int TickMilliseconds = 10;
 
     /// <summary>The size of the directory's file system if that is in memory, and otherwise null.</summary>
@@ -48,7 +49,10 @@ internal static class MemoryDirectory
             options.Raft.SetDefaultPeriodicInterval(TickMilliseconds);
     }
 
-    /// <summary>The log frees only whole segments, and keeps several for reuse, so they must be small too.</summary>
+    /// <summary>
+    /// The size of a log segment. The log frees only whole segments and keeps several for reuse, so a small log in
+    /// memory needs small segments.
+    /// </summary>
     public static int SegmentBytes(RaftSection raft, int usual) =>
         raft.LogBytesInMemory is null ? usual : (int)Math.Min(usual, Math.Max(Megabyte, raft.LogMaxFileSize / 8));
 }

@@ -15,7 +15,8 @@ namespace Redis.Server.Frontend.Memory;
 /// <param name="release">Returns all unused memory to the kernel. It stops the process for a moment.</param>
 internal sealed class ResidentLimit(long container, Func<long> measure, Action release)
 {
-    // Announced bytes between two checks, and all that the process may grow meanwhile.
+    // Small allocations trigger a check only when they add up to CheckIntervalBytes. The process may grow by
+    // UncheckedBytes in all between two checks.
     private const long CheckIntervalBytes = 1 << 20;
     private const long UncheckedBytes = 12 << 20;
     private const int PageBytes = 4096;
@@ -23,7 +24,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     // Another release is worth its pause only after the process has grown by this part of the container.
     private const int GrowthDivisor = 64;
 
-    // The same for a process that has outgrown the container, which is then evidently larger than assumed.
+    // Replaces GrowthDivisor for a process that has outgrown its assumed container (see IsOutgrown).
     private const int OutgrownDivisor = 4;
 
     private readonly Lock _gate = new();
@@ -49,12 +50,14 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     public long UnusedBytes => _ceiling - Volatile.Read(ref _resident);
 
     /// <summary>
-    /// The same without garbage, as of the last release. A release is due whenever the process grows near its limit, so
-    /// this is current when it is small.
+    /// How far the process is below its limit without its garbage, as of the last release. Memory is released whenever
+    /// the process grows near its limit, so a small value is up to date.
     /// </summary>
     public long FreeBytes => _ceiling - Volatile.Read(ref _floor);
 
-    /// <summary>Whether the process lives beyond its container, which is then evidently larger than assumed.</summary>
+    /// <summary>
+    /// Whether the process exceeds its assumed container and is still alive, so the real limit must be higher.
+    /// </summary>
     public bool IsOutgrown => Volatile.Read(ref _floor) > container;
 
     private long CheckThreshold => _ceiling - UncheckedBytes;
@@ -120,7 +123,8 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
         SafeFileHandle status = File.OpenHandle(path);
         ResidentLimit limit = new(HeapBudget.ContainerFor(NodeHeap.OfProcess.Bytes), () => Measure(status), Release);
 
-        // A long request or entry is copied at least once more before the apply loop announces it.
+        // Space is made for twice the length, because a long request or entry is copied at least once more before the
+        // apply loop makes space for it.
         Platform.AllocatingLargeBuffer = BufferPool.AllocatingLarge = length => limit.MakeSpaceFor(2L * length);
         return limit;
     }

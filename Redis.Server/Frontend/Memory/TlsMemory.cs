@@ -9,7 +9,8 @@ namespace Redis.Server.Frontend.Memory;
 /// </summary>
 /// <remarks>
 /// A connection takes between a half and all of <see cref="ConnectionBytes"/>, and the heap has slack of its own. So
-/// the measured size of the process decides when to act, and the count only how much the connections can be blamed for.
+/// the measured size of the process decides when to act. The number of connections only bounds how much of the shortage
+/// is attributed to them.
 /// </remarks>
 /// <param name="resident">The limit of the process.</param>
 /// <param name="countClients">Returns the number of TLS clients.</param>
@@ -21,14 +22,14 @@ internal sealed class TlsMemory(
     /// <summary>What OpenSSL keeps for a connection that has sent and received a full record.</summary>
     public const int ConnectionBytes = 128 << 10;
 
-    // What a handshake leaves, and what the first long message adds in each direction.
+    // The memory that a connection keeps after its handshake, and what its first long message adds in each direction.
     private const int HandshakeBytes = ConnectionBytes / 2;
     private const int GrowthBytes = ConnectionBytes / 4;
 
     // The kernel's memory for a socket counts towards the container too, but not towards the size of the process.
     private const int SocketBytes = 8 << 10;
 
-    // Even a full node has space for connections of this part of its container.
+    // The allowance is the number of connections that fit into 1/16 of the container. Even a full node accepts them.
     private const int AllowanceDivisor = 16;
 
     // Measuring stops the process for a collection, so this many checks normally pass between two measurements.
@@ -40,13 +41,13 @@ internal sealed class TlsMemory(
     // If the remaining clients were exempt from closing, the next attempt waits for this many checks.
     private const int ExemptChecks = 100;
 
-    // A change by this part of the allowance is worth a measurement.
+    // Memory is worth measuring again when the number of clients has changed by 1/8 of the allowance.
     private const int StepDivisor = 8;
 
     private readonly int _allowance = (int)(resident.Container / AllowanceDivisor / ConnectionBytes);
 
-    // The free bytes below which new clients are refused, and below which keys are evicted. The second leaves space for
-    // the young generation above the size at which the ResidentLimit collects.
+    // New clients are refused below _minFree free bytes, and keys are evicted below _wantedFree. The latter leaves
+    // space for the young generation above the size at which the ResidentLimit collects.
     private readonly long _minFree = (8 << 20) + (resident.Container / 64);
     private readonly long _wantedFree = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
 
@@ -55,11 +56,11 @@ internal sealed class TlsMemory(
     private bool _hasWarned;
     private bool _areClientsExempt;
 
-    // At the last measurement: the clients, and the data beside which the wanted bytes would have been free.
+    // As of the last measurement: the number of clients, and the size of the data that would leave _wantedFree free.
     private int _measuredClients;
     private long _fittingData = MemoryBudget.Unlimited;
 
-    /// <summary>The data to which this node evicts keys for its connections.</summary>
+    /// <summary>The size to which eviction must reduce the data, to leave memory for the connections.</summary>
     public long DataLimit => Volatile.Read(ref _dataLimit);
 
     /// <summary>Whether new TLS clients are refused.</summary>
@@ -85,7 +86,7 @@ internal sealed class TlsMemory(
     }
 
     /// <summary>Called ten times a second.</summary>
-    /// <param name="data">The counted data.</param>
+    /// <param name="data">The size of the data, as counted for maxmemory.</param>
     /// <param name="maxData">The limit of a cache that this node leads; null if it cannot evict keys.</param>
     public void Check(long data, long? maxData)
     {
@@ -100,7 +101,7 @@ internal sealed class TlsMemory(
             return;
         }
 
-        // No connections are worth more than their own memory, or more than half of the cache.
+        // Never evict more than the connections beyond the allowance can take, or more than half of the cache.
         long leastData = maxData is { } most
             ? Math.Max(most / 2, most - ((long)excess * ConnectionBytes)) : MemoryBudget.Unlimited;
         bool isLimited = IsExhausted || DataLimit < maxData;
@@ -129,7 +130,7 @@ internal sealed class TlsMemory(
         WarnOnce(clients, refusesOrEvicts, isLimited);
     }
 
-    // This stays well below the free bytes at which clients are refused, so that accepting one does not end another.
+    // The threshold for closing clients is well below that for refusing them, so accepting one does not close another.
     private bool MustClose(int clients) =>
         clients > _allowance && HasLessFreeThan(Math.Min((long)clients * SocketBytes, _minFree / 2));
 

@@ -15,7 +15,7 @@ internal enum PeerPurpose
     /// <summary>Client requests that another node relays, and their replies.</summary>
     Proxy,
 
-    /// <summary>Large Raft messages, beside the main connection. Its end says nothing about the sender.</summary>
+    /// <summary>A second connection, for large Raft messages. If it closes, the sender may still be alive.</summary>
     Lane,
 }
 

@@ -15,15 +15,16 @@ internal enum Ordering : byte
 
 /// <summary>Keeps the order in which requests arrive across a node's connections. Thread-safe.</summary>
 /// <remarks>
-/// Writes are proposed as they arrive, so they are normally in order without this class. It prevents two faults. A
-/// change of an observer is made on the apply thread, and a later PUBLISH would overtake it: so writes wait until the
-/// change has run or is proposed, which takes no round trip. And connections that have waited would resume in any
-/// order: so they queue here, and later ones queue after them. A ticket in that queue covers the input that its
-/// connection had received by then. Positions in the input are counted in bytes from the connection's start.
+/// Writes are proposed as they arrive, so they are normally in order without this class. It prevents two faults. First,
+/// a request that changes what its client observes, such as SUBSCRIBE, runs on the apply thread, where a later PUBLISH
+/// could overtake it. Writes therefore wait until such a change has run or is proposed, which takes no round trip.
+/// Second, connections that have waited would resume in any order. They therefore queue here, and later ones queue
+/// after them. A ticket in that queue covers the input that its connection had received when it was queued. Positions
+/// in the input are counted in bytes from the connection's start.
 /// </remarks>
 internal sealed class ArrivalOrder
 {
-    // Beyond this many, the input of a waiting connection shares its last ticket.
+    // Once a waiting connection has this many tickets, further input extends its last ticket.
     private const int MaxTicketsOfPlace = 1024;
 
     private readonly Lock _lock = new();
@@ -37,7 +38,7 @@ internal sealed class ArrivalOrder
     /// <summary>Whether CLIENT PAUSE or an election holds requests back.</summary>
     public Func<bool> IsAnyPauseActive { private get; set; } = static () => false;
 
-    /// <summary>Without a leader, writes get their error and wait for no change.</summary>
+    /// <summary>Without a leader, writes get their error without waiting for changes such as SUBSCRIBE.</summary>
     public Func<bool> HasLeader { private get; set; } = static () => true;
 
     /// <summary>If false, a write need not call <see cref="TryPass"/>.</summary>
@@ -71,7 +72,7 @@ internal sealed class ArrivalOrder
     /// <summary>Queues a connection that waits for something else. Later requests wait with it.</summary>
     /// <param name="place">The connection.</param>
     /// <param name="received">Where its input ends.</param>
-    /// <param name="isParked">Whether it waits for a pause. What that pause lets through overtakes it.</param>
+    /// <param name="isParked">Whether it waits for a pause. Requests that the pause allows may overtake it.</param>
     public void Hold(Place place, long received, bool isParked)
     {
         lock (_lock)
@@ -86,7 +87,7 @@ internal sealed class ArrivalOrder
         }
     }
 
-    /// <summary>Gives the input that a queued connection has just received its own place.</summary>
+    /// <summary>Covers the input that a queued connection has just received with a ticket.</summary>
     public void OnReceived(Place place, long received)
     {
         lock (_lock)
@@ -143,7 +144,10 @@ internal sealed class ArrivalOrder
         }
     }
 
-    /// <summary>A connection's requests up to this number have run, or precede all later proposals.</summary>
+    /// <summary>
+    /// Called when a connection's requests up to this number have run, or precede all later proposals. If its last
+    /// change is among them, writes stop waiting for the connection.
+    /// </summary>
     public void EndChanges(Place place, long through)
     {
         if (place.LastChange == 0)
@@ -156,7 +160,7 @@ internal sealed class ArrivalOrder
         }
     }
 
-    /// <summary>Lets writes overtake the requests whose own connection holds them up.</summary>
+    /// <summary>Stops waiting for connections that are backed up, or have delayed others beyond the timeout.</summary>
     public void OnTick(TimeSpan timeout)
     {
         if (!_isBusy)
@@ -292,7 +296,9 @@ internal sealed class ArrivalOrder
 
         public LinkedListNode<Ticket>? Last { get; set; }
 
-        /// <summary>Since when it has waited for its own replies or barrier; null if it does not.</summary>
+        /// <summary>
+        /// The tick count since which the connection has waited for its own replies or barrier; otherwise null.
+        /// </summary>
         public long? HeldSince { get; set; }
 
         public bool IsParked { get; set; }

@@ -77,8 +77,8 @@ internal sealed class ClientConnection
     public ConnectionLifecycle Lifecycle => Requests.Lifecycle;
 
     /// <summary>
-    /// Set once invalidations are redirected to this client. Its task completes once other nodes have sent it
-    /// those of all acknowledged writes. Thread-safe.
+    /// Set once invalidations are redirected to this client. The returned task completes when the other nodes have sent
+    /// the client the invalidations of all acknowledged writes. Thread-safe.
     /// </summary>
     public Func<Task>? FetchInvalidationsAsync { get; set; }
 
@@ -264,7 +264,10 @@ internal sealed class ClientConnection
         }
     }
 
-    /// <summary>Enters a state. Thread-safe, but the states before Lingering belong to the apply thread.</summary>
+    /// <summary>
+    /// Moves the connection to a state on the way to its end. Thread-safe, except that only the apply thread may
+    /// request a state before Lingering.
+    /// </summary>
     public void End(ConnectionState next)
     {
         Lifecycle.TryBecome(next);
@@ -319,7 +322,8 @@ internal sealed class ClientConnection
 
         if (state != ConnectionState.Stopping)
         {
-            // The network thread either sees the state, or is seen as submitting and then asks for another attempt.
+            // After the memory barrier, either the network thread sees the new state, or this thread sees IsSubmitting.
+            // In the second case, the network thread posts another call of this method after its batch.
             Lifecycle.TryBecome(ConnectionState.Quiescing);
             Interlocked.MemoryBarrierProcessWide();
             if (Requests.IsSubmitting || OwesReply() || !Lifecycle.TryBecome(ConnectionState.Lingering))
@@ -330,9 +334,10 @@ internal sealed class ClientConnection
 
         Lifecycle.EndStream(state);
 
-        // A dismissed client must not be kept by a request that can wait forever, such as WAIT. In an outage, Raft
-        // must first give up on its proposals, or it could resend them after the connection has ended. The connection
-        // ends at the request that has expired, so the requests before that one get their replies.
+        // A client that is not dismissed is owed every reply. A dismissed one is owed only those that OutageRules
+        // names, because a request such as WAIT could keep it forever. In an outage, it also stays for its proposals:
+        // Raft must first give up on them, or it could resend them after the connection has ended. The connection ends
+        // at the request that has expired, so the requests before that one get their replies.
         bool OwesReply() => state != ConnectionState.Dismissed ? Requests.InFlight > 0
             : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || (!Lifecycle.MayPropose
                 && Requests.Head?.State != RequestState.Deferred
@@ -357,7 +362,10 @@ internal sealed class ClientConnection
         _node.Hooks.Router?.Unblock(Requests, UnblockReason.Disconnected);
     }
 
-    /// <summary>Writes follow the report of subscribers that the request may have queued.</summary>
+    /// <summary>
+    /// Releases the writes that waited for this client's change, such as SUBSCRIBE. The release is posted, so that they
+    /// follow any report of subscribers that the change has queued.
+    /// </summary>
     private void EndChangesSoon(long through) =>
         _node.ApplyLoop.Post(() => _node.Clients.Order.EndChanges(Place, through));
 

@@ -122,7 +122,10 @@ internal sealed class ClientRequest
     /// <summary>Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>).</summary>
     public bool ReplyHoldsRemovedData => Policy >= OutagePolicy.Script && !HasToken;
 
-    /// <summary>What follows if it fails. Unless this is still Wait, the request goes to no new leader.</summary>
+    /// <summary>
+    /// What the client gets if the request fails in an outage. Once this is no longer Wait, the request is not sent to
+    /// a new leader.
+    /// </summary>
     public OutageAction Action { get; private set; }
 
     /// <summary>Why it has failed, if it was refused or its outcome is unknown.</summary>
@@ -175,8 +178,11 @@ internal sealed class ClientRequest
 
     public void KeepArguments(in CommandArgs args) => _parsed.Set(args);
 
-    /// <summary>Assigns the policy. A token makes it plain, because the client can retry, unless it blocks.</summary>
-    /// <param name="ofCommands">The highest policy of its commands, which counts only if it writes.</param>
+    /// <summary>
+    /// Assigns the outage policy. A request with an idempotency token is Plain unless it may block, because its client
+    /// can retry it.
+    /// </summary>
+    /// <param name="ofCommands">The highest policy of its commands. It is ignored unless the request writes.</param>
     /// <param name="getsNoError">True for a transaction, a subscription and WAIT.</param>
     public void Classify(OutagePolicy ofCommands, bool getsNoError = false)
     {
@@ -185,7 +191,10 @@ internal sealed class ClientRequest
             : getsNoError || MayBlock ? OutageRules.Max(policy, OutagePolicy.CloseInsteadOfError) : policy;
     }
 
-    /// <summary>Stores what the table decides for an event after which the request does not reach a leader.</summary>
+    /// <summary>
+    /// Called after an event that keeps the request from reaching a leader. Stores the decision of OutageRules in
+    /// Action, unless an earlier event has already decided, and returns Action.
+    /// </summary>
     public OutageAction GiveUp(OutageEvent what) =>
         Action = Action == OutageAction.Wait ? OutageRules.Decide(what, Policy, mayCommit: false) : Action;
 

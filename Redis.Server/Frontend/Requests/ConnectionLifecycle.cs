@@ -31,11 +31,12 @@ internal enum ConnectionState : byte
 }
 
 /// <summary>
-/// The state machine of a connection's end, which alone decides when that end stops requests, and when replies.
-/// It also ends the stream, so that no socket closes without a transition. Threads may race, and the later state wins.
+/// The state machine of a connection's end. It alone decides when an ending connection stops running requests and
+/// sending replies. It also ends the stream, so that no socket closes without a transition. If threads race, the state
+/// that is further down the list wins.
 /// </summary>
 /// <remarks>
-/// The end of the input is no state, because it can come in any of them, and a client that has closed its sending side
+/// The end of the input is a separate flag, because it can come in any state. A client that has closed its sending side
 /// may still expect replies to the requests that are buffered here.
 /// </remarks>
 internal sealed class ConnectionLifecycle(SendQueue output)
@@ -104,7 +105,7 @@ internal sealed class ConnectionLifecycle(SendQueue output)
 
     public void OnInputEnded() => _hasInputEnded = true;
 
-    /// <summary>After a long wait, a client whose input has ended no longer counts as half-closed.</summary>
+    /// <summary>After a long wait, a client whose input has ended is presumed gone, not merely half-closed.</summary>
     public void OnLongWaitEnded() => _isPresumedGone = IsGone;
 
     /// <summary>Discards the requests pipelined after a wait, if the client has left during that wait.</summary>

@@ -20,7 +20,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
     // The input is one array that grows by doubling, so this caps a higher client-query-buffer-limit.
     private const int MaxReadAheadWhileBackedUp = 1 << 30;
 
-    // A client that takes no replies for this long is presumed to send its whole pipeline first.
+    // A client that reads no replies for this long is presumed to send its whole pipeline before it reads any.
     private const int NotReadingMilliseconds = 100;
 
     // How long such a client may stay at the limit of its input before it is disconnected.

@@ -8,20 +8,24 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 internal sealed class DeferredWrites(CommandContext context)
 {
-    // Milliseconds without an eviction after which nothing is deferred. SCRIPT KILL may be queued behind a write.
+    // If no key is evicted for this many milliseconds, writes stop waiting for eviction, because SCRIPT KILL may be
+    // queued behind one of them.
     private const int StallTimeout = 1000;
 
-    // Milliseconds after which no write overtakes a deferred one. A follower retries less often than the leader.
+    // Once a write has been deferred for this many milliseconds, no other may overtake it. A follower retries less
+    // often than the leader, so its writes could otherwise starve.
     private const int MaxOvertakingTime = 50;
 
     // Milliseconds without a retry after which a deferred write is presumed abandoned.
     private const int RetryTimeout = 500;
 
+    // A retry is recognized by the hash of this many bytes at the start of its payload.
     private const int IdentifyingBytes = 256;
 
+    // The admitted writes that are not applied yet. The latest is kept in _last, because it may still be refused.
     private readonly Queue<(long Index, long Bytes)> _unapplied = new();
 
-    // The first write in the queue of each node that waits, oldest first.
+    // For each node whose queue of proposals is waiting, the first write in that queue. The oldest comes first.
     private readonly List<DeferredWrite> _deferred = [];
     private long _unappliedBytes;
     private (long Index, long Bytes) _last;
@@ -30,13 +34,14 @@ internal sealed class DeferredWrites(CommandContext context)
     private long _target = MemoryBudget.Unlimited;
     private volatile bool _isDeferring;
 
-    // When a write that had waited for a snapshot was last admitted. The writes after it share its turn for a moment.
+    // When a write that had waited for a snapshot was last admitted. That restarts MaxOvertakingTime, so that the
+    // writes queued after it can follow.
     private long _releasedAt = long.MinValue;
 
     /// <summary>Called when <see cref="Target"/> has fallen.</summary>
     public Action? TargetLowered { get; set; }
 
-    /// <summary>The most data beside which all deferred writes fit. Thread-safe.</summary>
+    /// <summary>The size to which the data must shrink so that each deferred write fits. Thread-safe.</summary>
     public long Target => Volatile.Read(ref _target);
 
     /// <summary>Whether a write waits. Thread-safe.</summary>
@@ -60,7 +65,7 @@ internal sealed class DeferredWrites(CommandContext context)
 
     /// <summary>Whether a write may enter the log now.</summary>
     /// <param name="size">Its size.</param>
-    /// <param name="maxUsed">The most data beside which it fits.</param>
+    /// <param name="maxUsed">The largest size of the data at which the write still fits.</param>
     /// <param name="index">The index that its entry would get.</param>
     /// <param name="queued">Its payload, by which a retry is recognized; empty if it is not queued yet.</param>
     /// <param name="isPaced">Whether it must wait for a snapshot, even if it fits.</param>

@@ -64,8 +64,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
 
     /// <summary>
-    /// Whether the state of the connection or the node may refuse a data command. <see cref="RefusalOf"/> looks no
-    /// further unless this holds, so a rule that is missing here fails on both paths alike.
+    /// Whether the state of the connection or the node may refuse a data command. Both the fast path and
+    /// <see cref="RefusalOf"/> skip their rules for data commands unless this is true. A condition that is missing here
+    /// therefore has the same effect on both paths.
     /// </summary>
     private bool IsRestricted => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
         || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly || BusyError is not null;
@@ -188,7 +189,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return command;
     }
 
-    /// <summary>Takes the command without its prefixes.</summary>
+    /// <summary>
+    /// How a request is ordered among those of other connections. Pass the command that Unwrap returns.
+    /// </summary>
     public Ordering OrderingOf(Command? command)
     {
         if (command is null || client.Session.ModulePort is not null || NeedsAuth(command))
@@ -359,7 +362,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             }
         }
 
-        // A client that gets pushes takes the reply to PING as proof that it has those of all acknowledged writes.
+        // A client that gets push messages takes the reply to PING as proof that it has received the messages of all
+        // acknowledged writes.
         if (command is LocalCommand { Role: LocalRole.Ping } && client.Session.ModulePort is null
             && !client.Transaction.IsOpen)
         {
@@ -403,7 +407,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return NotInTransaction;
         }
 
-        // Health checks rely on this. A module's port, such as Sentinel's, has no data to load.
+        // Health checks rely on PING failing during a load. A module's port, such as Sentinel's, has no data to load.
         if (command is LocalCommand { Role: LocalRole.Ping } && IsLoading && client.Session.ModulePort is null)
             return Refusal.Loading.Reply;
 
@@ -425,7 +429,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (client.ApplySide.IsMonitor && AccessesData(command))
             return NotForMonitors;
 
-        // An outage stalls a script that needs its leader. That must not fail the requests that get no error in one.
+        // An outage stalls a script that needs its leader. Requests that must get no error in an outage (OutagePolicy)
+        // must not get BUSY because of that script either.
         if (node.Group.CannotCommit && (client.Transaction.IsOpen || command is LocalCommand { Subscription: not null }
             || command.MayWait(args) || OutageRules.PolicyOf(command, args) != OutagePolicy.Plain))
         {
@@ -519,7 +524,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
     }
 
-    /// <summary>Bypasses the apply loop, which may be waiting for an entry that needs this link.</summary>
+    /// <summary>
+    /// Answers a handshake. If possible, the reply bypasses the apply loop, which may be waiting for an entry that
+    /// needs this link.
+    /// </summary>
     private void AnswerPeer(string reply)
     {
         byte[] bytes = Encoding.Latin1.GetBytes(reply);

@@ -43,15 +43,15 @@ internal abstract class LocalCommand(
     public CallPredicate? NeedsAllWritesIf { get; init; }
 
     /// <summary>
-    /// Whether those calls save or show the data, so that a follower first catches up too. Other commands must stay
-    /// prompt at a follower that lags, because operators use them to find out why.
+    /// Whether a follower also catches up before a call that needs all writes, because the call saves or shows the
+    /// data. Other commands must stay prompt at a follower that lags, because operators use them to find out why.
     /// </summary>
     public bool WaitsAtFollowers { get; init; }
 
     /// <summary>Finds the argument that names a client whose earlier requests must take effect first, or -1.</summary>
     public ArgumentFinder? AwaitedClientAt { get; init; }
 
-    /// <summary>Whether the reply comes from replicated state, so that a follower must see those writes too.</summary>
+    /// <summary>Whether the reply comes from replicated state, so that a follower must catch up first.</summary>
     public bool ReadsReplicatedState { get; init; }
 
     /// <summary>Selects the calls that no pause holds back; null if there are none.</summary>
@@ -94,9 +94,9 @@ internal abstract class LocalCommand(
 }
 
 /// <summary>
-/// A local command whose handlers are methods of <typeparamref name="T"/>, its family. All nodes of a process share the
-/// row, and each node creates the family with the parts that it uses. A command that uses none has the family
-/// <see cref="object"/>.
+/// A local command whose handlers are methods of the class <typeparamref name="T"/>, which is called its family. All
+/// nodes of a process share this row of the command table, but each node creates its own instance of the family. A
+/// command that needs nothing from its node has the family <see cref="object"/>.
 /// </summary>
 internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags, AclCategories categories,
     Func<T, LocalHandler> run, params IReadOnlyList<KeySpec> keys) : LocalCommand(name, arity, flags, categories, keys)

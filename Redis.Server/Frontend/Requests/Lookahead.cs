@@ -6,13 +6,16 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 internal sealed class Lookahead(ClientConnection client)
 {
-    // Other connections wait for all that precedes the request which is found.
+    // The search is short, because other connections must wait for every request before the one that is found.
     private const int MaxRequests = 16;
     private const int MaxBytes = 16 * 1024;
 
     private readonly RequestParser _parser = new() { MaxBulkLength = MaxBytes };
 
-    /// <summary>Whether a request takes a round trip at most. Redis, too, serves others during a longer one.</summary>
+    /// <summary>
+    /// Whether a request takes one round trip at most. Other clients do not wait for a slower request, and would not in
+    /// Redis either.
+    /// </summary>
     public static bool IsPrompt(Command command, CommandArgs args) => !command.IsForAllGroups && command switch
     {
         LocalCommand { ChangesObserver: true } local => local.Subscription is not null || !Redirects(args),
@@ -20,8 +23,10 @@ internal sealed class Lookahead(ClientConnection client)
         _ => !command.Accepts(args.Count) || !command.MayWait(args),
     };
 
-    /// <summary>How much of the unread input reaches to the end of the last such request; 0 if there is none.</summary>
-    /// <param name="includesWrites">Whether writes count, and not only the changes of an observer.</param>
+    /// <summary>
+    /// The length of the unread input up to the end of the last request that must keep its place; 0 if there is none.
+    /// </summary>
+    /// <param name="includesWrites">Whether writes keep their place too, not only requests such as SUBSCRIBE.</param>
     public int Measure(bool includesWrites)
     {
         ReadOnlySpan<byte> input = client.Socket.Unread.Span[..Math.Min(client.Socket.Length, MaxBytes)];
@@ -53,7 +58,7 @@ internal sealed class Lookahead(ClientConnection client)
         return found;
     }
 
-    /// <summary>CLIENT TRACKING with a target may wait for that target's node.</summary>
+    /// <summary>Whether CLIENT TRACKING has a REDIRECT target, whose node it may have to wait for.</summary>
     private static bool Redirects(CommandArgs args)
     {
         bool redirects = false;

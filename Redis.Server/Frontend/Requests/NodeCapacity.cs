@@ -19,8 +19,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     private static readonly byte[] DiskIsFull =
         "-MISCONF The cluster's disks are nearly full: commands that may add data are refused until there is room. Reading and deleting go on\r\n"u8.ToArray();
 
-    // In a cache, the writes that wait in MULTI get five eighths of the heap beside the data. The rest is for the
-    // copies that EXEC makes. They always get a quarter of the limit of the data.
+    // In a cache, the writes that are queued in MULTI get five eighths of the heap that the data leaves free. The rest
+    // is for the copies that EXEC makes. The queued writes always get at least a quarter of WriteLimit.
     private const int QueueShareNumerator = 5;
     private const int QueueShareDenominator = 8;
     private const int LeastQueueDivisor = 4;
@@ -36,7 +36,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public long MaxMemory => context.Budget.Lower(options.Data.MaxMemoryIn(context.Version));
 
     /// <summary>
-    /// The data at which writes are refused, or 0. While keys can be evicted, it is the hard limit. Thread-safe.
+    /// The size of the data at which writes are refused; 0 if there is no limit. While keys can be evicted, it is the
+    /// hard limit instead of maxmemory. Thread-safe.
     /// </summary>
     public long WriteLimit
     {
@@ -50,7 +51,10 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <summary>Whether the data exceeds <see cref="MaxMemory"/>, and no key can be evicted. Thread-safe.</summary>
     public bool IsOutOfMemory => UsedMemory > MaxMemory && !CanEvict;
 
-    /// <summary>Whether that holds in an older group, or this node's heap is full. Thread-safe.</summary>
+    /// <summary>
+    /// Whether writes that need memory are refused before they enter the log: maxmemory is exceeded in a group too old
+    /// to check it on applying, or this node's heap is full and writes evict no keys. Thread-safe.
+    /// </summary>
     public bool RefusesBeforeLog => (context.Version < GroupVersion.MemoryBudget && IsOutOfMemory)
         || (UsedMemory > Heap.DataLimit && !context.Budget.EvictsForWrites);
 
@@ -119,7 +123,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         return bytes <= capacity - UsedMemory - (copy?.UsedMemory ?? 0);
     }
 
-    /// <summary>Whether the members' disks have space for such data. Thread-safe.</summary>
+    /// <summary>Whether the members' disks have space for this many bytes of new data. Thread-safe.</summary>
     public bool HasDiskSpaceFor(int bytes) => replica().Read(_ => replica().Disk.HasSpaceForData(bytes), true);
 
     /// <summary>The error reply to a write that <see cref="Check"/> has refused.</summary>
@@ -155,7 +159,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     }
 
     /// <summary>
-    /// Whether a write must wait for the leader's disk, eviction or a snapshot. If not, it counts as the next entry.
+    /// Whether a write must wait for the leader's disk, eviction or a snapshot. If not, the write is recorded as
+    /// admitted, at the next log index.
     /// </summary>
     /// <param name="lastIndex">The end of the leader's log.</param>
     /// <param name="payload">The entry, or its first request.</param>

@@ -2,13 +2,18 @@ using Redis.Server.Frontend.Cluster;
 
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>What giving up on a request would cost, in rising order. It is assigned at staging.</summary>
+/// <summary>
+/// How costly it would be to give up on a request in an outage, from least to most. A request gets its policy when it
+/// is staged.
+/// </summary>
 internal enum OutagePolicy : byte
 {
-    /// <summary>Nothing: its client expects errors, or can retry with a token.</summary>
+    /// <summary>An ordinary request. Its client expects errors, or can retry with an idempotency token.</summary>
     Plain,
 
-    /// <summary>A transaction, subscription, blocking command or lock: an error would be fatal, or ignored.</summary>
+    /// <summary>
+    /// A transaction, subscription, blocking command or lock. Its client would exit at an error, or ignore it.
+    /// </summary>
     CloseInsteadOfError,
 
     /// <summary>A script that writes, or a transaction with one. It may contain a pop.</summary>
@@ -18,18 +23,27 @@ internal enum OutagePolicy : byte
     Pop,
 }
 
+/// <summary>What has happened to a request that still waits for its outcome.</summary>
 internal enum OutageEvent : byte
 {
-    /// <summary><see cref="OutageStage.Overdue"/> is reached, also behind a stalled script or at a relay.</summary>
+    /// <summary>
+    /// The outage has reached <see cref="OutageStage.Overdue"/>, or the request has waited as long for a stalled script
+    /// or for the node that it was relayed to.
+    /// </summary>
     Timeout,
 
-    /// <summary>The same for <see cref="OutageStage.Expired"/>, or the request cannot wait so long.</summary>
+    /// <summary>
+    /// Like Timeout, but for <see cref="OutageStage.Expired"/>. It also applies to a request that cannot wait until
+    /// then.
+    /// </summary>
     Expiry,
 
-    /// <summary>Its entry is discarded for a snapshot, which may bring its reply (<see cref="PopReplies"/>).</summary>
+    /// <summary>
+    /// The request's entry is discarded in favor of a snapshot, which may contain its reply (<see cref="PopReplies"/>).
+    /// </summary>
     Snapshot,
 
-    /// <summary>The node sends the client away, or stops.</summary>
+    /// <summary>The node disconnects the client so that it tries another node, or the node stops.</summary>
     Dismissal,
 }
 
@@ -38,7 +52,7 @@ internal enum OutageAction : byte
     Wait,
     Error,
 
-    /// <summary>The client gets the error, and is then sent away.</summary>
+    /// <summary>The client gets the error, and is then disconnected.</summary>
     ErrorThenClose,
 
     /// <summary>The connection ends in place of the error, unless that would lose the reply to a later pop.</summary>
@@ -54,7 +68,9 @@ internal static class OutageRules
     private static readonly Refusal[] Outages =
         [Refusal.NoLeader, Refusal.NotRelayed, Refusal.Transferring, Refusal.Held, Refusal.Overloaded, Refusal.InDoubt];
 
-    /// <summary><paramref name="mayCommit"/> says whether the request's entry may be in a leader's log.</summary>
+    /// <summary>
+    /// The table itself. <paramref name="mayCommit"/> says whether the request's entry may be in a leader's log.
+    /// </summary>
     public static OutageAction Decide(OutageEvent what, OutagePolicy policy, bool mayCommit) =>
         (what, policy, mayCommit) switch
         {
@@ -70,32 +86,43 @@ internal static class OutageRules
         Decide(what, policy, mayCommit) == OutageAction.Wait;
 
     /// <summary>
-    /// What a local client gets for its oldest request, which was refused. Earlier requests may have delayed the error,
-    /// so this looks at the node and the connection as they are now. Apply thread only.
+    /// Decides what a local client gets for its oldest request, which was refused, and may update that request's
+    /// Action. Earlier requests may have delayed the error, so this looks at the node and the connection as they are
+    /// now. Apply thread only.
     /// </summary>
     public static OutageAction Conclude(
         RequestQueue queue, Refusal refusal, IGroupView group, bool isFollowerProxy, bool isSentAway)
     {
-        // A node that can commit answers LOADING and BUSY as Redis does.
         ClientRequest request = queue.Head!;
+
+        // BUSY and LOADING also occur without an outage. The client then gets the plain error, as from Redis.
         bool isOutage = refusal.Is(Refusal.Busy) ? group.CannotCommit
             : refusal.Is(Refusal.Loading) ? group.Outage != OutageStage.None || request.WasRelayed
             : Array.Exists(Outages, refusal.Is);
         if (!isOutage)
             return OutageAction.Error;
 
-        // A node that does not forward refuses at once, so that its clients look for the leader.
+        // Whether this is the connection's last request that matters. Nothing is staged after a blocking command, and
+        // nothing more is proposed for a client that the node has given up on.
         bool isLast = request.MayBlock || !queue.Lifecycle.MayPropose;
+
+        // GiveUp sets request.Action, unless an earlier event has set it. A node that does not forward returns the
+        // error at first, so that its clients look for the leader, and gives up only once the outage is overdue.
         if (isLast || request.WasRelayed || (isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None))
             request.GiveUp(OutageEvent.Expiry);
 
+        // Closing would dismiss the later requests too. If one of them must outlast a dismissal, such as a pop that may
+        // commit, the client gets the error instead.
         if (request.Action == OutageAction.Close && (isLast || !AnyWaits(OutageEvent.Dismissal, queue)))
             return OutageAction.Close;
 
         return isSentAway ? OutageAction.ErrorThenClose : OutageAction.Error;
     }
 
-    /// <summary>Whether a request from this number on waits, for a client that is there.</summary>
+    /// <summary>
+    /// Whether the table makes any request in flight, from the given number on, keep waiting after this event. Always
+    /// false if the client has gone.
+    /// </summary>
     public static bool AnyWaits(OutageEvent what, RequestQueue queue, long from = 0)
     {
         for (long number = Math.Max(from, queue.LastAnswered + 1); number <= queue.LastPublished; number++)
@@ -131,7 +158,10 @@ internal static class OutageRules
 
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
 
-    /// <summary>SET with NX and an expiry. Celery takes a lock whenever it reconnects, and exits at an error.</summary>
+    /// <summary>
+    /// Whether the command takes a lock: SET with NX and an expiry. Celery takes one whenever it reconnects, and exits
+    /// if it gets an error.
+    /// </summary>
     private static bool IsLock(Command command, in CommandArgs args) =>
         args.Count == 6 && command.Name == "set" && (args.Is(3, "nx"u8) || args.Is(5, "nx"u8));
 }

@@ -16,7 +16,8 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
     IGroupView group, IProposer proposer, IRequestSubmitter submitter)
 {
-    // Enough that a read rarely waits for another's round trip, and a bound while nothing is committed.
+    // The limit is high enough that a read rarely waits for another read's tick. It bounds the ticks that pile up while
+    // nothing is committed.
     private const int MaxTicksInFlight = 32;
 
     private static readonly Refusal Loading = Refusal.Loading.With("Redis is loading the dataset in memory");

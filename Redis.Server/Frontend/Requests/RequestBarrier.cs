@@ -17,8 +17,8 @@ namespace Redis.Server.Frontend.Requests;
 /// applied yet may have freed memory.
 /// </para>
 /// <para>
-/// A command's row may also ask for it: see <see cref="LocalCommand.NeedsAllWrites"/>. With
-/// <see cref="LocalCommand.AwaitedClientAt"/>, it asks for a wait for another client's requests instead.
+/// A command's row may also require the barrier: see <see cref="LocalCommand.NeedsAllWrites"/>. A command with
+/// <see cref="LocalCommand.AwaitedClientAt"/> waits for another client's requests instead.
 /// </para>
 /// <para>
 /// Without a leader the barrier is skipped, and the node uses the users that it has. Operators and other nodes must be
@@ -63,12 +63,16 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// </summary>
     public bool IsDue => IsDueWithoutLeader && nodeStatus.State == NodeState.Up && group.State.Leader != 0;
 
-    /// <summary>The same for a request that also waits for other nodes, which may well have a leader.</summary>
+    /// <summary>
+    /// Like IsDue, but this node need not know a leader. It is for a request that also fetches invalidations from other
+    /// nodes, which may have one.
+    /// </summary>
     public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && scripts.Monitor.BusyError is null;
 
     /// <summary>
     /// Whether the current request must wait, because a command that has arrived from another client may yet block.
-    /// Redis would have run that command already. A request waits for that only once.
+    /// Redis would have run that command already. If so, the client is recorded for WaitForClientAsync. A request waits
+    /// only once.
     /// </summary>
     public bool Awaits(ClientConnection other)
     {
@@ -83,7 +87,10 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
         return true;
     }
 
-    /// <summary>Completes when that client's requests have blocked or run, or after an election timeout.</summary>
+    /// <summary>
+    /// Completes when the requests of the client that Awaits recorded have blocked or run, or after an election
+    /// timeout.
+    /// </summary>
     public async Task WaitForClientAsync()
     {
         ClientConnection other = _awaitedClient!;

@@ -101,7 +101,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             Enqueue(command, frame);
             client.Transaction.Policy = OutageRules.Max(client.Transaction.Policy, OutageRules.PolicyOf(command, args));
 
-            // Only an entry orders the end of a subscription after the messages that have arrived before it.
+            // A transaction that unsubscribes needs a log entry, so that the subscription ends after the messages that
+            // have arrived before it.
             client.Transaction.HasWrite |=
                 command is LocalCommand { Subscription: not null } && client.ApplySide.Subscriptions.Total > 0;
             return;

@@ -5,7 +5,10 @@ using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>Adds the parts that check and submit requests. Commands and modules cannot reach them.</summary>
+/// <summary>
+/// Extends a connection's context with the parts that check and submit requests, which commands and modules cannot
+/// reach.
+/// </summary>
 internal sealed record PipelineContext(
     ConnectionContext Connections, IReadBarrier ReadBarrier, IRequestSubmitter Submitter,
     INodeControl Control, NodeStatus Status, NodeCapacity Capacity, UserEntries UserEntries, Authenticator Logins,
@@ -41,10 +44,12 @@ internal sealed class RequestPipeline
     private long _bytesAnswered;
     private bool _batchHasWrite;
 
-    // Where the request ends that stays queued in the order of arrival, for a pause or for its turn; 0 if none does.
+    // The input position at which the request ends that is queued in the ArrivalOrder, waiting for a pause or for other
+    // connections; 0 if there is no such request.
     private long _waitingEnd;
 
-    // While the input is parsed up to here, the connection keeps its place through waits for its own replies.
+    // Until the input is parsed up to this position, the connection keeps its place in the ArrivalOrder even while it
+    // waits for its own replies. 0 if it keeps none.
     private long _keepsPlaceThrough;
     private Lookahead? _lookahead;
 
@@ -205,7 +210,10 @@ internal sealed class RequestPipeline
         return WaitForInvalidationsAsync();
     }
 
-    /// <summary>A client that may have missed an invalidation is told to flush its cache.</summary>
+    /// <summary>
+    /// Waits for the barrier and for other nodes' invalidations. If the barrier fails, the client may have missed an
+    /// invalidation, and is told to flush its cache.
+    /// </summary>
     private async Task WaitForInvalidationsAsync()
     {
         Task fetched = _client.FetchInvalidationsAsync?.Invoke() ?? Task.CompletedTask;
@@ -226,7 +234,7 @@ internal sealed class RequestPipeline
             return;
         }
 
-        // A place is kept for one look ahead only, so that a long pipeline cannot hold up the others.
+        // A place is kept only for what one Lookahead has found, so that a long pipeline cannot hold up other clients.
         bool isSpent = _keepsPlaceThrough > 0 && _bytesParsed >= _keepsPlaceThrough;
         if (place.IsQueued && !isSpent && TryHoldPlace())
             return;
@@ -239,8 +247,9 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>
-    /// Makes others wait while this connection waits briefly for itself, if a change of an observer follows. Writes
-    /// count only after a handshake, or else each pipeline of transactions would delay all other clients.
+    /// Keeps this connection's place in the order of arrival while it waits briefly for its own replies or barrier, if
+    /// its input holds a request such as SUBSCRIBE. A write keeps the place only if nothing but a handshake came before
+    /// it. Otherwise each pipeline of transactions would delay all other clients.
     /// </summary>
     private bool TryHoldPlace()
     {

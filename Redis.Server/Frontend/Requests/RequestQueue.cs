@@ -164,7 +164,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
 
     /// <summary>
     /// Stores a reply that was produced elsewhere: the error for a refused write, another shard group's reply to a
-    /// relayed request, or a deferred reply. A write without a reply has reached no leader. Apply thread only.
+    /// relayed request, or a deferred reply. For a write, an empty reply means that it has reached no leader. Apply
+    /// thread only.
     /// </summary>
     public void Resolve(long number, ReadOnlyMemory<byte> reply)
     {

@@ -86,16 +86,24 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>raft.log-delay-apply: a sleep before each entry. Thread-safe.</summary>
     public TimeSpan ApplyDelay { get; set; }
 
-    /// <summary>Whether entries may wait for a snapshot, which a network thread must not. Apply thread only.</summary>
+    /// <summary>
+    /// Whether applying may have to wait for a snapshot, so that it must not run on a network thread. Apply thread
+    /// only.
+    /// </summary>
     public bool IsSlowed { get; set; }
 
     /// <summary>The bytes that all batches with entries have allocated. Apply thread only.</summary>
     public long AllocatedBytes { get; private set; }
 
-    /// <summary>The claims and reports of subscribers since a snapshot last began. Apply thread only.</summary>
+    /// <summary>
+    /// How many entries since the last snapshot began were only claims of reservations or reports of subscribers. Apply
+    /// thread only.
+    /// </summary>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
 
-    /// <summary>The requests since then that were not the first of their entry. Apply thread only.</summary>
+    /// <summary>
+    /// How many requests since the last snapshot began shared the entry of an earlier request. Apply thread only.
+    /// </summary>
     public long JoinedRequests { get; private set; }
 
     /// <summary>Whether only some requests of an entry have been applied. No other work runs meanwhile.</summary>
@@ -203,8 +211,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         request.GiveUp(OutageEvent.Snapshot);
         Add(Work.FailWrite(queue, write.Number, reply));
 
-        // What a script or a transaction has read there was not tracked here. A client drops its cache with its
-        // connection.
+        // This node did not run the script or transaction, so it has not tracked the keys that were read. Closing the
+        // connection makes the client drop its cache.
         if (reply.Length > 0 && queue.Tracking is { } tracking && request.Command is null or ScriptCommand)
             Enqueue(tracking.Client.CloseAfterPending);
     }
@@ -338,7 +346,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         return true;
     }
 
-    /// <summary>An entry of a newer release stops the node, but is no death that would lead to a hold.</summary>
+    /// <summary>
+    /// Applies an application entry. An entry of a newer release stops the node, but does not count as a crash in that
+    /// entry, which would make the node hold it after restarts.
+    /// </summary>
     private bool TryApplyIfKnown(in Work work, bool isInline)
     {
         NewerEntries.Check(work.Entry.Index, work.Entry.Payload.Span); // even if it is skipped
@@ -448,15 +459,16 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>
-    /// Whether another node may get its own entry in a snapshot. Even a leader that has committed the entry does, if it
-    /// is deposed while a script waits for an answer that comes later in the log.
+    /// Whether the node that proposed the entry may receive it inside a snapshot, and so never compute its replies.
+    /// That can happen even to a leader that has committed the entry, if it is deposed while a script waits for an
+    /// answer that comes later in the log.
     /// </summary>
     private bool MayBeMissed(in Work work) => work.MayBeMissed || ScriptAnswers.HasUnapplied;
 
     /// <summary>Applies an entry of Raft itself: a new leader's no-op, or a configuration change.</summary>
     private void ApplyRaftEntry(in LogEntry entry)
     {
-        // Raft has acted on the entry already, so a skip leaves out only the engine's step.
+        // Raft has acted on the entry already. If an operator has skipped it, only the engine's step is left out.
         bool runs = BeginCommand(entry.Index, ordinal: 0);
         ConfirmCommand(entry.Index, ordinal: 0);
         if (runs)

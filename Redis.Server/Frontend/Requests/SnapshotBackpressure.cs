@@ -6,12 +6,14 @@ namespace Redis.Server.Frontend.Requests;
 /// too. Thread-safe.
 /// </summary>
 /// <remarks>
-/// What applied writes have allocated becomes a debt, which the snapshot pays by writing its file. Writes wait while
-/// that debt exceeds a window. Their cost is known only afterwards, so one window of them is admitted at a time.
+/// The bytes that applied writes have allocated become a debt, which the snapshot pays by writing its file. Writes wait
+/// while the debt exceeds <c>windowBytes</c>. A write's cost is known only after it is applied, so only that many bytes
+/// of writes are admitted at a time.
 /// </remarks>
 internal sealed class SnapshotBackpressure(long windowBytes)
 {
-    // The milliseconds after which a debt is forgiven: in all, and while the snapshot's disk makes no progress.
+    // The debt is forgiven when writes have waited for MaxHoldTime in all, or for MaxStallTime without any progress of
+    // the snapshot. Both are in milliseconds.
     private const int MaxHoldTime = 2000;
     private const int MaxStallTime = 500;
 

@@ -36,7 +36,7 @@ internal sealed class AclLog(Func<long> maxLength)
 
     private const int MaxMergeCandidates = 10;
 
-    // A denied key or user name is as long as the client likes.
+    // Texts are truncated, because a client can make a denied key or user name arbitrarily long.
     private const int MaxTextLength = 4096;
 
     private readonly LinkedList<AclLogEntry> _entries = new();

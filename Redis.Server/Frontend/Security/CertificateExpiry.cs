@@ -5,7 +5,8 @@ namespace Redis.Server.Frontend.Security;
 
 /// <summary>When a certificate in one of this node's chains expires.</summary>
 /// <param name="Chain">The option that names the chain: tls-cert-file or tls-client-cert-file.</param>
-/// <param name="Option">The option of the file that has the certificate: that of the chain, or of authorities.</param>
+/// <param name="Option">The option that names the certificate's file: the chain's own option, or tls-ca-cert-file or
+/// tls-ca-cert-dir.</param>
 /// <param name="Path">That file.</param>
 /// <param name="Subject">The certificate's subject.</param>
 /// <param name="Notice">How long before its expiry the warning begins.</param>
@@ -58,14 +59,16 @@ internal sealed record CertificateExpiry(
             .Where(candidate => candidate.SubjectName.RawData.AsSpan().SequenceEqual(chain[^1].IssuerName.RawData))
             .MaxBy(candidate => candidate.NotAfter);
 
-        // With a public certificate, the authorities are those of the clients. None connects after the last expiry.
+        // If a public CA has issued this node's certificate, the trusted authorities are only those of the clients. No
+        // client can connect once the last of them has expired.
         if (authority is null && verifiesClients)
             authority = trusted.MaxBy(candidate => candidate.NotAfter);
         X509Certificate2[] certificates = authority is null ? chain : [.. chain, authority];
         foreach ((int index, X509Certificate2 one) in certificates.Index())
         {
-            // Automatic renewals come after two thirds of the lifetime, so the last quarter means that one has failed.
-            // An issuer that expires well before the node's certificate is overdue whatever its lifetime.
+            // Automatic renewals come after two thirds of the lifetime, so a short-lived certificate gets a warning
+            // only in its last quarter. An issuer that expires well before the node's certificate always gets
+            // MaxNotice.
             TimeSpan quarter = (one.NotAfter.ToUniversalTime() - one.NotBefore.ToUniversalTime()) / 4;
             TimeSpan notice = quarter < MaxNotice && own.NotAfter - one.NotAfter <= quarter ? quarter : MaxNotice;
             (string option, string path) = index == 0 ? file : files.GetValueOrDefault(one.Thumbprint, file);

@@ -120,8 +120,9 @@ internal sealed class TlsEndpoint : IDisposable
     }
 
     /// <summary>
-    /// Reloads the files after CONFIG SET. Returns null on success; otherwise the error text. A command that names a
-    /// certificate or key loads it as it is. Any other must not bring in a pair that a renewal would refuse.
+    /// Reloads the files after CONFIG SET. Returns null on success; otherwise the error text. If the command sets a
+    /// certificate or key option, that pair is loaded as it is. Otherwise the current pair stays, unless its files hold
+    /// a new one that passes the checks of an automatic renewal.
     /// </summary>
     private string? Reconfigure(IReadOnlyList<Option> changed)
     {

@@ -58,7 +58,7 @@ internal sealed class TlsSettings
     /// <summary>For each file of tls-ca-cert-dir that gave no authority, the reason.</summary>
     public IReadOnlyList<string> SkippedFiles => _authorities.SkippedFiles;
 
-    /// <summary>Why nodes with the same options refuse the certificate with which this one connects; or null.</summary>
+    /// <summary>Why nodes with the same options would refuse this node's client certificate; otherwise null.</summary>
     public string? PeerFault
     {
         get
@@ -146,8 +146,9 @@ internal sealed class TlsSettings
     }
 
     /// <summary>
-    /// Why peers would refuse a pair as this node's server certificate. Without TLS between nodes, the authorities may
-    /// be only those of the clients, so they judge the new pair only if they have issued the present one.
+    /// Why peers would refuse a pair (a certificate and its key) as this node's server certificate; otherwise null.
+    /// Without TLS between nodes, the trusted authorities may be only those of the clients. The new pair is then
+    /// verified against them only if they have issued the present one.
     /// </summary>
     private string? FindServerFault(SslStreamCertificateContext pair)
     {

@@ -55,7 +55,10 @@ internal sealed class TrustedAuthorities
             Files.TryAdd(authority.Thumbprint, (option, shownPath));
     }
 
-    /// <summary>Such a directory often holds keys, parameters and dead links too, which Redis never opens.</summary>
+    /// <summary>
+    /// Adds a file of tls-ca-cert-dir, or records why it is skipped. The directory often holds keys, parameters and
+    /// dead links too, which Redis never opens.
+    /// </summary>
     private void AddOrSkip(string file, string shownPath)
     {
         if (IsEmptyOrSpecial(file))
@@ -86,7 +89,7 @@ internal sealed class TrustedAuthorities
         }
     }
 
-    /// <summary>A pipe or a device has no length, and reading it might never end.</summary>
+    /// <summary>Whether the length is 0, as it also is for a pipe or device, whose reading might never end.</summary>
     private static bool IsEmptyOrSpecial(string path)
     {
         try

@@ -175,7 +175,8 @@ internal sealed class UserDirectory
         AclRights? before = null;
         lock (_lock)
         {
-            // The group does not know of this local user, so deleting its own would leave no tombstone to hide it.
+            // Drop an unconfigured local user once a replicated user has its name. The group does not know of the local
+            // user, so deleting the replicated one would leave no tombstone, and the local user would reappear.
             if (Replicated.HidesNoLocalUser(name) && _unconfigured.Remove(name))
                 _local.Remove(name);
 

@@ -50,7 +50,8 @@ internal static class InfoText
     /// </summary>
     private static string MakeParsable(string value)
     {
-        // This replaces bytes that are not UTF-8, as in a binary name, on which clients that decode replies fail.
+        // The round trip replaces bytes that are not UTF-8, as in a binary name. Clients that decode replies would
+        // fail on them.
         string line = Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(value));
         foreach (char lineBreak in LineBreaks)
             line = line.Replace(lineBreak, ' ');
@@ -62,7 +63,8 @@ internal static class InfoText
         if (!withSemicolons.Contains(','))
             return withSemicolons;
 
-        // The comma is part of a path or a key, which must not read like another one. This escape is redis-cli's.
+        // A remaining comma is part of a path or a key, and replacing it would name a different one. Escape "="
+        // instead, in the notation of redis-cli.
         return line.Replace("=", @"\x3d", StringComparison.Ordinal);
     }
 

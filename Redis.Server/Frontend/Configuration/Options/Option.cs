@@ -36,6 +36,7 @@ internal abstract class Option(string name, OptionFlags flags, string summary)
     /// <summary>Whether the configuration file or the command line has set the option.</summary>
     public bool IsConfigured { get; protected set; }
 
+    /// <summary>Whether the option has at least one of the given flags.</summary>
     public bool Has(OptionFlags flag) => (Flags & flag) != 0;
 
     /// <summary>

@@ -21,8 +21,8 @@ internal sealed class ChangeStreamSection(OptionTable table)
         "change-stream-maxlen", ChangeStreamOptions.DefaultMaxLength, 1, 1_000_000_000, "events", Flags,
         "How many events change-stream keeps, if they fit into an eighth of maxmemory."));
 
-    // The leader adopts a follower's CONFIG SET in the order of the table. So this comes last, and a stream that is
-    // turned on together with a selection never records anything else.
+    // The leader adopts the options of a follower's CONFIG SET in the order of the table. This option turns the stream
+    // on, so it comes last: the events and keys that the same command selects are then already in effect.
     private readonly TextOption _key = table.Add(new TextOption(
         KeyOption, "", Flags, "The stream in database 0 to which changes of keys are appended; empty: none.",
         CheckText, "key name"));
@@ -32,8 +32,8 @@ internal sealed class ChangeStreamSection(OptionTable table)
         ? new(key, _events.Value & ChangeStreamOptions.Changes, _patterns.Text, _maxLength.Value) : null;
 
     /// <summary>
-    /// The error for a client that names a stream which the group cannot record now; otherwise null. The group's own
-    /// value is not checked, because a node must adopt that in any state.
+    /// The error for a CONFIG SET of change-stream if the group cannot record to that key now; otherwise null. A value
+    /// that comes from the group is not checked, because a node must adopt it in any state.
     /// </summary>
     public string? RefusalOf(string name, string key, CommandContext context)
     {

@@ -13,7 +13,10 @@ internal sealed class DataSection(OptionTable table)
 
     public long MaxMemory => _maxMemory.Bytes;
 
-    /// <summary>maxmemory for the group. A default that follows this node's container must not limit others.</summary>
+    /// <summary>
+    /// The maxmemory that this node gives a group of this version. The default depends on this node's container and
+    /// must not limit other members, so it becomes 0 once the group derives its limit from a majority's memory.
+    /// </summary>
     public long MaxMemoryIn(int groupVersion)
     {
         if (!_maxMemory.IsDefault || groupVersion < GroupVersion.OldestPeer) // no group, or a new one
@@ -28,7 +31,9 @@ internal sealed class DataSection(OptionTable table)
         _earlierDefault = earlierBytes;
     }
 
-    /// <summary>The keys that are evicted: none for a default maxmemory, because Redis has no such limit.</summary>
+    /// <summary>
+    /// Which keys may be evicted. None may under the default maxmemory, because Redis has no default limit.
+    /// </summary>
     public EvictionScope Evicts => _maxMemory.Value > 0 ? Eviction.Scope : EvictionScope.None;
 
     private readonly IntegerOption _databases = table.Add(new IntegerOption(

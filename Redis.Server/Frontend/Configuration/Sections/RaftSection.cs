@@ -190,9 +190,9 @@ internal sealed class RaftSection(OptionTable table)
     public Func<long> MaxLogGrowth { get; set; } = static () => long.MaxValue;
 
     /// <summary>
-    /// The limit of the log's size, given the latest snapshot's. Compaction keeps a quarter of it, so the automatic
-    /// limit lets 1.5 times the snapshot be logged before the next one. Even if all of that is new data, snapshots
-    /// write less than two bytes for each byte of log.
+    /// The limit of the log's size, given the size of the latest snapshot. The automatic limit is twice the snapshot.
+    /// Compaction keeps a quarter of the limit, so the log grows by 1.5 times the snapshot before the next is taken.
+    /// Even if all of that is new data, snapshots write less than two bytes for each byte of log.
     /// </summary>
     public long LogLimitAfter(long snapshotBytes)
     {

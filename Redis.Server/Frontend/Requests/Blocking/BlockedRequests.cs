@@ -6,8 +6,8 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Connects this node's clients that are blocked in a command such as BLPOP with their waiters in the replicated state,
-/// and delivers the reply when a waiter is served. A waiter is identified by the log entry of its command. Apply thread
-/// only.
+/// and delivers the reply when a waiter is served. A waiter is identified by the log entry of its command. If elements
+/// are only reserved for a waiter, its reply is held back until this node has claimed them. Apply thread only.
 /// </summary>
 internal sealed class BlockedRequests : IWaiterReplies
 {
@@ -50,7 +50,9 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// <summary>INFO blocked_clients.</summary>
     public int Count => _queues.Count - _heldReplies.Count;
 
-    /// <summary>The tick count before which nothing is claimed, because this node is about to be removed.</summary>
+    /// <summary>
+    /// The tick count before which this node claims no reservation, because it is about to be removed.
+    /// </summary>
     public long ClaimsResumeAt { get; set; }
 
     /// <summary>The blocked clients, by the entries of their commands.</summary>
@@ -301,7 +303,10 @@ internal sealed class BlockedRequests : IWaiterReplies
         return true;
     }
 
-    /// <summary>Withdraws all commands that a silent node has relayed. Each would hold up an element in turn.</summary>
+    /// <summary>
+    /// Withdraws all commands that a silent node has relayed on this connection. Otherwise an element would be reserved
+    /// for each of them in turn, and be delayed each time.
+    /// </summary>
     private void WithdrawAllOf(SendQueue connection)
     {
         foreach (RequestQueue queue in _queues.Values.Where(queue => queue.Output == connection))

@@ -12,13 +12,14 @@ internal readonly record struct MissedWrite(
 /// compute the reply, and finds it here. Apply thread only.
 /// </summary>
 /// <remarks>
-/// No entry can see the replies, and members keep different ones. They are kept for each source, which is a session or
-/// a leader's term. A node that is cut off proposes nothing more, so the replies that it lacks are its last.
+/// Applying an entry never depends on these replies, and members keep different ones. They are kept for each source,
+/// which is a session of forwarded proposals or a leader's term. A node that is cut off proposes nothing more, so the
+/// replies that it lacks are the latest of its source.
 /// </remarks>
 [SuppressMessage("Design", "CA1001", Justification = "The writer's buffer lives as long as the engine.")]
 internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 {
-    /// <summary>So many bytes of each source are kept at least, and twice as many at most.</summary>
+    /// <summary>The size of one generation of records. Each source keeps two generations.</summary>
     public const int KeptBytes = 1024 * 1024;
 
     private const string Field = "raft-pop-replies";
@@ -47,7 +48,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     /// <summary>Captures the reply if the request is a pop. <see cref="EndReply"/> must then follow.</summary>
     /// <param name="payload">Another node's request with its headers.</param>
     /// <param name="request">The decoded request, which is about to run.</param>
-    /// <param name="mayBeMissed">If false, the reply is needed only if a script in it waits for an answer.</param>
+    /// <param name="mayBeMissed">Whether the client's node may miss the entry. If false, the reply is needed only if a
+    /// script in the request waits for an answer.</param>
     public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request, bool mayBeMissed)
     {
         if (!(mayBeMissed || request.Command is null or ScriptCommand) || request.HasToken || !IsEnabled)
@@ -67,7 +69,10 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         return true;
     }
 
-    /// <summary>Called when the running script waits for an answer, which its own node may never get.</summary>
+    /// <summary>
+    /// Called when the running script waits for an answer. The client's node may never get that answer, so the reply is
+    /// captured after all.
+    /// </summary>
     public void OnScriptWaits() => _reply.IsMuted = _reply.IsDropped;
 
     /// <summary>Called after the request has run, and before it wakes any waiter.</summary>
@@ -192,7 +197,10 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 
     private readonly record struct RecordId(long Source, long Number, byte Ordinal, byte Version)
     {
-        /// <summary>A forwarded proposal is known by its id, and a leader's own by its entry.</summary>
+        /// <summary>
+        /// Identifies a forwarded proposal by its id, and a leader's own proposal by its entry, with the negated term
+        /// as the source.
+        /// </summary>
         public static RecordId OfReply(ProposalId id, EntryPosition entry, int ordinal, int version) => id.Sequence > 0
             ? new RecordId(id.Session, id.Sequence, (byte)ordinal, (byte)version)
             : new RecordId(-entry.Term, entry.Index, (byte)ordinal, (byte)version);

@@ -16,7 +16,8 @@ namespace Redis.Server.Frontend.Requests;
 /// its orphans and proposes a confirmation (<see cref="SessionEndedPayload"/>). The confirmation resumes the waiters of
 /// the node's current session (this run of its process), and removes the waiters of its earlier sessions. The leader
 /// removes the waiters of nodes that do not answer.
-/// <para>A node also claims or releases each <see cref="Reservation"/> of its clients, until it is gone.</para>
+/// <para>A node also proposes the claim or release of each <see cref="Reservation"/> of its clients, again and again
+/// until the reservation is gone.</para>
 /// </remarks>
 internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView group, IProposer proposer,
     CommandContext context, RaftSection options)
@@ -184,8 +185,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     }
 
     /// <summary>
-    /// Only a log entry can end a blocked command, but a client that has left must not keep its connection for a whole
-    /// outage. The node that relays a client closes it at this error.
+    /// In an outage, answers the blocked commands of clients that have left with an error. Only a log entry can remove
+    /// their waiters, but their connections must not stay open for the whole outage. Once the outage has expired,
+    /// relayed commands get the error too, and the relaying node then closes their clients.
     /// </summary>
     private void ReleaseClients()
     {

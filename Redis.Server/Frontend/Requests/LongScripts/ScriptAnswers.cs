@@ -29,10 +29,11 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     private volatile bool _hasUnapplied;
     private bool _isAbandoned;
 
-    // Holds until the script ends, because its later answers lie beyond the limit too. Apply thread only.
+    // Whether Await has lifted Raft's limit on unapplied entries. It stays lifted until the script ends, because the
+    // script's later answers lie beyond the limit too. Apply thread only.
     private bool _isLimitLifted;
 
-    // The entry of the last skipped request, and what is added to the numbers of its later questions.
+    // The entry of the last skipped request, and the offset that is added to the numbers of its later questions.
     private (long Entry, int Offset) _skipped;
 
     /// <summary>Raised on the apply thread when a script needs an answer.</summary>
@@ -129,8 +130,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
     /// <summary>Abandons a script that lacks an answer, because no more entries will arrive. Thread-safe.</summary>
     /// <param name="isStopping">
-    /// Whether to ignore the answers that have arrived. Before a snapshot they are used, because other nodes keep no
-    /// replies for the entries after them.
+    /// Whether to discard the answers that have already arrived. If the script is abandoned for a snapshot, those
+    /// answers are still used, because other nodes keep no replies for the entries after them.
     /// </param>
     public void Abandon(bool isStopping = false)
     {

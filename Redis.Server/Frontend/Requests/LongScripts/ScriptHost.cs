@@ -53,7 +53,8 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
 
         _queues.Clear();
 
-        // The node is about to restart, and the script's result will never be seen.
+        // An operator has skipped the running script. The node is about to restart, so the script's client gets an
+        // error now instead of the result.
         if (loop.IsRunningRequestSkipped && responder.Running is { Head: { } skipped } sender)
         {
             BeginReply(sender).Error(Errors.Skipped);
