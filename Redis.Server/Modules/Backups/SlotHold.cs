@@ -67,6 +67,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     /// <exception cref="IOException">A group has no leader, or refuses.</exception>
     public bool VerifyNothingMoved()
     {
+        // This is the reason if the tokens differ. HoldAll replaces it if a group is still migrating.
         FailureReason = "slots have migrated while the snapshots were taken";
         return HoldAll() is { } held && held.Select(hold => hold.Token).SequenceEqual(_tokens);
     }

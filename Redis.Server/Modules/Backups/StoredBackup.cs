@@ -23,7 +23,7 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
     /// <summary>The short id of the Raft group in the backup's file name; null if the name has none.</summary>
     public string? NamedGroup { get; } = BackupName.GroupOf(name);
 
-    /// <summary>The error from an attempt to read the backup, or null.</summary>
+    /// <summary>The error of the first failed read, or null. After a failure, no read is tried again.</summary>
     public Exception? Failure { get; private set; }
 
     /// <summary>Whether the backup was found to be corrupt. Other failures may be transient.</summary>

@@ -23,6 +23,7 @@ internal sealed class DebugCommands
 
     private static readonly byte[] Accepted = "OK"u8.ToArray();
 
+    // These subcommands use the data, so they must see every acknowledged write.
     private static readonly HashSet<string> DataSubcommands = new(StringComparer.OrdinalIgnoreCase)
     {
         "digest", "digest-value", "htstats", "htstats-key", "listpack", "loadaof", "object", "populate", "quicklist",

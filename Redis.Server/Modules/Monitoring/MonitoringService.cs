@@ -42,7 +42,10 @@ internal sealed class MonitoringService : IModuleService
         _prometheus.Dispose();
     }
 
-    /// <summary>A check of the clients' port fails once that port is closed, and so must a check of this one.</summary>
+    /// <summary>
+    /// The state that /ready reports. Once a stopping node has closed its client ports, health checks on those ports
+    /// fail, and /ready must fail too.
+    /// </summary>
     private NodeReadiness Readiness() => _node.Status.HasClosedPorts
         ? _node.Membership.Readiness with { NotReadyReason = "stopping", WasRecentlyReady = false }
         : _node.Membership.Readiness;

@@ -30,6 +30,7 @@ internal sealed class PrometheusText : IDisposable
         _listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) => Write(instrument, value, tags));
         _listener.SetMeasurementEventCallback<double>((instrument, value, tags, state) =>
         {
+            // A histogram reports each value as it occurs. Observable instruments report only during Scrape.
             if (state is PrometheusHistogram histogram)
                 histogram.Record(value);
             else

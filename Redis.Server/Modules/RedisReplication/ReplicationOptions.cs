@@ -27,7 +27,8 @@ internal sealed class ReplicationOptions(OptionTable table)
 
     public bool UsesTls => _usesTls.Value;
 
-    // Sentinels ask whichever node leads, so an election must not change these two.
+    // The next two options have one value for the whole group. The external master's Sentinels read them from the
+    // current leader, and an election must not change what they read.
     private readonly IntegerOption _priority = table.Add(new IntegerOption(
         "replica-priority", 100, 0, int.MaxValue, "", OptionFlags.Group,
         "Rank for the Sentinels of the Redis that the cluster follows; 0: they never promote the cluster.")

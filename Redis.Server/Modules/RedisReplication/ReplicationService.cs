@@ -125,7 +125,10 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         _replicas.Dispose();
     }
 
-    /// <summary>The lines that <c>status</c> shows. Only the leader has the link, and knows how it fares.</summary>
+    /// <summary>
+    /// Writes the INFO field about the source that the <c>status</c> tool shows. Only the leader has a link to the
+    /// source, so other nodes cannot report the link's state.
+    /// </summary>
     private void WriteSourceStatus(StringBuilder text)
     {
         if (_state.Source is not { } source)
@@ -150,7 +153,8 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         if (_state.Source is not { } source)
             return new Reading(0);
 
-        // Report the last failure until the link is up: a full sync that keeps failing is nearly always being retried.
+        // Report the last failure until the link is up, even while a retry runs. Otherwise a full sync that keeps
+        // failing would hardly ever be reported.
         string failure;
         if (source.StopReason.Length > 0)
             failure = source.StopReason;

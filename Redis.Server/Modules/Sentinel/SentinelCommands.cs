@@ -151,7 +151,10 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
         return LocalResult.Deferred;
     }
 
-    /// <summary>A member whose disk has stalled cannot vote. One with a full disk can.</summary>
+    /// <summary>
+    /// Replies to CKQUORUM with the number of reachable voters that can vote. A member whose disk has stalled cannot
+    /// vote, but one with a full disk can.
+    /// </summary>
     private async Task CheckQuorumAsync(ClientConnection client, int[] reachable)
     {
         IReadOnlyDictionary<int, DiskState> disks = await group.SurveyDisksAsync(reachable).ConfigureAwait(false);
@@ -159,7 +162,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
         client.Complete(reply => WriteQuorum(reply, usable));
     }
 
-    /// <summary>EXEC cannot wait for the states of the disks.</summary>
+    /// <summary>CKQUORUM in a transaction. It ignores the disks, because EXEC cannot wait for their states.</summary>
     private void CheckQuorumAtOnce(ClientConnection client, string name, RespWriter reply) =>
         WriteQuorum(reply, ReachableVoters().Length);
 

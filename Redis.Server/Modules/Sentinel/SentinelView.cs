@@ -33,7 +33,10 @@ internal sealed class SentinelView(
     /// <summary>The current or most recent leader; null before the first election.</summary>
     public Raft.Core.Member? Master => Group.Leader ?? PreviousMaster;
 
-    /// <summary>False after a long outage, because libraries believe the first Sentinel that names one.</summary>
+    /// <summary>
+    /// Whether this node reports a master to clients. It stops doing so after a long outage, because client libraries
+    /// trust the first Sentinel that names a master.
+    /// </summary>
     public bool NamesMaster => Master is not null && group.Outage != OutageStage.Expired;
 
     public int Majority => Raft.Storage.Majority.Of(Group.LeaderFirst.Count(member => member.IsVoter));

@@ -75,7 +75,7 @@ internal static class BackupCommands
     /// <para>PIECE id offset bytes: adds a piece of the file. Replies 1 if the sender should slow down, otherwise
     /// 0.</para>
     /// <para>CHECK id: waits until the file is loaded.</para>
-    /// <para>END id: switches to the new data.</para>
+    /// <para>END id: switches to the new data, and replies with the number of keys.</para>
     /// <para>ABORT: cancels the restore.</para>
     /// </summary>
     private static void Restore(CommandContext context, CommandArgs args)

@@ -35,7 +35,8 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     public long LastAt => Volatile.Read(ref _lastAt);
 
     /// <summary>
-    /// When the last scheduled backup began that this node saw complete; 0 if there was none. Thread-safe.
+    /// The start time of the last scheduled backup whose completion this node has seen; 0 if there was none.
+    /// Thread-safe.
     /// </summary>
     public long ScheduledAt => Volatile.Read(ref _scheduledAt);
 

@@ -14,7 +14,7 @@ internal sealed record FollowerReport(int Id, long LagEntries, double? LagSecond
 /// <summary>A TLS certificate: the option that configures its file, and the seconds until it expires.</summary>
 internal sealed record CertificateReport(string Option, double SecondsLeft);
 
-/// <summary>The entry at which a node is held.</summary>
+/// <summary>The log entry that a node cannot apply, and at which it waits (is held).</summary>
 internal sealed record HeldReport(long Index, string Command, string User);
 
 /// <summary>
@@ -91,7 +91,8 @@ internal sealed record NodeReport
     /// <summary>Its firing alerts; null from a release before 0.8.0.</summary>
     public IReadOnlyList<PageWarning>? Warnings { get; init; }
 
-    // The measurements of Conditions, which releases before 0.8.0 exchange in place of Warnings. Add no more.
+    // Releases before 0.8.0 have no Warnings, and exchange the following measurements of health conditions instead. Do
+    // not add a property for a new condition.
     public long DiskWanted { get; init; }
     public bool IsSnapshotOverdue { get; init; }
     public required double BackupAge { get; init; }

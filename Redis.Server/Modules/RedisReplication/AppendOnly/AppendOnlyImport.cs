@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>
 /// Bootstraps a cluster from the append-only file that a Redis has left in the data directory. The directory may hold
 /// an RDB file as well. Nothing there records whether that Redis ran with appendonly on, so the newer of the two files
-/// is loaded. If copying has lost their times, an explicit appendonly decides, as it does for Redis.
+/// is loaded. If copying has lost the files' timestamps, an explicit appendonly option decides, as it does in Redis.
 /// </summary>
 internal sealed class AppendOnlyImport(ServerOptions options, CommandContext context, ILogger logger) : IInitialData
 {
@@ -61,8 +61,9 @@ internal sealed class AppendOnlyImport(ServerOptions options, CommandContext con
     /// <exception cref="StorageException">The timestamps cannot be trusted.</exception>
     private bool IsNewer(AppendOnlyFiles files, string rdb)
     {
-        // Only a pure RDB file is never written again. Before 7.0, Redis appended commands to the one that it had
-        // rewritten, and later releases keep such a file as their first base.
+        // HasLostTimestamp is valid only for a file that is written once, so only the .rdb parts are checked. Before
+        // 7.0, Redis appended commands to a file that began with RDB data, and later releases keep such a file as their
+        // first base.
         if (HasLostTimestamp(rdb)
             || files.Parts.Any(part => part.EndsWith(".rdb", StringComparison.Ordinal) && HasLostTimestamp(part)))
         {

@@ -216,7 +216,10 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             AwaitWithKeepaliveAsync(OnPoolAsync(parse, cancellation), transport, cancellation);
     }
 
-    /// <summary>Withholds the end of a damaged file, because redis-cli --rdb does not verify what it saves.</summary>
+    /// <summary>
+    /// Sends an RDB file with its length. If the checksum is wrong, the last chunk is withheld, because redis-cli --rdb
+    /// does not verify what it saves.
+    /// </summary>
     private static async Task SendFileAsync(Transport transport, Stream file, CancellationToken cancellation)
     {
         await SendAsync(transport, string.Create(CultureInfo.InvariantCulture, $"${file.Length}\r\n"))
@@ -254,7 +257,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         await SendAsync(transport, marker).ConfigureAwait(false);
     }
 
-    /// <summary>Like Task.Run, which the simulator cannot replace.</summary>
+    /// <summary>Runs work on the thread pool. Task.Run is avoided because the simulator cannot replace it.</summary>
     private static async Task<T> OnPoolAsync<T>(Func<T> work, CancellationToken cancellation)
     {
         await Platform.Yield();

@@ -50,7 +50,7 @@ internal sealed class Replicas : IDisposable
         Snapshots = node.Control.Snapshots;
         Feed = ReplicaFeed.Of(node.Engine);
         Backlog.Size = () => options.Replication.BacklogSize;
-        // A slow replica must not exhaust the heap, whatever its limit is.
+        // A slow replica must not exhaust the heap, whatever client-output-buffer-limit allows.
         Backlog.MaxReaderLag = () =>
         {
             long heapShare = NodeHeap.OfProcess.Bytes / HeapBudget.ReplicaLagDivisor;
@@ -116,7 +116,8 @@ internal sealed class Replicas : IDisposable
     /// <summary>Proposes a renewal of the feed's lease. Has no effect unless this node is the leader.</summary>
     public void ProposeRenewal()
     {
-        // The lease ends by cluster time, which may be ahead of this node's clock by more than its length.
+        // The lease expires by cluster time. This node's clock may lag cluster time by more than a whole lease, so the
+        // deadline is computed from an estimate of cluster time.
         byte[] payload = FeedPayload.Build(_group.Clock.Estimate + (long)Lease.TotalMilliseconds);
         _proposer.ProposeAsLeader(payload, static _ => { });
     }

@@ -3,20 +3,24 @@ using System.Globalization;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// The leader's check of memory and disk space for what an upstream Redis sends. maxmemory does not apply to it, but a
-/// committed entry that exhausts the memory would stop every node, and again at each start. Used by one link.
+/// The leader's check of memory and disk space for what an upstream Redis sends. maxmemory does not apply to that data,
+/// but a committed entry that exhausts the memory would stop every node, and would do so again at each restart. Each
+/// link to the upstream Redis has its own instance.
 /// </summary>
 /// <param name="node">This node.</param>
 /// <param name="capacity">The bytes of data that the group can hold.</param>
 internal sealed class SourceAdmission(ModuleContext node, long capacity)
 {
-    /// <summary>How the reason begins when a full sync is refused for lack of memory. The log records it.</summary>
+    /// <summary>
+    /// The prefix of the reason for refusing a full sync for lack of memory. The reason is stored in the Raft log,
+    /// where SourceState recognizes it by this prefix.
+    /// </summary>
     public const string CopyTooLarge = "its data does not fit in memory";
 
     // A command is in memory three times: as input, as an entry and as a value.
     private const int CommandCopies = 3;
 
-    // Small elements take up to this many times their bytes in a command.
+    // Once stored, small elements take up to this many times as much memory as they did in the command.
     private const int MaxExpansion = 8;
     private const int MinTrackedLength = 4096;
     private const int MaxTrackedKeys = 16 * 1024;
@@ -25,7 +29,8 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     // SETRANGE and SETBIT pad a string up to their offset. These are the highest offsets so far, by the key's hash.
     private readonly Dictionary<ulong, long> _lengths = [];
 
-    // Of the commands that were inspected, but not yet admitted.
+    // For the commands that were inspected but not yet admitted: the bytes by which they may pad strings, and whether
+    // any of them adds data.
     private long _padding;
     private bool _addsData;
 
@@ -38,7 +43,10 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     private string Shortage => $"a node has memory for {InfoText.HumanBytes(capacity)} of data, and the cluster "
         + $"holds {InfoText.HumanBytes(node.Capacity.UsedMemory)}. Give the nodes more memory";
 
-    /// <summary>Asks the voters for their memory. One that does not tell is assumed to have enough.</summary>
+    /// <summary>
+    /// Computes the capacity from the memory of the connected voters. A voter that does not report its memory is
+    /// assumed to have enough.
+    /// </summary>
     public static async Task<SourceAdmission> CreateAsync(ModuleContext node, TimeSpan timeout)
     {
         using CancellationTokenSource limit = Platform.NewTimeout(timeout);
@@ -109,9 +117,9 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     }
 
     /// <summary>Returns why the inspected commands may not enter the log, or null.</summary>
-    /// <param name="length">Their bytes.</param>
+    /// <param name="length">The length of the commands in bytes.</param>
     /// <param name="isPartial">Whether the last of them are held back, because their transaction is unfinished.</param>
-    /// <param name="proposer">Has proposed the earlier commands.</param>
+    /// <param name="proposer">The proposer of the earlier commands, used to wait until they are applied.</param>
     public async ValueTask<string?> AdmitAsync(int length, bool isPartial, SourceProposer proposer)
     {
         long padding = _padding;

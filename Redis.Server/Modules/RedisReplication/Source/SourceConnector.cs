@@ -35,7 +35,8 @@ internal sealed class SourceConnector : IDisposable
         _logger = logger;
         SourceState.Of(context).Changed += OnSourceChanged;
 
-        // After a restart with more memory, a replay of the log would load the copy that the cluster has refused.
+        // When a completed full sync is withdrawn for lack of memory, take a snapshot to remove it from the log.
+        // Otherwise a node that restarts with more memory would replay the log, and load the refused data.
         SourceState.Of(context).CopyWithdrawn += () =>
             _ = node.Control.Snapshots.TakeAsync(keepsTail: false, waits: true);
     }
@@ -132,6 +133,8 @@ internal sealed class SourceConnector : IDisposable
 
             SourceAdmission admission =
                 await SourceAdmission.CreateAsync(_node, _options.Raft.ConnectionTimeout).ConfigureAwait(false);
+
+            // If the full sync of an earlier link did not fit in memory, record the refusal instead of trying again.
             if (DataReplacement.Of(_context).Copy is { IsTooLarge: true } copy
                 && admission.CheckCopy(copy, 0) is { } refusal)
             {

@@ -198,7 +198,8 @@ internal sealed class SourceLink : IDisposable
             throw new IOException($"it announced its RDB file with '{announced}'");
         }
 
-        // A node can drop chunks that do not fit, but must obey the next entry. So load the whole file here first.
+        // A node may drop chunks that do not fit in its memory, but it cannot refuse FullSyncCompleted. So the leader
+        // loads and checks the whole file before it proposes that entry.
         await _proposer.SettledAsync().ConfigureAwait(false);
         while (DataReplacement.Of(_context).Copy is { IsIdle: false })
             await Platform.Delay(RetryDelay).ConfigureAwait(false);
@@ -245,8 +246,8 @@ internal sealed class SourceLink : IDisposable
 
     private async Task ProposeChunkAsync(int length)
     {
-        // Backpressure: once applied, chunks are queued in Replacement.Copy, which parses them in the background. Wait
-        // while that queue is full.
+        // Backpressure: once applied, chunks are queued in DataReplacement.Copy, which parses them in the background.
+        // Wait while that queue is full.
         while (DataReplacement.Of(_context).Copy is { IsFull: true })
             await Platform.Delay(RetryDelay).ConfigureAwait(false);
 
@@ -325,6 +326,7 @@ internal sealed class SourceLink : IDisposable
                 await _input.ReceiveAsync().ConfigureAwait(false);
         }
 
+        // Whether an entry that has this many bytes can take another command.
         bool HasRoomAfter(int length) => length == 0 || (length < MaxTransactionLength && !_admission.IsBatchFull);
     }
 

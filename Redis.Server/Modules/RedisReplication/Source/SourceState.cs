@@ -37,13 +37,14 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     /// <summary>Raised when the source is set, replaced or removed, or replication from it has failed.</summary>
     public event Action? Changed;
 
-    /// <summary>Raised when the leader's refusal has ended <see cref="AwaitsWithdrawal"/>.</summary>
+    /// <summary>Raised when the leader withdraws a completed full sync: see <see cref="AwaitsWithdrawal"/>.</summary>
     public event Action? CopyWithdrawn;
 
     /// <summary>
-    /// Whether a leader of an earlier release has completed a full sync that does not fit in this node's memory. If it
-    /// fitted nowhere, nothing has built on it, and the next step is a new leader's refusal. Any other step means that
-    /// the cluster may have used the copy, and stops this node. Thread-safe.
+    /// Whether this node has applied the end of a full sync, but lacked the memory to load the data. Only a leader of
+    /// an earlier release completes such a sync. If no node could load the data, nothing depends on it, and the next
+    /// replication entry is a new leader's refusal, which withdraws the sync. Any other replication entry means that
+    /// the cluster may have used the data, and therefore stops this node. Thread-safe.
     /// </summary>
     public bool AwaitsWithdrawal => _unloadedCopy is { } copy && copy == _replacement.Copy;
 

@@ -40,7 +40,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         "raft.shardgroup", -2, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
         self => self.Run)
     {
-        // The follower that sends AWAIT may have applied its change before this leader.
+        // The follower that sends AWAIT may have applied its change before this leader has applied it.
         NeedsAllWritesIf = static args => args.Is(1, "await"u8),
     };
 
