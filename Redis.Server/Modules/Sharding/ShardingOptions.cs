@@ -40,7 +40,10 @@ internal sealed class ShardingOptions(OptionTable table)
 
     public MigrationFailure MigrationDebug => _migrationDebug.Value;
 
-    /// <summary>Replaces the size above which a value is copied unlocked. Only the simulator sets it.</summary>
+    /// <summary>
+    /// Overrides the size above which a migrating value is copied in chunks before its key is locked. Only the
+    /// simulator sets it.
+    /// </summary>
     public long? LargeValueBytes { get; set; }
 
     private static (string, MigrationFailure)[] MigrationFailures =>

@@ -12,7 +12,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="numberedFrom">The index that error messages call argv[0], as RedisRaft does.</param>
 internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position, int numberedFrom)
 {
-    // The numbers of words.
+    // How many arguments a group's header, a range and a node take.
     private const int HeaderLength = 3;
     private const int RangeLength = 4;
     private const int NodeLength = 2;

@@ -27,7 +27,7 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
         if (!SlotRanges.TryParseDashed(slots, out List<SlotRange> ranges))
             return reply.Fail("ERR couldn't parse slots");
 
-        // No key has moved to a group of which this one has never heard.
+        // If the group is unknown here, no key has moved to it, so there is nothing to copy.
         return ShardCommands.Defer(client, sharding.State.Table?.Find(group) is { } target
             ? CopyTokensAsync(ranges, target) : Task.FromResult<string?>(null));
     }

@@ -67,7 +67,7 @@ internal sealed class MetadataService : IDisposable
         _state.Messages.Trim(_node.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
 
-        // A decision in a new status must rest on digests that were requested after the change.
+        // When this group's status changes, request new digests. Later decisions must not rest on older ones.
         if (_status != (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator))
             Array.ForEach(_messengers, messenger => messenger.Refresh());
 
@@ -255,7 +255,10 @@ internal sealed class MetadataService : IDisposable
             digest is { IsRestored: false, Nodes.Count: > 0 } && !digest.Nodes.ContainsKey(group);
     }
 
-    /// <summary>With raft.external-sharding, groups do not exchange tables, so versions are not comparable.</summary>
+    /// <summary>
+    /// Whether another group has a later version of some slot. Always false with raft.external-sharding, where groups
+    /// do not exchange tables, so that their versions are not comparable.
+    /// </summary>
     private bool HasLaterTable(GroupDigest theirs, ShardTable table) =>
         !_node.Options.Sharding.IsExternal && TableMerge.IsBehind(table, theirs);
 
@@ -298,7 +301,10 @@ internal sealed class MetadataService : IDisposable
             && peer.Digest.GroupsWithSlots.Contains(table.Own.Id);
     }
 
-    /// <summary>A coordinator that was removed while it was down does not know that another has taken over.</summary>
+    /// <summary>
+    /// Whether this group is the coordinator, and no other group reports a later position. The second check is needed
+    /// because a coordinator that was removed while it was down does not know that another group has taken over.
+    /// </summary>
     private bool IsUndisputedCoordinator() => Coordination.IsCoordinator && _messengers.All(peer => peer.IsExempt
         || (peer.IsFresh && peer.Digest!.Position?.IsAfter(Coordination.Position) != true));
 

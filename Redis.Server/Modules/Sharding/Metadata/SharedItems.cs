@@ -14,9 +14,9 @@ internal readonly record struct SharedItem(SharedItemKind Kind, string Name, lon
 /// remains as a tombstone. Replicated state; apply thread only.
 /// </summary>
 /// <remarks>
-/// Once in each period of versions, the coordinator drops the old tombstones that hide none of its configured users.
-/// The next delta to each group lists all that remain, and that group drops the others. A group that lags by more than
-/// the kept versions gets all items instead.
+/// After every Period versions, the coordinator drops old tombstones, except those that keep a user from its
+/// configuration file deleted. Its next delta (list of changes) to each group includes all remaining tombstones, and
+/// that group drops the others. A group that lags by more than KeptVersions gets all items instead of a delta.
 /// </remarks>
 internal sealed class SharedItems(CommandContext context, ShardState state) : ISharedItemObserver, ISnapshotPart
 {
@@ -43,7 +43,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// <summary>The stamp of each record, for the digest of a gossiping group.</summary>
     public Dictionary<string, long> Stamps => _changes.ToDictionary(pair => pair.Key, pair => pair.Value.Stamp);
 
-    /// <summary>A delta from an earlier version might lack deletions.</summary>
+    /// <summary>The oldest version from which a delta can be built. Earlier tombstones may have been dropped.</summary>
     public long OldestBasis => (Latest / Period * Period) - KeptVersions;
 
     private bool ForgetsTombstones => context.Version >= GroupVersion.ForgottenTombstones;
@@ -148,7 +148,9 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         state.OnLocalChange();
     }
 
-    /// <summary>Whether the changes after a version come with all tombstones, as some may be forgotten.</summary>
+    /// <summary>
+    /// Whether a delta from this version must list all tombstones, because some may have been dropped since.
+    /// </summary>
     public bool ListsTombstonesAfter(long version) => ForgetsTombstones && version / Period < Latest / Period;
 
     /// <summary>The items that changed after a version; all items for version 0.</summary>
@@ -288,7 +290,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         _ => false,
     };
 
-    /// <summary>A deleted user that <see cref="ReplicatedUsers"/> still has may hide a configured one.</summary>
+    /// <summary>
+    /// Drops old tombstones. A user's tombstone stays while <see cref="ReplicatedUsers"/> still records the deletion,
+    /// because it may hide a user of the same name in the configuration file.
+    /// </summary>
     private void ForgetOldTombstones()
     {
         string[] old = [.. _changes.Keys.Where(IsTombstone).OrderByDescending(key => _changes[key].Version)

@@ -74,8 +74,9 @@ internal sealed class KeyMigration(
     public TimeSpan LongestLock => TimeSpan.FromTicks(Volatile.Read(ref _longestLock));
 
     /// <summary>
-    /// What the reshard tool is told when <see cref="TryBegin"/> fails. It takes <see cref="BusyError"/> for progress,
-    /// and never sees the reply of a migration that fails only after the tool's own timeout.
+    /// The error for the reshard tool when <see cref="TryBegin"/> fails. While a migration runs, this is the previous
+    /// migration's failure, if any. The tool treats <see cref="BusyError"/> as progress, and would otherwise never
+    /// learn of a failure that occurs after its own request has timed out.
     /// </summary>
     public string BusyReason => (IsBusy ? _failure : null) ?? BusyError;
 

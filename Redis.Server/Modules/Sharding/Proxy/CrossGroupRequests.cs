@@ -1,8 +1,8 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// The checks of requests that a node of another group relays, which that node cannot make: this node's memory, and
-/// whether this group still shares its metadata (users, functions and scripts) with the sender's.
+/// Checks the requests that a node of another group relays here. Two things are known only here: whether this node has
+/// memory, and whether this group still shares its metadata (users, functions and scripts) with the sender's group.
 /// </summary>
 /// <param name="table">The commands.</param>
 /// <param name="shards">This group's state.</param>
@@ -19,8 +19,9 @@ internal sealed class CrossGroupRequests(
     private readonly string? _group = address.Split(Separator) is [var group, _] ? group : null;
 
     /// <summary>
-    /// Whether the sender's group is in this group's table. If not, no change of metadata ever reaches it, although it
-    /// may still take this group for its coordinator. Releases before 0.5.0 do not name their group. Thread-safe.
+    /// Whether the sender's group is in this group's table. If not, that group receives no more metadata changes,
+    /// although it may still regard this group as its coordinator. Releases before 0.5.0 do not name their group.
+    /// Thread-safe.
     /// </summary>
     public bool IsSenderMember => _group is null ? shards.HasOthers : shards.Table?.Find(_group) is not null;
 

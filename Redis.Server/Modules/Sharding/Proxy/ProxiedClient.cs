@@ -12,7 +12,8 @@ internal sealed class ProxiedClient : IRequester
     // The number of the last request that changes users, functions or scripts.
     private long _lastChange;
 
-    // The last probe: the waiter that it was sent for, when it times out, and whether it was answered.
+    // A probe asks the client's node whether a blocked client still waits. This is the last probe: the blocked
+    // command's entry, the tick count at which the probe times out, and whether it was answered.
     private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
 
     /// <param name="session">The session id.</param>
@@ -58,7 +59,8 @@ internal sealed class ProxiedClient : IRequester
 
     public void Respond(RespWriter reply)
     {
-        // A change does not wait for a group that is removed after its admission, so that group may never get it.
+        // The sender's group may have been removed after its metadata change was admitted. That group may then never
+        // receive the change, so reply with an error instead of a success.
         long number = Requests.LastAnswered + 1;
         if (number <= Volatile.Read(ref _lastChange) && !_crossGroup.IsSenderMember
             && reply.Head is not [(byte)'-', ..])

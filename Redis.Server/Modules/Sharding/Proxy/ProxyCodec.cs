@@ -53,7 +53,7 @@ internal enum ProxyFrame : byte
     Reply = 11,
     Note = 12,
 
-    /// <summary>Asks whether a session's client still waits, before its reservation is claimed.</summary>
+    /// <summary>Asks whether a session's client still waits, before the elements reserved for it are popped.</summary>
     Probe = 18,
 }
 
@@ -145,8 +145,8 @@ internal static class ProxyCodec
         static (span, in n) => Begin(span, ProxyFrame.Note, span.Length).Put(n.session).Put((byte)n.note).End());
 
     /// <summary>
-    /// Ends a session whose requests have timed out. The trailing byte tells this from the end of a client's input,
-    /// after which its writes must still run. Earlier releases ignore that byte.
+    /// Ends a session whose requests have timed out. The trailing byte distinguishes this from an ordinary End note,
+    /// after which the client's pending writes must still run. Earlier releases ignore that byte.
     /// </summary>
     public static void WriteAbandonment(SendQueue queue, long session) => queue.Append(
         NoteSize + 1,

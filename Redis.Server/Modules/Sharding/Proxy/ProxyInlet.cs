@@ -164,7 +164,10 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         }
     }
 
-    /// <summary>An abandoned client has got an error or been closed, so no further leader gets its writes.</summary>
+    /// <summary>
+    /// Ends a session. If it is abandoned, its client has already received an error or been disconnected, so its
+    /// pending writes are not resent to a new leader.
+    /// </summary>
     private void End(RequestQueue queue, bool isAbandoned)
     {
         if (isAbandoned)

@@ -113,7 +113,7 @@ internal sealed class ProxyLink : IPeerReceiver
                 return false;
 
             // A client that has only closed its sending side keeps its session, and with it its watched keys and the
-            // order of its requests, until one of them may block or the connection ends.
+            // order of its requests, until a request may block or the connection ends.
             if (note == ProxyNote.End && queue.Lifecycle.MayBeginRequest
                 && !session.Calls.Any(static one => one.MayWait))
             {
@@ -165,7 +165,8 @@ internal sealed class ProxyLink : IPeerReceiver
                 || (isRetired && _byId.Values.All(session => session.Calls.Count == 0));
         }
 
-        // A frozen node keeps its connections open, while its group elects another leader.
+        // Try another node if this one has stopped replying. A frozen node keeps its connections open, even while its
+        // group elects another leader.
         if (isSilent)
             _owner.Skip(this);
 
@@ -233,7 +234,10 @@ internal sealed class ProxyLink : IPeerReceiver
         _applyLoop.Signal();
     }
 
-    /// <summary>A client that has left needs no answer, because the end of its session is reported.</summary>
+    /// <summary>
+    /// Confirms to the other group that a blocked client still waits. If the client has left, nothing is sent, because
+    /// an End note reports that.
+    /// </summary>
     private void AnswerProbe(long id)
     {
         lock (_lock)

@@ -89,7 +89,10 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     public void AddCall(long streamNumber, bool mayWait) =>
         Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait, Queue[streamNumber].Policy));
 
-    /// <summary>Closes a client whose calls are in doubt. A subscriber stays, and gets an error instead.</summary>
+    /// <summary>
+    /// Disconnects the client, because the outcome of its requests is unknown. A client with subscriptions stays
+    /// connected, and gets an error instead.
+    /// </summary>
     public void OnLinkBroken()
     {
         Affinity.Require(ThreadRole.Apply);
@@ -98,8 +101,9 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     }
 
     /// <summary>
-    /// Whether a call outlasts its timeout. The other group ends a blocking one itself. A node that replies to anyone
-    /// also applies <see cref="OutageRules"/>, so only the time since the link's last reply counts.
+    /// Whether any request keeps waiting although its timeout has passed. Blocking commands do not count, because the
+    /// other group ends them itself. As long as the remote node replies to any client, it enforces
+    /// <see cref="OutageRules"/> itself, so only the time since the link's last reply counts.
     /// </summary>
     public bool Waits(TimeSpan timeout, long lastReplyAt) => !Queue.Lifecycle.IsGone && Calls.Any(call =>
         !call.MayWait && OutageRules.Waits(

@@ -82,8 +82,9 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout).TotalMilliseconds;
         bool waits = !isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, request.Policy, mayCommit: false);
 
-        // As within a group, a client that has left may only have closed its sending side. Its writes get one timeout
-        // from their submission, and a blocking command none, because it would pop for nobody.
+        // A client that seems to have left may only have closed its sending side. So its writes are still retried, for
+        // one timeout from their submission, as they are within a group. Its blocking commands are not retried, because
+        // nobody might receive the popped element.
         long submittedAt = request.WasRelayed ? routing.RelayedAt : now;
         return new RedirectState(request.Number,
             Deadline: now + (waits ? OutageRules.TimeoutsUntilExpiry * timeout : timeout),

@@ -212,7 +212,7 @@ internal sealed class Reshard
             {
                 SendTable(batch.To);
                 if (hasTokens)
-                    TryCopyTokens(batch); // those of the requests in between
+                    TryCopyTokens(batch); // again, for the replies stored since the first copy
 
                 return;
             }
@@ -225,8 +225,9 @@ internal sealed class Reshard
     }
 
     /// <summary>
-    /// Once a migration is reversed, its target gets the clients' retries first. So it needs the replies that the
-    /// source has stored. A failure does not stop the reversal, which may be the way out of that very failure.
+    /// Copies the source's stored RAFT.ONCE replies to the target, because clients' retries reach the target first once
+    /// the migration is reversed. A failure returns false but does not stop the reversal, which may be the operator's
+    /// remedy for that same failure.
     /// </summary>
     private bool TryCopyTokens(SlotBatch batch)
     {

@@ -292,8 +292,9 @@ internal sealed class ShardState : ISnapshotPart
 
         return error;
 
-        // A group that was left alone with all slots has no slot versions, so its table never looks newer. Taking back
-        // the migrating slots does not count, because that must work while their target is down.
+        // Whether this group begins to import slots other than those that it was giving away. Versions alone are not
+        // enough: a target that was left alone with all slots has no slot versions, so its table never looks newer.
+        // Taking back the migrating slots does not count, because that must work while their target is down.
         bool ImportsOtherSlots() => _context.Version >= GroupVersion.FencedReturns && Enumerable.Range(0, KeySlot.Count)
             .Any(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
     }
@@ -397,7 +398,8 @@ internal sealed class ShardState : ISnapshotPart
         _context.Observers.OnSlotsChanged(Departs, slot => next.PlaceOf(slot) == SlotPlace.Elsewhere);
         RedirectBlockedClients();
 
-        // Reserved elements cannot be put back later, when the target group may have their key.
+        // Put back the elements of migrating slots that are reserved for blocked clients. Later their key may already
+        // have moved to the target group.
         _context.State.Waiting.ReleaseWhere(waiter => next.PlaceOf(KeySlot.Of(waiter.Keys[0])) == SlotPlace.Migrating);
 
         // Whether the slot's keys have left this group, or begin to leave it.
