@@ -94,7 +94,8 @@ internal sealed class Node : INode
         errors.Try(() => RenamedCommands.BuildTable(table, options.Security.RenamedCommands));
         errors.Try(() =>
         {
-            // A node starts with such a certificate, and warns. Only a cluster of one node works with it.
+            // Check for a certificate that peers would reject. A starting node only warns about it, but no cluster of
+            // several nodes can form.
             using TlsEndpoint tls = new(options, NullLogger.Instance);
             int founders = options.Raft.BootstrapName?.Count ?? options.Raft.Bootstrap.Count;
             if (!options.Raft.FormsAlone && founders != 1 && tls.PeerFault is { } fault)
@@ -116,7 +117,8 @@ internal sealed class Node : INode
         _frontend.LimitClients();
         if (_options.Raft.FormsAlone)
         {
-            // Applications start as soon as the port opens, when a Redis is ready unless it has much data to load.
+            // Applications connect as soon as the port opens, because a Redis with little data is ready by then. So
+            // give this node time to become ready first.
             await Task.WhenAny(Loaded, _host.Ended, Platform.Delay(_options.Raft.ProxyResponseTimeout))
                 .ConfigureAwait(false);
         }

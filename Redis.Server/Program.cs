@@ -70,7 +70,7 @@ internal static class Program
                 return ExitCode.Success;
             case [var name, .. string[] rest] when !name.StartsWith('-')
                 && Subcommands.Exists(subcommand => subcommand.Name == name):
-                ContainerHeap.Enlarge(); // recover and restore load what a node has held
+                ContainerHeap.Enlarge(); // recover and restore need as much memory as a node
                 ToolContext tools = Tools(Console.In, Console.Out) with
                 {
                     Error = Console.Error,

@@ -16,7 +16,7 @@ internal static class Grisu
     private const int MaxPower = 324;
     private const int PowerStep = 8;
 
-    // In fixed point, precise enough for the integer part of its product with any exponent.
+    // log10(2) in fixed point. It is precise enough that its product with any exponent has the right integer part.
     private const int Log10Of2 = 315_653;
     private const int Log10Of2Bits = 20;
 
@@ -40,7 +40,7 @@ internal static class Grisu
         ulong centre = significand << shift, above = 1UL << (shift - 1);
         ulong below = significand == 1UL << FractionBits ? above / 2 : above;
 
-        // The smallest power that lifts the binary exponent to alpha.
+        // Find the smallest power of ten that raises the product's binary exponent to at least Alpha.
         int power = -(((exponent + 1 - Alpha) * Log10Of2) >> Log10Of2Bits);
         Scale scale = Scales[(power - MinPower + PowerStep - 1) / PowerStep];
 

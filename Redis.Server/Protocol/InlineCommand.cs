@@ -28,7 +28,10 @@ internal static class InlineCommand
         }
     }
 
-    /// <summary>Reads from the opening quote at <paramref name="i"/> to behind the closing one, if any.</summary>
+    /// <summary>
+    /// Reads the quoted text that starts at <paramref name="i"/> and advances past its closing quote. Returns false if
+    /// there is no closing quote.
+    /// </summary>
     public static bool ReadQuoted(ReadOnlySpan<byte> line, ref int i, List<byte> word)
     {
         byte quote = line[i++];

@@ -21,8 +21,8 @@ internal enum RefusalTraits
     NotLeader = 1 << 3,
 
     /// <summary>
-    /// A retry may succeed, so the reply is not stored for an idempotency token. This decides replicated state: a
-    /// change needs a new group version.
+    /// A retry may succeed, so the reply is not stored for an idempotency token. This trait affects replicated state,
+    /// so changing which refusals have it needs a new group version.
     /// </summary>
     Transient = 1 << 4,
 
@@ -100,7 +100,10 @@ internal sealed class Refusal
     /// <summary>A refusal that nobody retries.</summary>
     public static Refusal Final(string text) => new(text, RefusalTraits.None);
 
-    /// <summary>Recognizes a RESP reply; null if it is no refusal. Only a redirection keeps its own text.</summary>
+    /// <summary>
+    /// Finds the kind of refusal in a RESP reply; null if there is none. The result has the standard text of its kind,
+    /// except that a redirection keeps the reply's slot and address.
+    /// </summary>
     public static Refusal? Parse(ReadOnlySpan<byte> reply)
     {
         if (reply is not [(byte)'-', ..])
@@ -119,7 +122,10 @@ internal sealed class Refusal
         return null;
     }
 
-    /// <summary>For another group's reply. Scripts use TRYAGAIN and TIMEOUT too, so those must match in full.</summary>
+    /// <summary>
+    /// Like Parse, for a reply from another shard group. A script can return its own TRYAGAIN or TIMEOUT error, so
+    /// those two count as refusals only if the whole text matches.
+    /// </summary>
     public static Refusal? ParseRelayed(ReadOnlySpan<byte> reply)
     {
         Refusal? kind = Parse(reply);

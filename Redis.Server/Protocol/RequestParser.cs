@@ -113,7 +113,7 @@ internal sealed class RequestParser
             _count = 0;
             _inlineLength = 0;
 
-            // Neither an idle connection nor a node's parser keeps the memory of its largest request.
+            // Shrink the array after a request with many arguments, so that a long-lived parser does not retain it.
             if (_ranges.Length > MaxKeptArguments && input.Length < _ranges.Length)
                 _ranges = new ArgRange[InitialArguments];
             if (input.IsEmpty)

@@ -69,8 +69,8 @@ internal sealed class RespWriter : IDisposable
     public bool CanBeDropped { get; set; }
 
     /// <summary>
-    /// Whether the heap has space for a further buffer of a long reply that <see cref="CanBeDropped"/>. Waiting for the
-    /// runtime's exception is not enough: it may hit another thread first.
+    /// Whether the heap has space for a further buffer of a long reply that <see cref="CanBeDropped"/>. Catching
+    /// OutOfMemoryException is not enough, because another thread may get that exception first.
     /// </summary>
     public Func<long, bool>? HasMemoryFor { get; set; }
 

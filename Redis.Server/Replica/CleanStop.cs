@@ -10,18 +10,22 @@ namespace Redis.Server.Replica;
 internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents clients, ScriptMonitor scripts,
     RaftSection options, ILogger logger)
 {
-    // The time that the last replies get to leave this machine, and for which the log must have been idle.
+    // How long the last replies get to leave this machine. The node then stays until its log has been idle for as long,
+    // but for at most MaxLinger.
     private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan MaxLinger = TimeSpan.FromMilliseconds(300);
 
     /// <summary>
-    /// Whether the stop does not wait for a script that makes the node BUSY. Pops behind it then lose their elements.
+    /// Whether to stop without waiting for a script that makes the node BUSY. Pops that are queued after the script
+    /// then get no reply, so their elements are lost.
     /// </summary>
     public bool AbandonsBusyScript { get; set; }
 
     private bool IsStuck => host.Ended.IsCompleted || (AbandonsBusyScript && scripts.BusyError is not null);
 
-    /// <summary>Whether it is worth waiting for entries to be applied.</summary>
+    /// <summary>
+    /// Whether pending entries can still be applied: this node is not stuck, and reaches a majority or the leader.
+    /// </summary>
     private bool CanCommit => !IsStuck && host.Consensus.Read(
         (server, _) => server.Configuration.HasMajority(
                 voter => voter.Id == server.NodeId || host.Mesh.IsConnected(voter.Id))
@@ -35,38 +39,48 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
         long began = Platform.TickCount;
         TimeSpan Elapsed() => TimeSpan.FromMilliseconds(Platform.TickCount - began);
 
-        // Requests finish fastest under the present leader, but a slow client must not hold up the transfer. A removed
-        // node commits nothing, and uses this time for the requests that it has relayed to other groups.
+        // Phase 1: hold back new requests, and drain those in flight. They finish fastest under the present leader.
+        // This phase is short, so that a slow client does not delay the transfer of leadership.
         bool HasTime() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout;
+
+        // A removed node (Ended) commits nothing. In a sharded cluster (Topology), it still waits for the requests that
+        // it has relayed to other groups.
         bool CanFinishRequests() => CanCommit || (host.Ended.IsCompleted && host.Hooks.Topology is not null);
         bool isDrained = await clients.StopAsync(() => HasTime() && CanFinishRequests()).ConfigureAwait(false);
 
-        // The port stays open so long, because a load balancer may cut all connections when its check fails.
+        // Close the port now only if all replies are sent. Otherwise it stays open until phase 4, because a load
+        // balancer may cut all connections as soon as its check of the port fails.
         if (isDrained)
             listener.Dispose();
 
+        // Phase 2: transfer leadership, if this node has it.
         await host.Membership.ResignAsync(limit > Elapsed() ? limit - Elapsed() : TimeSpan.Zero).ConfigureAwait(false);
         if (limit == TimeSpan.Zero)
             return;
 
+        // Phase 3: drain the remaining requests. StopAsync polls the callback, and waits while it returns true.
         isDrained = await clients.StopAsync(() =>
         {
+            // If draining takes long, close the clients whose requests are held back, so that they try another node.
             if (Elapsed() > options.ElectionTimeout)
-                clients.CloseIdle(onlyHeldBack: true); // they need not wait for the slow ones
+                clients.CloseIdle(onlyHeldBack: true);
 
-            // On a busy machine, links are down for a moment while the others go on and commit this node's pops.
+            // Keep waiting for a pop even without a majority. On a busy machine, this node's links may be down for a
+            // moment while the other nodes commit the pop, and its element is lost unless the reply is sent.
             return Elapsed() < limit && (CanCommit || (clients.MayLoseElements && !IsStuck));
         }).ConfigureAwait(false);
         if (!isDrained && Elapsed() >= limit)
             logger.LogWarning("Some clients have not received all their replies within shutdown-timeout");
 
-        // A request that reaches a closed socket resets the connection, which discards replies that are under way.
+        // Phase 4: close the port, if it is still open, and the idle connections. Pause first: a request that reaches a
+        // closed socket resets the connection, which discards the replies that are still in transit.
         long last = LastIndex;
         await Platform.Delay(QuietTime).ConfigureAwait(false);
         listener.Dispose();
         clients.CloseIdle(onlyHeldBack: false);
 
-        // Nodes that are being stopped at the same time need this one for their last entries.
+        // Phase 5: stay while entries still arrive. Nodes that are stopping at the same time need this node to commit
+        // their last entries.
         TimeSpan until = Elapsed() + MaxLinger;
         bool HasNewEntries() => last != LastIndex || host.ApplyLoop.AppliedIndex < last;
         while (HasNewEntries() && CanCommit && Elapsed() < until && Elapsed() < limit)

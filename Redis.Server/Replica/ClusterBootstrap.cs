@@ -58,7 +58,7 @@ internal sealed class ClusterBootstrap(
         consensus.Step(_ => files.MarkBootstrapComplete());
     }
 
-    /// <summary>Makes the imported data a snapshot whose earlier entries do not exist.</summary>
+    /// <summary>Saves the imported data in a snapshot, and discards the log entries before that snapshot.</summary>
     private async Task SaveImportAsync()
     {
         // A snapshot records the encodings of all values only once the group version has been applied.
@@ -69,7 +69,8 @@ internal sealed class ClusterBootstrap(
         if (await snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false) is { } failure)
             throw new StorageException($"The imported data could not be saved as the first snapshot: {failure}");
 
-        // An ordinary compaction may keep entries, for the log archive. Whoever replayed them would lack the data.
+        // An ordinary compaction may keep entries for the log archive. Discard them, because a node that replayed them
+        // instead of loading the snapshot would lack the imported data.
         consensus.Step(server => server.CompactLog(last));
     }
 }

@@ -11,7 +11,8 @@ namespace Redis.Server.Replica;
 /// </summary>
 internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IPeerReceiver, IReplicaHost<RaftWaiter>
 {
-    // An entry removes only a few expired keys. While more are left, this many ticks share one round trip and one sync.
+    // A tick entry is an empty entry that advances cluster time. Each one removes only a few expired keys. While more
+    // keys are left, this many are proposed together, so that they share one round trip and one sync.
     private const int TicksPerBacklogRound = 16;
 
     private readonly CommandContext _context;
@@ -86,7 +87,10 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     public long Session => Replica.Session;
 
-    /// <summary>A tool's node proposes no ticks, because its result must not depend on how long it runs.</summary>
+    /// <summary>
+    /// The cluster time at which the next key expires or blocked command times out. For the node of an offline tool
+    /// nothing is ever due, because the tool's result must not depend on how long it runs.
+    /// </summary>
     private long NextDueTime => _nodeStatus.IsOffline ? long.MaxValue : ApplyLoop.NextDueTime;
 
     /// <summary>
@@ -130,7 +134,11 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     public void Receiving(int from, ReadOnlyMemory<byte> start) => Replica.Receiving(from, start);
 
-    /// <summary>A dead leader's last large frame may arrive after the end of its main connection.</summary>
+    /// <summary>
+    /// Called when a peer's second connection, for large frames, has ended. If its main connection has ended too, the
+    /// disconnection is reported again, because a dead leader's last large frame may have arrived after the first
+    /// report.
+    /// </summary>
     public void OnLaneEnded(int from)
     {
         if (!Replica.Read((_, _) => Mesh.HasInbound(from), true))
@@ -232,13 +240,16 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         ProbeInOutage();
         ApplyLoop.GiveBackMemory();
         if (_capacity.Heap.DataLimit != MemoryBudget.Unlimited)
-            ApplyLoop.Post(_capacity.MeasureHeap); // refused writes bring no entries
+            ApplyLoop.Post(_capacity.MeasureHeap); // OnApplied may not run while writes are refused
 
         _context.Budget.NextString.OnTick();
         ApplyLoop.Blocked.Reconciler.OnTick();
     }
 
-    /// <summary>After a timeout, only a success ends the outage, and the clients may all be idle or blocked.</summary>
+    /// <summary>
+    /// Requests a read index during an outage. Only a successful request ends an outage, and clients may send none
+    /// because they are all idle or blocked.
+    /// </summary>
     private void ProbeInOutage()
     {
         if (_isProbing || Group.Outage == OutageStage.None)
@@ -284,7 +295,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             return result;
         }, _ => Volatile.Write(ref _ticking, 0)) == ProposeResult.Accepted;
 
-    /// <summary>Every step ends by proposing what is queued.</summary>
+    /// <summary>
+    /// Retries the deferred writes by running a Raft step: every step ends by proposing the queued writes.
+    /// </summary>
     private void RetryDeferredWrites() => Step(_ => _capacity.Deferred.Update(ApplyLoop.AppliedIndex));
 
     /// <summary>Called on the apply thread after a batch with entries.</summary>
@@ -313,7 +326,10 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     TimeSpan IReplicaHost.RequestTimeout => _options.ProxyResponseTimeout;
 
-    /// <summary>A leader that reads without a read index must be the first to commit each write.</summary>
+    /// <summary>
+    /// Follower commit is off with raft.quorum-reads no. The leader then reads without a read index, and would miss a
+    /// write that a follower has committed first.
+    /// </summary>
     bool IReplicaHost.AllowsFollowerCommit =>
         _options.QuorumReads != QuorumReads.No && Group.AppliedVersion >= GroupVersion.FollowerCommit;
 
@@ -329,16 +345,24 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         || waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } or { Queue.Lifecycle.MayPropose: false }
             or { Request.Action: not OutageAction.Wait };
 
-    /// <summary>A deposed leader that does not forward has only waited for the outcome, and does not resend.</summary>
+    /// <summary>
+    /// Whether the client itself must take this write to the new leader. With raft.follower-proxy off, a deposed leader
+    /// waits to learn the write's outcome, but does not resend the write.
+    /// </summary>
     private bool MustFindLeader(in RaftWaiter waiter) => !_options.FollowerProxy && State.Role != RaftRole.Leader
         && waiter.Request is { Policy: OutagePolicy.CloseInsteadOfError, MayBlock: false };
 
-    // For the server's own entries, giving up would lose the place of a subscription, or the elements of a claim.
+    // Decides whether to keep waiting for a proposal that has timed out. Two of the server's own entries are awaited:
+    // abandoning a Subscribers entry would lose a subscription's position in the log, and abandoning a Claim entry
+    // would lose the elements that it takes for blocked clients.
     bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) =>
         Group.SupportsProposalIds && (waiter.Queue is { } queue ? OnOverdue(queue, waiter, mayCommit)
             : payload is [EntryPayload.Subscribers, ..] || (mayCommit && payload is [EntryPayload.Claim, ..]));
 
-    /// <summary>Gives up on a client's entry if the outage has expired, and returns whether it is awaited.</summary>
+    /// <summary>
+    /// Returns whether to keep waiting for a client's write that has timed out. If the outage has reached the stage
+    /// Expired, this also records in the request that the node has given up on it.
+    /// </summary>
     private bool OnOverdue(RequestQueue queue, in RaftWaiter waiter, bool mayCommit)
     {
         // The node that has relayed a request can try another member.
@@ -425,14 +449,20 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             ApplyLoop.Add(new Work(WorkKind.FailWrite, waiter.Queue, waiter.Number + i));
     }
 
-    /// <summary>Runs under the consensus lock, so that no later write of the connection is sent any more.</summary>
+    /// <summary>
+    /// If the node has given up on this request, gives up on its whole connection. This runs under the consensus lock,
+    /// so that none of the connection's later writes can still be sent.
+    /// </summary>
     private static void DismissIfGivenUp(in RaftWaiter waiter)
     {
         if (waiter is { Request.Action: not OutageAction.Wait, Queue: { Client.IsProxied: false } queue })
             queue.Lifecycle.GiveUp();
     }
 
-    /// <summary>Fails a batch's reads. A transaction, which ends its batch, requests another read index.</summary>
+    /// <summary>
+    /// Returns an action that fails the reads of a batch. If the batch ends with a transaction that may keep waiting,
+    /// that transaction requests another read index instead of failing.
+    /// </summary>
     private Action BindReadFailure(RaftWaiter reader) => () =>
     {
         RequestQueue queue = reader.Queue!;

@@ -13,10 +13,16 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     private DataOptions? _proposed;
     private volatile DataOptions _overrides = new();
 
-    /// <summary>The group's number of databases, which the option table cannot take because it is immutable.</summary>
+    /// <summary>
+    /// Returns the group's number of databases. That option is immutable, so this node's option table cannot be updated
+    /// to the group's value.
+    /// </summary>
     public Func<int> Databases { get; set; } = () => options.Data.Databases;
 
-    /// <summary>Whether the option table may still hold the values of a new member's own file.</summary>
+    /// <summary>
+    /// Whether this new member's option table may still hold the values from its own configuration file, instead of the
+    /// group's values. As the leader, it must not propose them.
+    /// </summary>
     public Func<bool> IsStale { get; set; } = static () => false;
 
     private DataOptions Wanted => WithOwnValues(_overrides) with { Databases = Databases() };
@@ -37,7 +43,8 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
         if (consensus.State.Role != RaftRole.Leader || IsStale())
             return;
 
-        // In this order, so that a tick cannot undo a CONFIG SET with the value that it read before.
+        // Read "present" before "wanted". Otherwise a periodic call could read the old options just before a CONFIG SET
+        // proposes new ones, and then undo that change.
         DataOptions present = Volatile.Read(ref _proposed) ?? context.Options;
         DataOptions wanted = Wanted;
         if (wanted == present)
@@ -56,8 +63,8 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
         consensus.ProposeViaLeader(EntryOf(WithOwnValues(context.Options)), _ => done());
 
     /// <summary>
-    /// On a leader that does not share its option table: proposes its options, and calls back once they are in force.
-    /// Returns false, without calling back, if they already are, or cannot be proposed.
+    /// On a leader that does not replicate its option table, such as a single node: proposes its options, and calls
+    /// back once they are in force. Returns false, without calling back, if they already are, or cannot be proposed.
     /// </summary>
     public bool ProposeAsLeader(Action done)
     {
@@ -95,7 +102,8 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
             OnceRetention = data.OnceRetention,
             MaxMemory = context.Version >= GroupVersion.MemoryBudget ? data.MaxMemoryIn(context.Version) : 0,
             Eviction = context.Version >= GroupVersion.Eviction ? data.Evicts : EvictionScope.None,
-            // A version that is only proposed is enough, so that a new group records its very first write.
+            // Group.Version includes a version that is only proposed. That lets the change stream of a new group record
+            // the group's very first write.
             ChangeStream = consensus.Group.Version >= GroupVersion.ChangeStream && context.State.Slots is null
                 ? data.ChangeStream.Value : null,
         };

@@ -6,8 +6,8 @@ using Redis.Server.Tools;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Tells a mistyped file name from a lost file. The same mistake often reaches all nodes, so it must not make them
-/// archive their files and join again.
+/// Distinguishes a mistyped file name from a lost file. A node that has lost a file archives its other files and joins
+/// the cluster again. A typo must not have that effect, because it often reaches all nodes at once.
 /// </summary>
 internal static class FileNameCheck
 {
@@ -39,7 +39,10 @@ internal static class FileNameCheck
                 || (header.ClusterId == files.Identity.ClusterId && header.NodeId == files.Identity.NodeId));
     }
 
-    /// <summary>For a snapshot that does not fit the log: the refusal if another file is newer, or else null.</summary>
+    /// <summary>
+    /// Called when the configured snapshot is missing or does not fit the log. Returns an error if the directory has a
+    /// newer snapshot under another name, and otherwise null.
+    /// </summary>
     public static FilesRefusedException? FindNewerSnapshot(ReplicaFiles files)
     {
         string configured = Path.GetFileName(files.Snapshots.Path);
@@ -58,7 +61,7 @@ internal static class FileNameCheck
             + $"dbfilename {newest}. Otherwise the snapshot is lost. {StorageException.Remedy}");
     }
 
-    /// <summary>Returns 0 unless the file is a snapshot of the node's cluster.</summary>
+    /// <summary>The last log index that a snapshot covers; 0 if the file is not a snapshot of this cluster.</summary>
     private static long LastIndexOf(ReplicaFiles files, string name)
     {
         IDisk disk = files.Directory.Disk;

@@ -7,22 +7,28 @@ namespace Redis.Server.Replica;
 /// <summary>
 /// The replicated values of the options that hold for the whole group (<see cref="OptionFlags.Group"/>). The last
 /// change of an option wins, whether by CONFIG SET or by a member's restart with an edited configuration. An option
-/// that was never changed keeps the value of the group's initial configuration. Apply thread only.
+/// that was never changed keeps the value of the group's initial configuration. Here a configuration means a node's
+/// configured values that are not defaults, which each member announces in a log entry. An override is the last change
+/// of an option. Apply thread only.
 /// </summary>
 /// <remarks>
-/// A list of values is a count, then names and values, each with its length. An entry is the kind, a node id, whether
-/// its configuration becomes the initial one, that configuration, and its values of CONFIG SET. Then comes whether it
-/// has restarted with that configuration, or in a legacy entry its defaults. The snapshot field is a format byte, the
-/// overrides, the number of configurations, and each of them after its node id.
+/// A list of values is encoded as a count, followed by names and values, each with its length. An entry holds its kind,
+/// a node id, whether that node's configuration becomes the initial one, the configuration, and the node's values from
+/// CONFIG SET. It ends with a flag for whether the node has restarted with that configuration; a legacy entry ends with
+/// the node's defaults instead. The snapshot field is a format byte, the overrides, the number of configurations, and
+/// each of them after its node id.
 /// </remarks>
 internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, IMemberRecords
 {
-    /// <summary>The override of an option whose line was removed. Defaults may depend on the node's memory.</summary>
+    /// <summary>
+    /// The override that means "each node uses its own default". It is recorded when an option is removed from a
+    /// configuration file. The default itself is not recorded, because it may depend on the node's memory.
+    /// </summary>
     public const string OwnDefault = "\0";
 
     /// <summary>
-    /// The id of the initial configuration, which no member has. A leader of release 0.5.0 or earlier
-    /// replaces that configuration with its own.
+    /// The node id under which the initial configuration is stored. No member has this id. A leader of release 0.5.0 or
+    /// earlier replaces that configuration with its own.
     /// </summary>
     public const int Initial = 0;
 
@@ -64,7 +70,10 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     /// <summary>The values other than defaults that a node has announced; null if it has not done so.</summary>
     public OptionValues? ConfigurationOf(int node) => _configurations.GetValueOrDefault(node);
 
-    /// <summary>A node that joins, or has rewritten its file, only records its configuration.</summary>
+    /// <summary>
+    /// Applies a node's announcement. If the node has restarted, each value that differs from its previous announcement
+    /// is an edit, and becomes an override. If it has joined or run CONFIG REWRITE, its configuration is only recorded.
+    /// </summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
         ByteReader reader = new(payload, 1);
@@ -72,13 +81,15 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         bool isInitial = reader.Byte() != 0;
         OptionValues configuration = ReadValues(ref reader), added = ReadValues(ref reader);
 
-        // A member may restart before it has announced the file with which it joined. That is no edit.
+        // A member may restart before it has announced the file with which it joined. Such a first announcement does
+        // not count as an edit. The next byte is the restart flag.
         bool isNew = context.Version >= GroupVersion.StableOptions && ConfigurationOf(node) is null
             && ConfigurationOf(Initial) is not null;
         if (reader.Byte() != 0 && !isNew)
         {
-            // A node announces nothing while it has only defaults, is alone, or the group's version is too old. Its
-            // edit may then be older than the group's changes, so it replaces none of them.
+            // There may be no previous announcement: a node makes none while it has only defaults, while it is alone,
+            // or while the group version is too old. Its values may then be older than the group's overrides, so they
+            // replace none of those.
             OptionValues? previous = ConfigurationOf(node);
             foreach (string name in configuration.Keys.Union((previous ?? NoValues).Keys))
             {
@@ -91,7 +102,10 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         Record(node, isInitial, configuration, added);
     }
 
-    /// <summary>Before <see cref="GroupVersion.OptionChanges"/> an edit only ends an override.</summary>
+    /// <summary>
+    /// Applies an announcement from before <see cref="GroupVersion.OptionChanges"/>. In those versions, an edited value
+    /// removes the option's override instead of setting it.
+    /// </summary>
     public void ApplyLegacy(ReadOnlySpan<byte> payload)
     {
         ByteReader reader = new(payload, 1);
@@ -101,7 +115,8 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         OptionValues added = ReadValues(ref reader), defaults = ReadValues(ref reader);
         foreach ((string name, string value) in Overrides)
         {
-            // A file that now has the override's own value was saved by CONFIG REWRITE, perhaps on this node only.
+            // Keep the override if the file now has the same value. CONFIG REWRITE has saved that value, perhaps on
+            // this node only.
             string? configured = configuration.GetValueOrDefault(name);
             if (configured != previous.GetValueOrDefault(name)
                 && (configured ?? defaults.GetValueOrDefault(name)) != value)
@@ -146,7 +161,10 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         Changed?.Invoke();
     }
 
-    /// <summary>Takes over the backup's changes. This group's own are later, and may be what lets it fit.</summary>
+    /// <summary>
+    /// Adopts the backup's overrides. This group's own overrides win, because they are newer, and the backup's data may
+    /// fit only because of them.
+    /// </summary>
     public void RestoreBackup(RdbExtras extras)
     {
         if (context.Version < GroupVersion.OptionChanges || extras.Find(Field) is not { } bytes)
@@ -159,7 +177,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         }
         catch (FormatException)
         {
-            return; // of a later release; the keys are restored already, and an entry must not stop the node
+            return; // ignore a later release's format: the keys are restored, and the node must not stop
         }
 
         Changed?.Invoke();

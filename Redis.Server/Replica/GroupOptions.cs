@@ -6,9 +6,10 @@ using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<stri
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Keeps this node's option table and the <see cref="GroupOptionState"/> in line. CONFIG SET changes the table first,
-/// so it also works without a majority, and the value is proposed as soon as that is possible. A node that has always
-/// been alone proposes nothing: like Redis, it returns to its configuration at a restart. Apply thread only.
+/// Keeps this node's option table and the <see cref="GroupOptionState"/> consistent. The node announces its
+/// configuration through the log, and copies the group's values into its table. CONFIG SET changes the table first, so
+/// it also works without a majority, and the value is proposed as soon as that is possible. A node that has always been
+/// alone proposes nothing: like Redis, it returns to its configuration at a restart. Apply thread only.
 /// </summary>
 internal sealed class GroupOptions
 {
@@ -27,7 +28,8 @@ internal sealed class GroupOptions
     private OwnOptions _own;
     private int _proposalsInFlight;
 
-    // Replaced on the apply thread and read at each tick, so that an idle node does not wake its apply loop.
+    // What this node would announce next. The apply thread replaces it. Raft's timer thread reads it at each tick, so
+    // that an idle node need not wake its apply loop.
     private volatile OptionAnnouncement _next;
 
     public GroupOptions(
@@ -52,7 +54,7 @@ internal sealed class GroupOptions
         _state.Changed += Reconcile;
     }
 
-    /// <summary>Set before Raft runs.</summary>
+    /// <summary>How this process became a member. It is set before Raft starts.</summary>
     public MemberOrigin Origin { get; set; } = MemberOrigin.Restarted;
 
     /// <summary>Whether <see cref="ProposeIfDue"/> has something to propose. Thread-safe.</summary>
@@ -71,6 +73,7 @@ internal sealed class GroupOptions
     private bool CanPropose => _context.Version >= GroupVersion.GroupOptions && _consensus.State.Leader != 0
         && IsShared;
 
+    /// <summary>Whether options are replicated: the group has recorded some, or has several members.</summary>
     private bool IsShared => _next.Group.HasState
         || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false);
 
@@ -118,10 +121,12 @@ internal sealed class GroupOptions
 
         void OnResolved(bool isCommitted)
         {
+            // After CONFIG REWRITE, a second entry may be needed to announce the rewritten file.
             if (isCommitted && values.IsEmpty && !_next.IsRecorded && Propose(_ => done()))
-                return; // the first entry had the start's configuration
+                return; // the first entry announced the configuration from startup
 
-            // The leader proposes the encoding thresholds too, but the client's next write could overtake it.
+            // Propose the options that affect data before replying. The leader would propose them too, but the client's
+            // next write could overtake the leader's entry.
             if (!isCommitted || values.IsEmpty || !_dataOptions.ProposeViaLeader(done))
                 done();
         }
@@ -151,6 +156,8 @@ internal sealed class GroupOptions
 
     private void OnVersionRaised(int former)
     {
+        // Earlier group versions do not announce the option databases. If the group leaves such a version during this
+        // run, omit the option from the first announcement, where it would look like an edit.
         bool isFirstWithDatabases = !GroupDatabases.IsAnnouncedIn(former) && Origin == MemberOrigin.Restarted
             && _own.Start == StartAnnouncement.Pending && _context.Step.Entry.Index > _consensus.Group.RecoveredIndex;
         Update(isFirstWithDatabases ? _own with { Start = StartAnnouncement.PendingWithoutDatabases } : _own);
@@ -176,6 +183,8 @@ internal sealed class GroupOptions
         _early.Clear();
         OptionAnnouncement next = _next;
         OptionValues proposed = _own.Pending;
+
+        // First record that the group has only defaults, so that this new member's values do not become the group's.
         if (Leads && next.AwaitsDefaults)
         {
             OptionValues none = GroupOptionState.NoValues;
@@ -212,7 +221,8 @@ internal sealed class GroupOptions
         if (!_state.IsEmpty)
             AdoptGroupValues();
 
-        // Only now, because the clock's thread may then propose the table's values.
+        // Update last. After this call, Raft's timer thread may propose the table's values, so they must already be the
+        // group's.
         Update(_own);
     }
 
@@ -262,7 +272,8 @@ internal sealed class GroupOptions
         if (_own.Pending.TryGetValue(name, out string? pending))
             return pending;
 
-        // An edit applies from the start: it may be what lets the node load its data.
+        // A value that was edited since this node's last announcement applies even before it is committed, because the
+        // node may need that value to load its data.
         string? own = _own.Started.GetValueOrDefault(name);
         if (_own.Start != StartAnnouncement.Committed && _state.ConfigurationOf(_self.NodeId) is { } announced
             && announced.GetValueOrDefault(name) != own)

@@ -20,7 +20,9 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     /// </summary>
     public bool IsDeferred => Limit <= context.Version && context.Version < CommonVersion;
 
-    /// <summary>Forwarding needs <see cref="GroupVersion.OldestPeer"/>, so no limit keeps a group below it.</summary>
+    /// <summary>
+    /// The value of raft.max-group-version, but at least <see cref="GroupVersion.OldestPeer"/>, which forwarding needs.
+    /// </summary>
     private int Limit => Math.Max(options.Raft.MaxGroupVersion ?? GroupVersion.Newest, GroupVersion.OldestPeer);
 
     /// <summary>The highest version that all members support.</summary>
@@ -30,7 +32,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
         {
             int common = mesh.Links.Aggregate(GroupVersion.Newest, (least, link) => Math.Min(least, link.Version));
 
-            // A member that was never reached has version 0 here, but supports what every peer must.
+            // A member that was never reached has version 0 here, but every accepted peer supports OldestPeer.
             return Math.Max(common, GroupVersion.OldestPeer);
         }
     }
@@ -53,6 +55,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
             Volatile.Write(ref _proposed, 0);
     }
 
+    /// <summary>Builds the entry that raises the version. Only release 0.4.0 reads its third byte, the 1.</summary>
     private byte[] EntryOf(int version) =>
     [
         EntryPayload.Version, (byte)version,

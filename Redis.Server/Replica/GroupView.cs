@@ -4,7 +4,10 @@ using Raft.Storage.Driver;
 
 namespace Redis.Server.Replica;
 
-/// <summary>Answers the questions of commands and modules from the replica, under its lock where needed.</summary>
+/// <summary>
+/// Gives commands and modules a read-only view of the Raft group. It reads the replica's state, under the consensus
+/// lock where needed.
+/// </summary>
 internal sealed class GroupView(Consensus consensus, CommandContext context, NodeStatus nodeStatus, RaftSection options)
     : IGroupView
 {
@@ -72,7 +75,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     /// <summary>
     /// Whether all members understand the entries that this node forwards, with their proposal ids. A group that is
-    /// new, or has opened old data, gets there as soon as it has a leader.
+    /// new, or has opened old data, reaches that version as soon as it has a leader.
     /// </summary>
     public bool SupportsProposalIds => Version >= GroupVersion.OldestPeer;
 
@@ -101,7 +104,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public Task<IReadOnlyDictionary<int, DiskState>> SurveyDisksAsync(IReadOnlyCollection<int> voters) =>
         new DiskSurvey(Replica).RunAsync(voters);
 
-    // A snapshot discards the configurations before it, so the index is read under the lock that guards them.
+    // Read the applied index under the consensus lock. Otherwise a snapshot could discard the configuration at that
+    // index before it is looked up.
     public bool WasRemoved(int nodeId) => Replica.Read(
         server => server.ConfigurationAt(Math.Max(AppliedIndex, server.Cursors.Applied)).HasRemoved(nodeId), false);
 

@@ -4,7 +4,10 @@ using Raft.Core;
 
 namespace Redis.Server.Replica;
 
-/// <summary>Connects <see cref="EntryHolds"/> to the server's status, log and life cycle.</summary>
+/// <summary>
+/// Connects <see cref="EntryHolds"/> to the server's status, log and life cycle. A node is "held" when it cannot apply
+/// an entry: it stops at that entry and serves no data, and an operator can retry or skip the entry.
+/// </summary>
 internal sealed class HoldHost(
     Consensus consensus, NodeStatus nodeStatus, CommandTable table, Action restart, ILogger logger) : IHoldHost
 {
@@ -15,7 +18,8 @@ internal sealed class HoldHost(
     public long Environment => (long)SipHash.Hash(Encoding.UTF8.GetBytes(
         $"{ServerVersion.Text} {ServerVersion.GitSha1} {GC.GetGCMemoryInfo().TotalAvailableMemoryBytes}"));
 
-    // The link's version counts, because a held group cannot apply the entry that raises its version.
+    // Check the version that the member has announced, and not the group version. A held group cannot apply the entry
+    // that raises the group version.
     public bool IsSupportedBy(int member) => consensus.Mesh.LinkTo(member)?.Version >= GroupVersion.Skips;
 
     public void OnLookAhead(in LogEntry entry) => consensus.ApplyLoop.ScriptAnswers.OnCommitted(entry);
@@ -48,7 +52,10 @@ internal sealed class HoldHost(
         nodeStatus.Slow = slow;
     }
 
-    /// <summary>After a power cut, the log may get the entry only from the leader.</summary>
+    /// <summary>
+    /// Describes the held entry again once it is in the log. After a power failure, the log may lack that entry until
+    /// the leader resends it.
+    /// </summary>
     public void OnHousekeeping(RaftServer server)
     {
         if (nodeStatus.Held is { Command: StuckEntry.Unknown } held && held.Index <= server.Cursors.Last)

@@ -3,8 +3,8 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Keeps this node's record in <see cref="GroupMemory"/> up to date, and warns if the group cannot hold maxmemory, or
-/// a member cannot hold what the group accepts.
+/// Announces this node's memory size through the log, to keep its record in <see cref="GroupMemory"/> up to date. It
+/// also warns if the group cannot hold maxmemory, or a member cannot hold what the group accepts.
 /// </summary>
 internal sealed class MemoryAnnouncer(
     ServerOptions options, CommandContext context, IProposer proposer, NodeIdentity self, NodeStatus status,
@@ -12,14 +12,17 @@ internal sealed class MemoryAnnouncer(
 {
     private volatile bool _isProposing;
 
-    // After an upgrade, the members have until then to announce their larger heaps, and are not called too small.
+    // The tick count until which the warnings are not updated. After an upgrade, that gives the members time to
+    // announce their larger heaps before they are reported as too small.
     private long _quietUntil = long.MinValue;
 
-    // The inputs of the present warnings. The records are replaced whole at each change.
+    // The inputs from which the present warnings were computed. Each change replaces the Records object, so comparing
+    // references is enough.
     private (object? Records, long Wanted, long Limit) _examined;
 
     private GroupMemory Members => context.Budget.Members;
 
+    /// <summary>This node's heap size. During an upgrade, the smaller heap of the earlier release counts.</summary>
     private long OwnMemory => options.Heap.EarlierBytesIn(context.Version) ?? options.Heap.Bytes;
 
     /// <summary>Called at each tick, once an entry of the current term is applied.</summary>
@@ -42,7 +45,10 @@ internal sealed class MemoryAnnouncer(
             _isProposing = false;
     }
 
-    /// <summary>Also called while this node is held, perhaps for lack of memory.</summary>
+    /// <summary>
+    /// Recomputes the warnings. This also runs while the node is held at an entry that it cannot apply, because a lack
+    /// of memory may be the cause.
+    /// </summary>
     public void UpdateWarnings()
     {
         IReadOnlyDictionary<int, long> records = Members.ByNode;

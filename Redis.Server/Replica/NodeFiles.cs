@@ -26,7 +26,8 @@ internal static class NodeFiles
             }
             catch (DataDirectoryLockedException) when (mayWait && Platform.ElapsedSince(began) < OwnerTimeout)
             {
-                // A node that has started at the same moment holds the lock, and is about to write its note.
+                // A node that has started at the same moment holds the lock, and is about to write its OwnerNote. That
+                // file shows whether this node must use a subdirectory instead.
                 Platform.Sleep(PollInterval);
             }
             catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
@@ -45,7 +46,10 @@ internal static class NodeFiles
         return new ReplicaFiles(path, options.Raft.LogFileName, options.DbFileName);
     }
 
-    /// <summary>An operator puts the file to import into <c>dir</c>, whichever node happens to start first.</summary>
+    /// <summary>
+    /// Moves an RDB file that is to be imported into this node's subdirectory. Operators put that file into <c>dir</c>
+    /// itself, which belongs to whichever node started first.
+    /// </summary>
     private static void MoveImport(string subdirectory, ServerOptions options)
     {
         string name = options.DbFileName;

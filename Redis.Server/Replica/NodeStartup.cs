@@ -43,11 +43,12 @@ internal sealed class NodeStartup(
         if (files.Path != options.Directory)
             logger.LogInformation("Several nodes share this directory. This one's files are in {Path}", files.Path);
 
-        // A member's names are noted only once they have proved right.
+        // Record this node's port and file names in the directory. A member does so only in StartServer, once loading
+        // has shown that the names are right.
         if (!files.IsMember)
             NoteOwner();
 
-        // A removed node stays out: its cluster lives on elsewhere.
+        // A node that was removed does not form a new cluster, because its old cluster still runs elsewhere.
         if (formsAlone && !files.IsMember && Directory.GetDirectories(files.Path, "removed-node-*").Length == 0)
         {
             WarnIfMemberIsLost(files);
@@ -187,7 +188,10 @@ internal sealed class NodeStartup(
         }
     }
 
-    /// <summary>Only warns, because operators also delete these files on purpose, in order to begin anew.</summary>
+    /// <summary>
+    /// Warns if a member has run in this directory, but its log and metadata are gone. This is not an error, because
+    /// operators also delete those files on purpose, to start afresh.
+    /// </summary>
     private void WarnIfMemberIsLost(ReplicaFiles files)
     {
         if (files.Directory.Disk.Exists(files.Directory.PathOf(DurableNote.FileName)))
@@ -197,7 +201,10 @@ internal sealed class NodeStartup(
         }
     }
 
-    /// <summary>Operators try copying an old snapshot back, because that is how a Redis is restored.</summary>
+    /// <summary>
+    /// Warns that the snapshot file was replaced. Operators try copying an old snapshot back, because that is how a
+    /// Redis is restored.
+    /// </summary>
     private void WarnOfCopy() => logger.LogWarning(
         "{File} is not the file that this node wrote last. Copying a snapshot back restores nothing, because the log "
         + "has the later writes, and the next snapshot replaces the copy. To return to its data, put the copy alone "

@@ -16,8 +16,9 @@ internal enum StartAnnouncement
     Pending,
 
     /// <summary>
-    /// The group reached <see cref="GroupVersion.StableOptions"/> during this run. No earlier run has announced
-    /// databases, so that line is announced afterwards, where it cannot look like an edit.
+    /// The group reached <see cref="GroupVersion.StableOptions"/> during this run. No earlier run has announced the
+    /// option databases, so it would look like an edit: a value that the operator changed before a restart. It is
+    /// therefore left for a second announcement.
     /// </summary>
     PendingWithoutDatabases,
 
@@ -25,24 +26,29 @@ internal enum StartAnnouncement
 }
 
 /// <summary>A node's own values of the group's options, other than defaults.</summary>
-/// <param name="Started">Those that it started with. Only these can be an edit, so they are announced first.</param>
-/// <param name="Saved">Those that CONFIG REWRITE has left in its file.</param>
-/// <param name="Pending">Those of CONFIG SET that are not known to be committed.</param>
+/// <param name="Started">The values that the node started with. Only these can contain an edit, so they are announced
+/// first.</param>
+/// <param name="Saved">The values in its configuration file, which CONFIG REWRITE may have changed.</param>
+/// <param name="Pending">The values from CONFIG SET that are not known to be committed.</param>
 /// <param name="Start">Whether <paramref name="Started"/> has been announced.</param>
-/// <param name="FirstVersion">The group version at the first configuration that names the node; 0 until then.</param>
+/// <param name="FirstVersion">The group version when the node first appeared in the list of members; 0 until
+/// then.</param>
 internal readonly record struct OwnOptions(
     OptionValues Started, OptionValues Saved, OptionValues Pending,
     StartAnnouncement Start = StartAnnouncement.Pending, int FirstVersion = 0);
 
 /// <summary>What the <see cref="GroupOptionState"/> has recorded.</summary>
-/// <param name="HasState">Whether it has anything.</param>
+/// <param name="HasState">Whether any configuration or change is recorded.</param>
 /// <param name="Initial">The group's initial configuration, if any.</param>
 /// <param name="Own">The configuration that this node has announced, if any.</param>
 /// <param name="EditedDatabases">The number of databases that the last edit has set; 0 if there was none.</param>
 internal readonly record struct RecordedOptions(
     bool HasState, OptionValues? Initial = null, OptionValues? Own = null, int EditedDatabases = 0);
 
-/// <summary>What a node announces next to its group, and whether that is due. Immutable.</summary>
+/// <summary>
+/// The next announcement of a node, and whether it is due. An announcement is a log entry with the node's configured
+/// values of the options that the whole group shares. Immutable.
+/// </summary>
 internal sealed class OptionAnnouncement
 {
     /// <summary>A pure function of its arguments.</summary>
@@ -62,8 +68,8 @@ internal sealed class OptionAnnouncement
         AwaitsDefaults = origin == MemberOrigin.Joined && own.FirstVersion >= GroupVersion.StableOptions
             && group.Initial is null && !own.Started.IsEmpty;
 
-        // A founder replaces the initial configuration that an imported snapshot may have brought. So does every leader
-        // of a group in which edits take effect only in that way.
+        // A founder replaces the initial configuration that an imported snapshot may have brought. Before
+        // GroupVersion.OptionChanges every leader replaces it, because edits take effect only in that way.
         bool maySetInitial = version < GroupVersion.OptionChanges || group.Initial is null
             || (origin == MemberOrigin.Founded && own.Start != StartAnnouncement.Committed);
         SetsInitialAsLeader = maySetInitial && !AwaitsDefaults;
@@ -78,7 +84,7 @@ internal sealed class OptionAnnouncement
 
     public RecordedOptions Group { get; }
 
-    /// <summary>The group version that it holds for.</summary>
+    /// <summary>The group version for which this announcement was computed.</summary>
     public int Version { get; }
 
     public OptionValues Configuration { get; }
@@ -87,8 +93,8 @@ internal sealed class OptionAnnouncement
     public bool IsRestart { get; }
 
     /// <summary>
-    /// Whether this node has brought a configuration of its own into a group that has announced none, and so has only
-    /// defaults. If it leads before the group has recorded that, it records it itself.
+    /// Whether this node has joined with values of its own, while the group has no initial configuration and therefore
+    /// uses only defaults. If this node becomes the leader meanwhile, it first records an empty initial configuration.
     /// </summary>
     public bool AwaitsDefaults { get; }
 

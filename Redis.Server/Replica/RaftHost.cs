@@ -53,6 +53,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         ApplyLoop.EntriesApplied += Consensus.OnApplied; // it retries the writes that KeepPace may have released
         RespWriter reply = context.Reply;
         reply.HasMemoryFor = HeapPressure.HasSpaceFor;
+
+        // Register what can be released when the heap runs short. A keeper holds old values of changed keys.
         Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
         Capacity.Heap.AddKeeper(() => digests.IsRunning, digests.Abandon);
         Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.WriteFrozenValues);
@@ -182,8 +184,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     }
 
     /// <summary>
-    /// Like <see cref="Open"/>, but without a leader's periodic proposals. They would put a tool's default options into
-    /// its result, depending on when a tick falls.
+    /// Like <see cref="Open"/>, but without a leader's periodic proposals. Depending on timing, those proposals would
+    /// write an offline tool's default options into the replayed state.
     /// </summary>
     public void OpenForReplay()
     {
@@ -324,7 +326,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         {
             try
             {
-                // A tool's node listens nowhere. With an address, a sole member would move there at some tick.
+                // An offline tool's node has no address. If it reported one, a group's only member would record it as
+                // its new address at some tick.
                 return Status.IsOffline ? null : _options.AdvertisedAddress;
             }
             catch (IOException)
@@ -348,7 +351,10 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     IReadOnlyList<string> IPeerHost.SeedAddresses => Membership.SeedAddresses;
 
-    /// <summary>Leaves time for the replies, and for the other members to learn what is committed.</summary>
+    /// <summary>
+    /// Ends the node so that it restarts. A short delay lets the replies leave, and lets the other members learn what
+    /// is committed.
+    /// </summary>
     private void RestartSoon() => Platform.Delay(_options.Raft.ElectionTimeout / 2).ConfigureAwait(false).GetAwaiter()
         .OnCompleted(() => _ended.TrySetException(new RestartException()));
 

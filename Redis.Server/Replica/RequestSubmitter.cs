@@ -151,13 +151,17 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         return mayReachLeader && (group.ForwardsRequests || (group.SupportsProposalIds && OnlyPublishes(queue)));
     }
 
-    /// <summary>Whether a batch is queued although no leader is expected. Its plain requests then fail soon.</summary>
+    /// <summary>
+    /// Whether a batch has a request that waits through an outage. Such a batch is queued even if no leader is
+    /// expected, and its ordinary reads and writes then fail soon.
+    /// </summary>
     private static bool WaitsForLeader(RequestQueue queue) => !queue.Client.IsProxied && OutageRules.Waits(
         OutageEvent.Timeout, queue.PolicyOf(queue.LastPublished + 1, queue.StagedCount), mayCommit: false);
 
     /// <summary>
     /// Whether the requests are held up only because this node is still catching up after its start. If it had caught
-    /// up, it would forward them or let them wait for a leader. That can outlast the pause.
+    /// up, it would forward them or let them wait for a leader. Catching up can take longer than the pause during which
+    /// requests are held back.
     /// </summary>
     private bool IsCatchingUp(RequestQueue queue, RaftServer? server) => (pause.IsCatchingUp && pause.IsActive)
         || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(queue)));
@@ -187,7 +191,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             ? options.QuorumReads == QuorumReads.No
             : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale;
 
-        // Followers may have committed ahead of this leader just before raft.quorum-reads became no.
+        // Until raft.quorum-reads became no, followers could commit entries before this leader, up to AnnouncedIndex.
+        // Use a read index until those entries are applied here.
         return isAllowed && applyLoop.AppliedIndex >= server.AnnouncedIndex && group.HasAppliedRecoveredLog(server);
     }
 

@@ -26,8 +26,8 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
     }
 
     /// <summary>
-    /// On the leader: records the memory of a new member that is small. That member announces it only after it has
-    /// caught up, which it may never do. The join does not wait for this.
+    /// On the leader: records a new member's memory size if it is too small. The member itself announces its size only
+    /// after it has caught up, which it may never do. The join does not wait for this.
     /// </summary>
     public async Task RecordIfSmallAsync(Member member, Consensus consensus)
     {
@@ -61,9 +61,13 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
             + $"the group holds {InfoText.HumanBytes(used)}. Give the smaller nodes more memory first";
     }
 
+    /// <summary>A member's recorded memory size; without a record, the size that counts for the group.</summary>
     private long RecordOf(Member member) => Members.ByNode.GetValueOrDefault(member.Id, Members.Effective);
 
-    /// <summary>A node may get its vote before it has announced its memory, so it is asked.</summary>
+    /// <summary>
+    /// A member's memory size. A non-voter is asked directly, because it may be promoted before it has announced its
+    /// size. For a voter, or if the request fails, the recorded size is used.
+    /// </summary>
     private async Task<long> MemoryOfAsync(Member member)
     {
         if (member.IsVoter)

@@ -5,17 +5,18 @@ using System.Runtime.CompilerServices;
 namespace Redis.Server.Runtime;
 
 /// <summary>
-/// Lets a node survive the replacement of its program. The runtime loads each assembly of a single-file program at its
-/// first use, by the file's path and a fixed offset, where a new program has other bytes. An assembly that is loaded
-/// stays mapped to the old file. So the node loads all that it could need at its start, unless it is short of
-/// descriptors or memory: each assembly takes two descriptors, and some pages.
+/// Keeps a running node working when its executable is replaced. The runtime loads each assembly of a single-file
+/// program on first use, from the file's path and a fixed offset. After a replacement, it would read the wrong bytes.
+/// An assembly that is loaded stays mapped to the old file. So at startup the node loads every assembly that it could
+/// need, unless it is short of descriptors or memory: each assembly takes two descriptors, and some pages.
 /// </summary>
 internal static class AssemblyPreload
 {
     // The runtime loads this one by name, for the text of an exception.
     private const string StackTraces = "System.Diagnostics.StackTrace";
 
-    // Only the hosted library validates options, and this assembly would bring XML and HTTP.
+    // This one is skipped. Only the library's hosting support uses it, to validate options, and it would pull in the
+    // XML and HTTP assemblies.
     private const string Unused = "System.ComponentModel.Annotations";
 
     private const long MinOpenFiles = 1024;
@@ -27,7 +28,7 @@ internal static class AssemblyPreload
     {
         Assembly program = typeof(AssemblyPreload).Assembly;
         if (!RuntimeFeature.IsDynamicCodeSupported || program.Location.Length > 0)
-            return; // a native program has no assemblies, and the others do not have them in the program's file
+            return; // this is a native build, or its assemblies are separate files
 
         if (OpenFiles.RaiseLimit() < MinOpenFiles || NodeHeap.OfProcess.Bytes < MinMemory)
             return;

@@ -3,14 +3,15 @@ using System.Globalization;
 namespace Redis.Server.Runtime;
 
 /// <summary>
-/// Gives the heap its share of a container (<see cref="HeapBudget.HeapFor"/>). The runtime's three quarters would leave
-/// most of the rest unused. A limit that the operator has set stays as it is.
+/// Gives the heap its share of a container (<see cref="HeapBudget.HeapFor"/>). By default the runtime limits the heap
+/// to three quarters of the container, and most of the last quarter would stay unused. A limit that the operator has
+/// set stays as it is.
 /// </summary>
 internal static class ContainerHeap
 {
     private const string LimitVariable = "DOTNET_GCHeapHardLimit";
 
-    // Passes the runtime's own limit on to a new run of the program.
+    // When the program re-executes itself with a larger heap, this variable holds the runtime's original limit.
     private const string EarlierLimitVariable = "REDIS_RAFT_EARLIER_HEAP";
 
     // Rejoining a cluster starts a second node in the same process, whose heap must stay as it is.
@@ -26,10 +27,12 @@ internal static class ContainerHeap
     /// <summary>Sizes a node's heap, and sets the defaults that follow from it.</summary>
     /// <param name="options">The node's options.</param>
     /// <param name="modules">Its modules.</param>
-    /// <param name="mayReexecute">Whether a new run of the program would get the same input.</param>
+    /// <param name="mayReexecute">Whether the program may re-execute itself; false if it has read standard
+    /// input.</param>
     public static void Apply(ServerOptions options, IEnumerable<ServerModule> modules, bool mayReexecute)
     {
-        // The files of a tmpfs, or a storage program, need the rest of the container.
+        // Do not enlarge the heap if the data directory is in memory (tmpfs), or if the node runs a program that stores
+        // backups. Both need the rest of the container's memory.
         long? directoryBytes = MemoryDirectory.SizeOf(options.Directory);
         Size(mayReexecute, () => directoryBytes is null && !modules.Any(module => module.RunsPrograms(options)));
         HeapBudget.Apply(options, NodeHeap.OfProcess);
@@ -54,7 +57,8 @@ internal static class ContainerHeap
             return;
         }
 
-        // Only on Linux does a ResidentLimit watch over the smaller remainder.
+        // A larger heap leaves less memory for the rest of the process. ResidentLimit guards that memory only on Linux,
+        // so other systems keep the default.
         long wanted = HeapBudget.HeapFor(HeapBudget.ContainerOfDefault(heap.Bytes));
         bool isTooSmall = heap.IsLimited && wanted > heap.Bytes;
         if (!isTooSmall || !OperatingSystem.IsLinux() || IsSetByOperator || !mayEnlarge())

@@ -1,15 +1,19 @@
 namespace Redis.Server.Runtime;
 
 /// <summary>
-/// Ends the two waits for a hung disk that the node cannot end itself. A few rare operations use the disk under the
-/// consensus lock, and would silence the node for good. And closing the node waits for the log's last sync.
+/// Ends the process when a hung disk blocks the node. That can happen in two ways. A few rare operations use the disk
+/// under the consensus lock, so the node would stop responding forever. Also, a stopping node waits for the log's last
+/// sync.
 /// </summary>
-/// <remarks>It counts its own checks instead of reading a clock, so a pause of the whole process is no hang.</remarks>
+/// <remarks>
+/// The watchdog counts its own checks instead of reading a clock, so that a pause of the whole process is not mistaken
+/// for a hang.
+/// </remarks>
 internal sealed class HangWatchdog : IDisposable
 {
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(2);
 
-    // Far above any sync of a disk that is only slow, because an exit disconnects every client.
+    // Both limits are far above the sync time of a disk that is merely slow, because an exit disconnects every client.
     private static readonly TimeSpan LongestSilence = TimeSpan.FromSeconds(60), LongestSync = TimeSpan.FromSeconds(10);
 
     private IDisposable? _thread;
@@ -18,7 +22,10 @@ internal sealed class HangWatchdog : IDisposable
     private TimeSpan _silentFor;
     private TimeSpan _stoppingFor;
 
-    /// <summary>Call it once the node has loaded its data, before which it may hold the lock for long.</summary>
+    /// <summary>
+    /// Starts the checks. Call it only after the node has loaded its data, because until then the node may hold the
+    /// consensus lock for a long time.
+    /// </summary>
     public void Start(INode node, ServerOptions options, Action<string> onHang) =>
         _thread = Platform.Repeat("watchdog", Interval, () =>
         {

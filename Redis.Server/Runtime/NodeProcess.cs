@@ -24,7 +24,10 @@ internal sealed class NodeProcess(
     /// </summary>
     public bool MustRestart { get; private set; }
 
-    /// <summary>Whether a new run would get the same options, which it does not from standard input.</summary>
+    /// <summary>
+    /// Whether the program may re-execute itself. It may not if its options came from standard input, which cannot be
+    /// read again.
+    /// </summary>
     public bool MayReexecute { get; init; }
 
     /// <summary>Runs the node until it is stopped or fails, and returns the exit code.</summary>
@@ -88,7 +91,8 @@ internal sealed class NodeProcess(
                 return ExitCode.Success;
             }
 
-            // Before the node is disposed: that would let the skipped script end, and its effects be seen.
+            // A running entry was skipped, and only a restart undoes its changes. Re-execute without disposing of the
+            // node, because disposal would let the skipped script finish and make its effects visible.
             if (node.Ended.Exception?.InnerException is RestartException && !_stopRequested.Task.IsCompleted
                 && MayReexecute && Reexecution.IsSupported)
             {
@@ -150,7 +154,8 @@ internal sealed class NodeProcess(
     };
 
     /// <summary>
-    /// A thread that waits for a disk can keep an exiting process and its sockets alive, so they are closed first.
+    /// Exits because the disk hangs. The sockets are closed first, because a thread that waits for the disk can keep an
+    /// exiting process and its sockets alive.
     /// </summary>
     private void ExitOnHang(INode node, string reason, LogSink sink, ILogger logger)
     {

@@ -6,12 +6,12 @@ using Redis.Server.Engine.Scripting;
 namespace Redis.Server.Runtime;
 
 /// <summary>
-/// Runs a script and common commands once on an engine of their own, while the node starts. The first script of a
-/// client would otherwise wait, and hold up the apply loop, until Lua is loaded and their code is compiled.
+/// While the node starts, runs a script with common commands on a separate, temporary engine. A client's first script
+/// would otherwise block the apply loop until Lua is loaded and the JIT has compiled those commands.
 /// </summary>
 internal static class ScriptWarmUp
 {
-    // What job queues, locks and rate limits use.
+    // The script uses the commands and Lua functions that are typical of job queues, locks and rate limiters.
     private const string Script = """
         local call, prefix = redis.call, KEYS[1] .. ':'
         local function flatten(job, ...)

@@ -126,8 +126,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     }
 
     /// <summary>
-    /// Drops the keys, and collects them at once. By itself, the collector would let the heap double first. The pause
-    /// is short because hardly anything survives, and the node serves no data meanwhile.
+    /// Drops the keys, and forces a garbage collection. Otherwise the collector would let the heap double first. The
+    /// pause is short because hardly anything survives, and the node serves no data meanwhile.
     /// </summary>
     private void FreeState()
     {
@@ -141,7 +141,10 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             GC.Collect();
     }
 
-    /// <summary>The options that a file's values were saved with. This node's may be older, or the defaults.</summary>
+    /// <summary>
+    /// Reads the data options with which the file was saved. This node's own options may be outdated, or may still be
+    /// the defaults.
+    /// </summary>
     private static DataOptions ReadOptions(Stream file)
     {
         RdbReader reader = new(file, new DataOptions());

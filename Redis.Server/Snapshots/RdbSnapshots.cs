@@ -16,11 +16,12 @@ internal sealed class RdbSnapshots(
     // About a third of a millisecond of work, which is how long a request may have to wait for a slice.
     private const int SliceBytes = 64 * 1024;
 
-    // A node that can hold writes back only helps the snapshot along, and never waits for the disk.
+    // The next three limits bound how long the apply loop works on a snapshot when memory is short (see KeepPace). A
+    // leader that can hold new writes back works on it only briefly, and never waits for the disk.
     private static readonly DelayLimit BriefDelay = new(
         Total: TimeSpan.FromMilliseconds(5), WithoutProgress: TimeSpan.Zero);
 
-    // Any other node keeps pace by delaying its entries.
+    // Any other node must delay applying entries until the snapshot has caught up.
     private static readonly DelayLimit PacingDelay = new(
         Total: TimeSpan.FromSeconds(2), WithoutProgress: TimeSpan.FromMilliseconds(250));
 
@@ -64,7 +65,10 @@ internal sealed class RdbSnapshots(
 
     public bool LoadsInBackground => true;
 
-    /// <summary>Measures how much a snapshot must hurry. The simulator, which has no heap, replaces it.</summary>
+    /// <summary>
+    /// Computes the pace from the data's size: the bytes that the snapshot must write for each allocated byte. The
+    /// simulator, which has no heap, replaces this function.
+    /// </summary>
     public Func<long, long> MeasurePace { get; set; } = HeapPressure.SnapshotPaceFor;
 
     /// <summary>Whether a snapshot in progress may hold old values. Apply thread only.</summary>
@@ -86,8 +90,9 @@ internal sealed class RdbSnapshots(
     public void Finish() => Advance(static _ => true, FullHeapDelay);
 
     /// <summary>
-    /// In a nearly full heap, makes the snapshot advance in proportion to what writes allocate. That slows a burst
-    /// down, where the snapshot would otherwise be abandoned for its old values. Apply thread only, between batches.
+    /// In a nearly full heap, makes the snapshot advance in proportion to what writes allocate. A snapshot retains the
+    /// old values of changed keys until it has written them. Without pacing, a burst of writes would fill the heap with
+    /// those values, and the snapshot would be abandoned. Apply thread only, between batches.
     /// </summary>
     /// <remarks>
     /// A leader never waits for the disk here, because it can hold writes back before they enter the log. A follower,
@@ -103,7 +108,8 @@ internal sealed class RdbSnapshots(
         if (isSliceDue)
             _pace = MeasurePace(context.Databases.UsedMemory);
 
-        // Until the loop is slowed, this may be a network thread, which must not wait. The next batch catches up.
+        // Until IsSlowed is set, this method may run on a network thread, which must not wait. So the first call only
+        // sets the flag, and leaves the work to the next batch.
         bool beginsSlowing = _pace > 0 && !applyLoop.IsSlowed;
         if (beginsSlowing)
             applyLoop.IsSlowed = true;
@@ -153,7 +159,8 @@ internal sealed class RdbSnapshots(
 
     public RaftSnapshot Load(SnapshotStore store)
     {
-        // The file supersedes a snapshot in progress. A diverged state is different: it is being saved as evidence.
+        // The received file makes a snapshot in progress obsolete, so abandon that snapshot. The exception is a
+        // snapshot of a diverged state, which is being saved as evidence.
         applyLoop.Post(() =>
         {
             if (!applyLoop.IsDiverged)

@@ -8,13 +8,14 @@ namespace Redis.Server.Snapshots;
 /// </summary>
 internal sealed class SnapshotSink : ISnapshotSink
 {
-    // Keys that are saved before a write ignore IsFull. Beyond this excess, each chunk waits a little for the writer,
-    // which slows the writes instead of queueing a copy of the data. The wait is short, because the disk may hang.
+    // A key that a command is about to change is added even if the queue is full. Once the queue exceeds its capacity
+    // by this much, each new chunk waits briefly for the writer. That slows the commands down, instead of queueing a
+    // copy of all data. The wait is short, because the disk may hang.
     private const int MaxExcessBytes = 8 << 20;
     private const int MaxWaitMilliseconds = 5;
 
-    // One step may add hundreds of chunks, whose waits must not add up. So they draw on an allowance, which grows only
-    // with the time between them.
+    // One step may add hundreds of chunks, whose waits must not add up. So each wait is deducted from an allowance (a
+    // token bucket), which refills only in the time between waits.
     private const int MaxAllowanceMilliseconds = 20;
     private const int AllowancePerMillisecond = 4;
 
@@ -138,7 +139,8 @@ internal sealed class SnapshotSink : ISnapshotSink
         double waited = 0;
         while (waited < most && Volatile.Read(ref _queued) - MaxExcessBytes > _capacity)
         {
-            // On a busy machine a sleep takes many times as long as asked, and reads wait for all of it.
+            // Count the time that has really passed. On a busy machine a sleep takes much longer than requested, and
+            // clients' reads are delayed for all of that time.
             Platform.Sleep(1);
             waited = Math.Max(waited + 1, Platform.ElapsedSince(started).TotalMilliseconds);
         }

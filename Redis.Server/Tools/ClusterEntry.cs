@@ -45,7 +45,10 @@ internal sealed class ClusterEntry(Func<RespReply> send, Func<RaftInfo?> query, 
         }
     }
 
-    /// <summary>A node stops joining soon after its client has left. Null if it has not settled in time.</summary>
+    /// <summary>
+    /// Polls until the node is a member or has abandoned the attempt, which it does soon after its client has
+    /// disconnected. Returns the node's INFO raft, or null after a timeout.
+    /// </summary>
     private RaftInfo? WaitForOutcome()
     {
         long start = Platform.Timestamp;

@@ -16,11 +16,12 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
     private static readonly JsonSerializerOptions Indented = new() { WriteIndented = true };
 
-    // The alert's own text advises running this tool.
+    // This replaces the alert's usual text, which would advise running this very tool.
     private static readonly Reading NoLeader = new(1, "The cluster has no leader: it refuses reads and writes. "
         + "Start the nodes that do not answer. If all run, read their logs");
 
-    // The warnings of releases before 0.8.0 keep their places and forms. All others are printed last.
+    // The INFO fields of the warnings that existed before release 0.8.0. Each keeps its position and format in the
+    // output. All other warnings are printed last.
     private static readonly string[] AboveTable = FieldsOf("restore", "archive");
     private static readonly string[] OfNode = FieldsOf("cluster", "access", "digest", "backup", "held", "options");
     private static readonly string[] OfGroup = FieldsOf("maxmemory", "memory", "time");
@@ -84,7 +85,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         return canStop;
     }
 
-    /// <summary>The node also knows of full disks, and of one that has only just hung.</summary>
+    /// <summary>
+    /// Asks the seed whether the members' disks forbid stopping it, and returns its refusal or null. Unlike this tool,
+    /// the seed also knows of full disks, and of a disk that has only just hung.
+    /// </summary>
     private string? FindRefusalForDisks()
     {
         try
@@ -100,8 +104,9 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     /// <summary>
-    /// Finds a stall from INFO, in case the given node runs 0.8.0, or this user may not send it RAFT.NODE. The time of
-    /// recent syncs grows without a new sync only while one is still running.
+    /// Detects a member's stalled disk from two readings of INFO. This is the fallback if the seed runs 0.8.0, or if
+    /// this user may not send RAFT.NODE. If the reported sync time grows while the count of syncs does not, a sync is
+    /// still running.
     /// </summary>
     private DiskState DiskOf(string address, RaftInfo? earlier)
     {
@@ -114,7 +119,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         return !hasSynced && later.SyncMicroseconds > earlier.SyncMicroseconds ? DiskState.Stalled : DiskState.Healthy;
     }
 
-    /// <summary>While a new password is rolled out, the members that have it refuse this tool's login.</summary>
+    /// <summary>
+    /// Whether a member has replied. A refused login counts, because members that already have a new password refuse
+    /// this tool's login during a rollout.
+    /// </summary>
     private static bool IsRunning(MemberStatus member) =>
         member.Info is not null || LoginRefusal.IsLoginError(member.Failure);
 
@@ -251,7 +259,8 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             Array.ForEach(OfNode, field => ShowOfNode(output, member, field));
         foreach (string field in OfGroup)
         {
-            // A member may know more than the others. Releases before 0.8.0 give the same text without its runbook.
+            // Members may report different warnings, so print each distinct one. The comparison ignores the link to the
+            // docs, which releases before 0.8.0 omit.
             foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "")
                 .DistinctBy(text => text.Split(". See docs/")[0]))
             {
@@ -260,10 +269,13 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         }
     }
 
-    /// <summary>Includes the warnings of later releases, which this one has no condition for.</summary>
+    /// <summary>
+    /// Prints the warnings that have no fixed position, including those that only later releases know.
+    /// </summary>
     private static void ShowOtherWarnings(TextWriter output, MemberStatus[] members, long leader)
     {
-        // Only members in touch with the leader speak for the group. The longest text is the one that has the cause.
+        // A warning about the group is taken only from members that know the current leader. Of their texts the longest
+        // is printed, because it includes the cause.
         RaftInfo[] inTouch = [.. members.Select(one => one.Info!).Where(one => leader == 0 || one.LeaderId == leader)];
         IEnumerable<string> otherFields = members.SelectMany(member => member.Info!.Fields.Keys).Except(Placed)
             .Where(field => field.EndsWith("_warning", StringComparison.Ordinal));

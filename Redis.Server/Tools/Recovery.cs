@@ -203,6 +203,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
     /// <summary>Loads the copy as it is, or else as much of it as is intact.</summary>
     private async Task<IIsolatedNode> OpenSurvivorAsync(Metadata survivor)
     {
+        // The store id is 0 if the metadata file was unusable, so that the identity was read from the log.
         bool hasMetadata = survivor.StoreId != 0;
         try
         {
@@ -211,7 +212,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
         }
         catch (StorageException exception) when (exception is LogDamagedException or SnapshotDamagedException)
         {
-            // The salvage warns of it.
+            // Continue with the salvage below, which warns about the damage.
         }
 
         try

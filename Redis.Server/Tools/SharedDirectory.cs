@@ -8,9 +8,10 @@ namespace Redis.Server.Tools;
 /// its files in that directory, and each further one in a subdirectory.
 /// </summary>
 /// <remarks>
-/// A node is a further one only if it sets both file names, and these and its port all differ from those of every node
-/// there. So a mistyped or forgotten option leads to existing files, and never to an empty node. The host is not
-/// compared, because it has several spellings, and a container's changes by itself.
+/// A node gets a subdirectory only if it sets both dbfilename and raft.log-filename, and if both names and its port
+/// differ from those of every node in the directory. With one mistyped or forgotten option, a node therefore still
+/// finds its files, and never starts empty. The host is not compared, because it has several spellings, and a
+/// container's host name changes by itself. Each node records its names and port in an OwnerNote file.
 /// </remarks>
 internal static class SharedDirectory
 {
@@ -23,7 +24,7 @@ internal static class SharedDirectory
         ? [directory, .. Directory.GetDirectories(directory, $"{Prefix}*", Readable).Order(StringComparer.Ordinal)]
         : [directory];
 
-    /// <summary>The directory of the node that has most in common with these values; null if none has any.</summary>
+    /// <summary>The directory of the node that matches the most of these values; null if no node matches any.</summary>
     public static string? Find(string directory, string? logName, string? snapshotName, int? port)
     {
         return NodesIn(directory).Where(path => CountMatches(path) > 0).MaxBy(CountMatches);
@@ -46,7 +47,8 @@ internal static class SharedDirectory
     {
         string directory = options.Directory;
 
-        // Read first: an owner that appears during the search would not have been compared.
+        // Read the note before the search. If it were read afterwards, it could belong to a node that has just started,
+        // and that the search has not compared with this one.
         bool isOwnerKnown = OwnerNote.Read(directory) is not null;
         if (Find(directory, options.Raft.LogFileName, options.DbFileName, options.AdvertisedPort) is { } found)
             return found;

@@ -26,7 +26,8 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         if (stamped is not null && !IsPlausible(stamped))
             stamped = null;
 
-        // Without a stamp, the default name counts unless another snapshot is newer. The others are then copies.
+        // Prefer the name that the node has recorded (SnapshotStamp). Without one, use the configured or default name
+        // if no other snapshot is newer; the other snapshots are then copies.
         string? usual = stamped;
         if (usual is null && IsNewest(options.DbFileName))
             usual = options.DbFileName;
@@ -48,9 +49,11 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         bool IsGiven(string option) => !options.Table.Find(option)!.IsDefault
             || arguments.Any(argument => argument.Split(' ')[0] == $"--{option}");
 
+        // Picks a file name; null if it is ambiguous. An explicit option comes first, then the name that the node is
+        // known to use ("usual"), then the configuration file, and last the only file that was found.
         string? Choose(string option, string configured, string[] found, string? usual)
         {
-            // A file that exists may be damaged, and so not be found. Loading it then says so.
+            // A damaged file may be missing from "found". Accept it anyway, so that loading it reports the damage.
             bool exists = found.Contains(configured) || File.Exists(Path.Combine(directory, configured));
             if (IsGiven(option))
                 return exists || found.Length == 0 || configured == usual ? configured : null;

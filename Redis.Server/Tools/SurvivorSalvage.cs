@@ -6,7 +6,10 @@ using Raft.Storage.Log;
 
 namespace Redis.Server.Tools;
 
-/// <summary>Makes a copy from which a node can start, of a survivor whose files are missing or damaged.</summary>
+/// <summary>
+/// Used by <c>recover</c> when the surviving node's files are missing or damaged. It repairs a copy of those files, so
+/// that a node can start from the copy.
+/// </summary>
 /// <param name="directory">The survivor's directory, which is only read.</param>
 /// <param name="names">Its files.</param>
 /// <param name="survivor">Its identity.</param>
@@ -14,7 +17,10 @@ internal sealed class SurvivorSalvage(string directory, SurvivorFiles names, Met
 {
     private static readonly PosixDisk Disk = new();
 
-    /// <summary>The metadata, or else the identity in the log, without a store id. Null if there is neither.</summary>
+    /// <summary>
+    /// Reads the node's identity from its metadata file, or else from a log segment's header, in which case the store
+    /// id is 0. Returns null if neither has it.
+    /// </summary>
     /// <exception cref="StorageException">The metadata cannot be read, and the log does not help.</exception>
     public static Metadata? ReadIdentity(string directory)
     {
@@ -112,6 +118,7 @@ internal sealed class SurvivorSalvage(string directory, SurvivorFiles names, Met
         return string.Join(Environment.NewLine, lines);
     }
 
+    /// <summary>Copies the usable entries to the new log. Returns the highest index seen, even after a gap.</summary>
     private long CopyEntries(RaftLog log)
     {
         LogSalvage salvage = new(log);

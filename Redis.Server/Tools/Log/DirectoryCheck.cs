@@ -147,14 +147,19 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
 
     private void CheckLog(string log, bool isOnly)
     {
-        // Of several logs, the node uses one, and the others may be older copies.
+        // Check for lost entries only if there is a single log. If there are several, the node uses one, and the others
+        // may be older copies.
         if (_identity is not null && isOnly)
             CheckNothingIsLost(log);
 
         _logBase = LogTool.Verify(directory, log, output, _identity);
     }
 
-    /// <summary>The node may be running. Read in this order, its files can only be ahead of the evidence.</summary>
+    /// <summary>
+    /// Checks that the node has lost no entries or vote. LossCheck's constructor reads the evidence of what was once on
+    /// disk. It must run first: if the node is running, the log and the metadata that are read afterwards can then only
+    /// be newer.
+    /// </summary>
     private void CheckNothingIsLost(string log)
     {
         LossCheck check = new(Disk, directory, log);

@@ -41,7 +41,10 @@ internal static class LogCommand
             Verify(path.Value[0], snapshot.Value, context.Output) ? ExitCode.Success : ExitCode.DataDamaged);
     }
 
-    /// <summary>Of several nodes in one directory, checks the one with the named snapshot, or else all.</summary>
+    /// <summary>
+    /// Verifies a data directory. If several nodes share it, a snapshot name selects one of them; without a name, all
+    /// are checked.
+    /// </summary>
     private static bool Verify(string directory, string? snapshot, TextWriter output)
     {
         if (snapshot is not null)

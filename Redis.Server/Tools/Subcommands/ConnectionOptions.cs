@@ -63,8 +63,8 @@ internal static class ConnectionOptions
     }
 
     /// <summary>
-    /// The operator's password, or else the default user's in a node's container, read as entrypoint.sh reads it.
-    /// "docker exec" does not run that script.
+    /// The password if --password is absent: REDISCLI_AUTH, or for the default user the password variables of a node's
+    /// container. Those are read as entrypoint.sh reads them, because "docker exec" does not run that script.
     /// </summary>
     internal static string DefaultPassword(string? user, Func<string, string?> variable)
     {
