@@ -54,12 +54,14 @@ public sealed record ReplicaOptions
     internal Func<long, long>? SnapshotInterval { get; init; }
 
     /// <summary>
-    /// Whether any exception merely postpones a snapshot that the size of the log does not ask for. A program whose log
-    /// stays small may never have implemented its format.
+    /// Whether the replica survives any exception in an optional snapshot, which is one that the size of the log does
+    /// not require. A program whose log stays small may never have implemented snapshots.
     /// </summary>
     internal bool SurvivesOptionalSnapshots { get; init; }
 
-    /// <summary>Whether all members know the frames with which slow ones are found. Called within a step.</summary>
+    /// <summary>
+    /// Whether all members understand the echo frames, which detect slow members. Called within a step.
+    /// </summary>
     internal Func<bool> AllowsEchoes { get; init; } = static () => false;
 
     /// <summary>For a simulator: gives each pooled payload its own block, so that a late use throws.</summary>

@@ -17,8 +17,8 @@ namespace Raft.Storage.Driver;
 internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
 {
     /// <summary>
-    /// When delayed heartbeats are sent if no further round comes. The runtime's timers follow a clock that usually
-    /// ticks this often, so a shorter one would gain little, and wake the timer thread several times.
+    /// The time after which delayed heartbeats are sent if no further round comes. The runtime's timers follow a clock
+    /// that usually ticks this often, so a shorter delay would gain little, and wake the timer thread several times.
     /// </summary>
     public static readonly TimeSpan ReleaseDelay = TimeSpan.FromMilliseconds(4);
 
@@ -73,7 +73,8 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     /// <summary>Called when a round is confirmed. Voters that have not replied by then were not needed.</summary>
     public void OnRoundConfirmed(ClusterConfiguration members, int leader)
     {
-        // A commit also releases reads, and the last reply may be to a later round, which no majority has answered.
+        // Check that a majority has answered _lastAnsweredRound. That is not certain, because a commit also releases
+        // reads, and because the last reply may belong to a later round than the confirmed one.
         bool isAnswered = members.HasMajority(
             (Quorum: this, Leader: leader),
             static (voter, state) => voter.Id == state.Leader || state.Quorum.HasAnswered(voter.Id));

@@ -248,9 +248,12 @@ internal sealed class OutstandingProposals<T>
         return taken;
     }
 
-    /// <summary>Removes the oldest proposals, whatever their outcome, except those that are to wait on.</summary>
+    /// <summary>Removes the oldest proposals, whatever their outcome, except those that are to keep waiting.</summary>
     /// <param name="count">How many proposals to consider.</param>
-    /// <param name="waitsOn">Is given a proposal, and whether it was sent and may still take effect.</param>
+    /// <param name="waitsOn">
+    /// Is given a proposal, and whether it was sent and may still take effect. Returns true to keep the proposal, which
+    /// then counts as overdue.
+    /// </param>
     /// <returns>The waiters of the removed proposals, in order.</returns>
     public List<(T Waiter, bool MayCommit)> Abandon(int count, Func<OutstandingProposal<T>, bool, bool> waitsOn)
     {

@@ -43,8 +43,8 @@ internal sealed class ProposalDeduplicator
     }
 
     /// <summary>
-    /// A node may restart any number of times in one term. Frames of an ended run can still be in transit, but not
-    /// after so many later runs have connected.
+    /// Limits the sessions of a node, which may restart any number of times in one term. Frames of an ended run can
+    /// still be in transit, but not after SessionsPerNode later runs have connected.
     /// </summary>
     private void ForgetOldestRunOf(int node)
     {
@@ -60,7 +60,7 @@ internal sealed class ProposerSession
     private readonly Queue<(long Number, byte Reason)> _refused = new();
     private long _lastNumber; // the highest sequence number that was appended or refused
 
-    /// <summary>The session's place in the order in which the leader first heard from them.</summary>
+    /// <summary>The session's place in the order in which the leader first received a frame of each session.</summary>
     public long Ordinal { get; init; }
 
     /// <summary>

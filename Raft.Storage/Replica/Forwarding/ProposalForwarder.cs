@@ -70,7 +70,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>Whether any proposal is unresolved. New proposals must then queue after it.</summary>
     public bool HasProposals => _proposals.HasProposals;
 
-    /// <summary>Whether a proposal waits on beyond its timeout. The host is asked about it at each tick.</summary>
+    /// <summary>Whether a proposal keeps waiting beyond its timeout. The host is asked about it at each tick.</summary>
     public bool IsAnyOverdue => _proposals.Overdue > 0;
 
     /// <summary>The size of the unresolved proposals.</summary>
@@ -100,8 +100,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     public Func<TWaiter, bool>? TryRepeat { get; set; }
 
     /// <summary>
-    /// Called on the apply loop with the proposals whose outcome an installed snapshot may hide, and with whether
-    /// those that are repeated keep their place in the queue.
+    /// Called on the apply loop with the proposals whose outcome an installed snapshot may hide. The second argument
+    /// tells whether the repeatable ones keep their place in the queue.
     /// </summary>
     public Action<IEnumerable<TWaiter>, bool>? OnCovered { get; set; }
 
@@ -270,7 +270,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
     }
 
-    /// <summary>Fails the oldest proposals, except those whose outcome the host awaits, if it may.</summary>
+    /// <summary>Fails the oldest proposals. With <c>mayWaitOn</c>, keeps those that the host still awaits.</summary>
     private void Abandon(int count, bool mayWaitOn)
     {
         List<(TWaiter Waiter, bool MayCommit)> abandoned = _proposals.Abandon(count, (proposal, mayCommit) =>
@@ -356,7 +356,10 @@ internal sealed class ProposalForwarder<TWaiter>(
         return true;
     }
 
-    /// <summary>Why a proposal must not be sent. If it may, gives the precondition for the leader to check.</summary>
+    /// <summary>
+    /// Returns why a proposal must not be sent. If it may be sent, returns None and provides the precondition for the
+    /// leader to check.
+    /// </summary>
     private ProposalRefusal CheckBeforeSending(
         in OutstandingProposal<TWaiter> proposal, long maxEntryBytes, out IProposalCondition? condition)
     {

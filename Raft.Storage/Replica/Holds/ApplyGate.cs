@@ -1,13 +1,14 @@
 namespace Raft.Storage.Holds;
 
 /// <summary>
-/// What an apply loop passes before and after each command. It marks the command, knows which commands are skipped,
-/// and keeps a command from being confirmed while this member has promised not to apply its entry. Thread-safe.
+/// The apply loop calls this class before each command (Begin) and after it (Confirm). Begin records the running
+/// command, and tells whether an operator has skipped it. While the leader decides on a skip, this member promises not
+/// to apply that entry, and Confirm then blocks. Commands are identified by EntryPart positions. Thread-safe.
 /// </summary>
 /// <remarks>
 /// The apply loop stores its position and then reads <see cref="_watchedThrough"/>, without a barrier between the two.
-/// The other side stores that field and then reads the position, and pays for the barrier on all processors. So at
-/// least one of them sees the other's store, and the usual path needs no atomic instruction.
+/// The thread that gives a promise stores that field and then reads the position, and pays for the barrier on all
+/// processors. So at least one of them sees the other's store, and the usual path needs no atomic instruction.
 /// </remarks>
 internal sealed class ApplyGate
 {
@@ -15,10 +16,10 @@ internal sealed class ApplyGate
     private readonly List<EntryPart> _skipped = [];
     private volatile bool _isClosed;
 
-    // No later entry is skipped or promised.
+    // No entry after this index is skipped or promised.
     private long _watchedThrough;
 
-    // The last command of this run that has asked to be confirmed.
+    // The last command of this run for which Confirm was called. That call may still be blocked.
     private long _confirmed;
 
     // The entry of the promise, and the value of _confirmed when it was given.
@@ -30,7 +31,7 @@ internal sealed class ApplyGate
 
     public bool IsClosed => _isClosed;
 
-    /// <summary>The last command that this run has applied. A promise keeps it from moving within its entry.</summary>
+    /// <summary>The last command that this run has applied. The value is frozen during a promise.</summary>
     public long Reached
     {
         get
@@ -114,7 +115,7 @@ internal sealed class ApplyGate
         }
     }
 
-    /// <summary>The leader's decision ends this wait, as its verdict ends that of a long script.</summary>
+    /// <summary>Blocks the apply loop until the leader's decision ends the promise.</summary>
     private void WaitWhilePromised(long index, long position)
     {
         lock (_lock)

@@ -71,12 +71,14 @@ internal sealed class ApplyMark
     /// <summary>The command in which the process has died last, or 0.</summary>
     public long Suspect => _page.Suspect;
 
-    /// <summary>Whether it has died there so often that it must not try again by itself.</summary>
+    /// <summary>
+    /// Whether the process has died in the suspect command so often that it must not try again by itself.
+    /// </summary>
     public bool IsHeld => _page.Deaths >= DeathsToHold;
 
     public Evidence Evidence => _page.Evidence;
 
-    /// <summary>Opens or creates a member's mark, and counts the death that it shows.</summary>
+    /// <summary>Opens or creates a member's mark, and counts a death if the last run ended in a command.</summary>
     /// <param name="files">The member's files.</param>
     /// <param name="lastIndex">The last entry of its log.</param>
     /// <exception cref="IOException">The file cannot be created or read.</exception>
@@ -211,7 +213,10 @@ internal sealed class ApplyMark
         _page.Evidence = Evidence.None;
     }
 
-    /// <summary>The file's next content. A quick command is left out, because it would stay there too long.</summary>
+    /// <summary>
+    /// The file's next content. A quick command is not recorded as running, because the file would still name it long
+    /// after it has ended.
+    /// </summary>
     private Page Capture()
     {
         long position = Running;
@@ -271,10 +276,12 @@ internal sealed class ApplyMark
         Evidence evidence = (_page.FailedAt == position ? Evidence.Failed : Evidence.None)
             | (_page.SlowAt == position ? Evidence.Slow : Evidence.None);
 
-        // A command that has been applied before is known to end, so the process was merely killed.
+        // These fields describe the last run, and must not be counted again.
         _page.Running = 0;
         _page.FailedAt = 0;
         _page.SlowAt = 0;
+
+        // A command that has been applied before is known to end. Unless it has thrown, the process was merely killed.
         if (position <= Passed && !evidence.HasFlag(Evidence.Failed))
             return;
 
@@ -286,7 +293,8 @@ internal sealed class ApplyMark
         if (!isSameEntry && !isEarlierFailure)
             ClearSuspect();
 
-        // A kill on the way to the suspect, as during a promise, must not pass its evidence to an earlier command.
+        // The process may be killed before it reaches the suspect command, for example while it waits for the decision
+        // on a skip. The suspect then stays the same, so that its evidence is not attributed to an earlier command.
         if (evidence == Evidence.None && position < Suspect)
             position = Suspect;
 
@@ -309,7 +317,7 @@ internal sealed class ApplyMark
         public long Deaths;
         public Evidence Evidence;
 
-        // 1 unless the process has stopped in order.
+        // 1 unless the process has stopped cleanly.
         public long IsOpen;
 
         // A run that was killed may have applied the commands up to here after its last tick.

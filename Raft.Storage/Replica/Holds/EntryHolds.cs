@@ -20,7 +20,8 @@ namespace Raft.Storage.LowLevel;
 /// it. A member that meets a skip for an entry that it has applied knows that its state is wrong, and reloads it.
 /// </para>
 /// <para>
-/// The members talk through frames of their own, which need neither a login nor the apply loop.
+/// Before the leader proposes a skip, it polls the members, and each promises not to apply the entry until the skip is
+/// decided. The members communicate through frames of their own, which need neither a login nor the apply loop.
 /// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -32,7 +33,8 @@ public sealed class EntryHolds
 
     private const int SlowMilliseconds = 2000;
 
-    // In election timeouts: how long a request to skip waits, and how long a hold lasts that may have no cause.
+    // In election timeouts: how long a request to skip waits, and how long a member stays held if nothing shows that
+    // the entry has caused its deaths.
     private const int TimeoutFactor = 10;
 
     // Reading ahead holds the consensus lock, so each call reads only about this much.
@@ -53,7 +55,8 @@ public sealed class EntryHolds
     private volatile EntryPart? _slow;
     private volatile LoggedSkip[] _skips = [];
 
-    // The committed entries up to here were examined for skips, since this many snapshots had been installed.
+    // The committed entries up to _seen were examined for skips. That starts over after a snapshot is installed, which
+    // a change in the number of received snapshots reveals.
     private long _seen;
     private long _snapshotsReceived;
 
@@ -224,7 +227,10 @@ public sealed class EntryHolds
         EndCall(SkipOutcome.Unknown, 0);
     }
 
-    /// <summary>Whether a snapshot at this index would hide that an entry before it was skipped. Thread-safe.</summary>
+    /// <summary>
+    /// Whether an index lies between a skipped entry and the entry that records the skip. A snapshot at such an index
+    /// would hide the skip. Thread-safe.
+    /// </summary>
     internal bool IsBeforeItsSkip(long index) =>
         Array.Exists(_skips, skip => index >= skip.Part.Index && index < skip.LoggedAt);
 
@@ -286,7 +292,8 @@ public sealed class EntryHolds
             Update(server);
         }
 
-        // Answering the leader's own poll matters only for an attempt. Otherwise it would begin the next poll.
+        // The leader answers its own poll only if the poll asks for a promise. Otherwise each answer would cause
+        // another poll.
         if (server.Role != RaftRole.Leader || poll.Promise != 0)
             Report(server);
     }
@@ -358,7 +365,7 @@ public sealed class EntryHolds
         _host.OnChanged();
     }
 
-    /// <summary>Makes the hold, in Raft and for the host, follow from the mark and the file.</summary>
+    /// <summary>Derives from the mark and the file where this member is held, and notifies Raft and the host.</summary>
     private void Update(RaftServer server)
     {
         long applied = Applied;

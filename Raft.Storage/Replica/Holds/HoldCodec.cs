@@ -3,7 +3,10 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Holds;
 
-/// <summary>The leader's question to all members, which it repeats while any of them is held or has promised.</summary>
+/// <summary>
+/// The leader's question to all members, which it repeats while any of them is held before an entry, or has promised
+/// not to apply one.
+/// </summary>
 /// <param name="Term">The leader's term.</param>
 /// <param name="Round">Grows within the term whenever <paramref name="Promise"/> is set anew.</param>
 /// <param name="DecidedThrough">Every skip that was proposed before this round is at or before this index, or will
@@ -98,7 +101,7 @@ internal static class HoldCodec
 
     private static long Bit(bool value) => value ? 1 : 0;
 
-    /// <summary>Without a queue the frame is dropped. All of them are repeated.</summary>
+    /// <summary>Without a queue the frame is dropped. That is harmless, as all these frames are repeated.</summary>
     private static void Write(IFrameQueue? queue, PeerFrame kind, long[] fields) =>
         queue?.Append(PeerCodec.HeaderSize + (fields.Length * sizeof(long)), (kind, fields), static (span, in frame) =>
         {

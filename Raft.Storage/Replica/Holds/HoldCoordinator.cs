@@ -22,6 +22,8 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     private readonly Dictionary<int, SkipAnswer> _answers = [];
     private Attempt? _attempt;
     private long _round = 1;
+
+    // Every skip that was decided so far is at or before this index; 0 until this leader has committed in its term.
     private long _decidedThrough;
     private bool _isPollWanted;
 
@@ -248,9 +250,9 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         public long ProposedAt { get; set; }
 
         /// <summary>
-        /// The command to skip: the last one at which the requester or a held member is stuck, because the earlier ones
-        /// can be applied; or else the last one at which another member is. It is the whole entry only if no member
-        /// knows more. Null if none is at the entry.
+        /// The command to skip; null if no member is at the entry. If the reports differ, a single command is preferred
+        /// to the whole entry. Next, the requester and the held members are preferred to the others. Finally, the last
+        /// command is chosen, because the earlier ones can be applied.
         /// </summary>
         public EntryPart? Part => Reports
             .Select(report => (Counts: report.Key == requester || report.Value.IsHeld,

@@ -14,8 +14,8 @@ internal readonly record struct Promise(long Index, long Term, long Round);
 internal readonly record struct LoggedSkip(EntryPart Part, long LoggedAt);
 
 /// <summary>
-/// What a member must know about skips before it replays its log. The file exists only once it has had such a thing
-/// to record, and is replaced atomically.
+/// What a member must know about skips before it replays its log. The file exists only once there has been a promise, a
+/// request or a skip to record, and is replaced atomically.
 /// </summary>
 /// <remarks>
 /// Layout: the format (1 byte), the store id, the promise's index, term and round, the position of the requested skip

@@ -18,7 +18,9 @@ public interface IHoldHost
     /// </summary>
     byte SkipEntryKind { get; }
 
-    /// <summary>A hash of the build and its memory. A held member tries once more when this has changed.</summary>
+    /// <summary>
+    /// A hash of the program's build and memory size. A held member tries once more when this has changed.
+    /// </summary>
     long Environment { get; }
 
     /// <summary>

@@ -2,8 +2,8 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// Finds out whether a peer is catching up after it has joined, was down or got a snapshot. As for a new member
-/// (thesis, section 4.2.1), that takes rounds. In each, the peer reaches what was committed when the round began, and a
-/// short round is the last.
+/// (thesis, section 4.2.1), catching up takes rounds. A round ends when the peer reaches the index that was committed
+/// when the round began. The peer has caught up once a round was short.
 /// </summary>
 internal sealed class CatchUpTracker
 {

@@ -2,7 +2,7 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Limping;
 
-/// <summary>The fields with which an echo and its reply begin.</summary>
+/// <summary>The fields with which an echo (a ping between members) and its reply begin.</summary>
 /// <param name="SentAt">The time of the echo by its sender's clock, which also identifies it.</param>
 /// <param name="IsPadded">Whether the reply ends with padding, by which the link's bandwidth is measured.</param>
 /// <param name="MinRoundTrip">The shortest recent round trip from the sender to the receiver, if it has one.</param>
@@ -20,7 +20,8 @@ internal static class EchoCodec
     private const int EmptyReportSize = (4 * sizeof(long)) + (3 * sizeof(byte)) + sizeof(int);
     private const int FindingSize = sizeof(int) + sizeof(byte);
 
-    // A follower of release 0.8.0 takes its back-off from this byte. EchoFlags.ReplacesLeader restrains it instead.
+    // A follower of release 0.8.0 reads from this byte how long to back off before it replaces a slow leader. This
+    // release always sends 0, and restrains such a follower by clearing EchoFlags.ReplacesLeader.
     private const byte NoBackOff = 0;
 
     // This keeps sums of received times from overflowing.

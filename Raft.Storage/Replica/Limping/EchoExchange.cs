@@ -2,13 +2,13 @@ using Raft.Storage.Links;
 
 namespace Raft.Storage.Limping;
 
-/// <summary>Sends echoes, answers those of the peers, and records what arrives.</summary>
+/// <summary>Sends echoes (pings between members), answers those of the peers, and records what arrives.</summary>
 internal sealed class EchoExchange(IPeerLinks links, EchoPeers peers, PeerComparison comparison)
 {
     // Takes the reports of nodes that this member does not measure.
     private readonly EchoReport _discardedReport = new();
 
-    /// <summary>Whether a peer whose distance is not known yet can be reached.</summary>
+    /// <summary>Whether a peer whose usual round trip is not known yet can be reached.</summary>
     public bool CanReachNewPeer()
     {
         foreach (EchoPeer peer in peers.All)
@@ -36,7 +36,7 @@ internal sealed class EchoExchange(IPeerLinks links, EchoPeers peers, PeerCompar
             if (queue is null)
                 continue;
 
-            // Padding measures the bandwidth of a possible successor. It must not add to a backlog.
+            // A padded reply measures the bandwidth of a possible next leader. The padding must not add to a backlog.
             bool couldSucceed = peer.Member.IsVoter && peer.Id != leader;
             bool mayHaveBacklog = selfLimps || peer.Late.WasLastAnswerLate;
             bool isPadded = wantsPadding && couldSucceed && !mayHaveBacklog;

@@ -2,7 +2,10 @@ using Raft.Core;
 
 namespace Raft.Storage.Limping;
 
-/// <summary>What this member has measured of another, and what that one has last reported.</summary>
+/// <summary>
+/// What this member has measured of one peer, and what that peer has last reported. It measures with echoes, which are
+/// pings between members. Some echoes ask for a padded reply, whose extra bytes reveal the peer's bandwidth.
+/// </summary>
 internal sealed class EchoPeer(Member member)
 {
     /// <summary>How many echoes can be in flight. Each has a slot in a ring, which is the same for all peers.</summary>
@@ -42,7 +45,7 @@ internal sealed class EchoPeer(Member member)
     /// <summary>What this member finds about the peer.</summary>
     public Finding Finding { get; set; }
 
-    /// <summary>Whether it gets echoes even in an idle cluster, because its distance is not known yet.</summary>
+    /// <summary>Whether the peer gets echoes even in an idle cluster, because its distance is not known yet.</summary>
     public bool IsNew => _sentEchoes < EchoesToLearnDistance;
 
     /// <summary>How much longer than usual its last padded reply took; zero before the first.</summary>
@@ -63,16 +66,19 @@ internal sealed class EchoPeer(Member member)
 
     public bool HasCurrentReport(TimeSpan now) => now - ReportedAt < Thresholds.MaxReportAge;
 
+    /// <summary>Records that a whole frame of any kind has arrived.</summary>
     public void OnFrame(int length, TimeSpan now)
     {
         _lastContactAt = now;
         _wholeFrameBytes += length;
 
-        // A shorter frame cannot be the one whose beginning was counted.
+        // A completed partial frame must not be counted twice. But large frames have a connection of their own, so a
+        // shorter frame can arrive on the main connection while the large one is still incomplete.
         if (length >= _partialFrameBytes)
             _partialFrameBytes = 0;
     }
 
+    /// <summary>Records how many bytes of an incomplete frame have arrived so far.</summary>
     public void OnPartialFrame(int length, TimeSpan now)
     {
         _lastContactAt = now;

@@ -16,7 +16,8 @@ internal sealed class EchoPeers
     public int MajoritySize => Majority.Of(_voters);
 
     /// <summary>
-    /// By how many voters a peer must be outdone to count as worse: as many as form a majority with this member.
+    /// How many other voters must do better than a peer before that peer counts as worse. Together with this member,
+    /// they form a majority.
     /// </summary>
     public int BetterVotersNeeded => Math.Max(1, MajoritySize - 1);
 

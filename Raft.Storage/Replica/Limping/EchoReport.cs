@@ -49,7 +49,7 @@ internal enum EchoFlags : byte
     SeesNetworkDelay = 128,
 }
 
-/// <summary>What a member says about itself and the others, in each echo and in each reply to one.</summary>
+/// <summary>What a member says about itself and the others, in each echo (ping) and in each reply to one.</summary>
 internal sealed class EchoReport
 {
     public long Term { get; set; }
@@ -60,7 +60,9 @@ internal sealed class EchoReport
     /// <inheritdoc cref="RequestWaits.Current"/>
     public TimeSpan Wait { get; set; }
 
-    /// <summary>How long a leader may need to end its leader work; zero if none runs.</summary>
+    /// <summary>
+    /// How long a leader may need to end the work that its program does only on the leader; zero if no such work runs.
+    /// </summary>
     public TimeSpan WorkLimit { get; set; }
 
     /// <summary>The use of the processor by its process, in percent of one core, and at most 100.</summary>

@@ -3,8 +3,8 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Decides when echoes are sent: about ten times a second after a suspicion, a quarter as often while all is well, and
-/// not at all in an idle cluster.
+/// Decides when echoes (pings between members) are sent: about ten times a second after a suspicion, a quarter as often
+/// while all is well, and not at all in an idle cluster.
 /// </summary>
 /// <param name="timer">Fires when the next round is due.</param>
 /// <param name="processor">Learns how punctually the timer fires.</param>
@@ -47,7 +47,10 @@ internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
 
     public void UseShortInterval(TimeSpan now) => _suspectedAt = now;
 
-    /// <summary>Leaves <see cref="IsInUse"/> alone, or the members would keep each other awake for ever.</summary>
+    /// <summary>
+    /// Records a peer's request to measure. This does not set <see cref="IsInUse"/>, because that flag is sent back to
+    /// the peers, and the members would keep each other awake for ever.
+    /// </summary>
     public void OnPeerReport(EchoReport report, TimeSpan now)
     {
         if (report.Has(EchoFlags.InUse))
@@ -79,7 +82,8 @@ internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
         if (hasSuspicion)
             UseShortInterval(now);
 
-        // A fixed interval could keep step with a processor's quota. Steps of the golden ratio spread evenly.
+        // A fixed interval could stay in phase with the period of a CPU quota. Adding the golden ratio each time
+        // spreads the intervals evenly.
         _jitter = (_jitter + GoldenRatio) % 1;
         TimeSpan mean = now - _suspectedAt > TimeUntilLongInterval ? LongInterval : ShortInterval;
         TimeSpan interval = mean * (0.5 + _jitter);

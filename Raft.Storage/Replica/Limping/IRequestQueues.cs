@@ -16,9 +16,12 @@ internal interface IRequestQueues
     /// <summary>The size of the oldest proposal that is being forwarded; 0 if there is none.</summary>
     int OldestProposalBytes { get; }
 
-    /// <summary>The last requests that have entered the queues, with the given index.</summary>
+    /// <summary>
+    /// The numbers of the last read and the last proposal that have entered their queues. The caller supplies the
+    /// position in the log, which is copied into the result unchanged.
+    /// </summary>
     QueuePositions Newest(long index);
 
-    /// <summary>The last requests that have left them, with the given index.</summary>
+    /// <summary>The same for the last read and the last proposal that have left their queues.</summary>
     QueuePositions Completed(long index);
 }

@@ -1,8 +1,8 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Remembers which of the recent echoes one peer has answered late. A streak begins with a late answer, and lasts until
-/// there has been none for <see cref="Thresholds.MaxStreakGap"/>.
+/// Remembers which of the recent echoes (pings) peer has answered late. A streak begins with a late answer, and lasts
+/// until there has been none for <see cref="Thresholds.MaxStreakGap"/>.
 /// </summary>
 internal sealed class LateEchoes
 {
@@ -50,7 +50,7 @@ internal sealed class LateEchoes
         }
     }
 
-    /// <summary>The share of late answers among so many of the newest echoes.</summary>
+    /// <summary>The share of late answers among the given number of the newest echoes.</summary>
     public double ShareOf(int echoes) => (double)CountLate(echoes) / echoes;
 
     /// <param name="isLate">Whether the answer was late.</param>
@@ -71,7 +71,8 @@ internal sealed class LateEchoes
     /// <summary>Called when the echoes stop. The fault may be over by the time that they resume.</summary>
     public void OnIdle()
     {
-        // Old answers alone must not raise the warning again. Fewer are kept, so that they add up under light use.
+        // Clear a window that has enough late answers for a warning, or those old answers would raise it again. Keep
+        // any other window, so that late answers add up in a cluster that is often idle.
         if (IsFrequent)
             _window = UInt128.Zero;
 
@@ -108,7 +109,8 @@ internal sealed class LateEchoes
 
     private void EndStreak()
     {
-        // The averages stand for the noise that all members share, and a fault of this peer says nothing about that.
+        // The averages estimate the noise that all members share. A streak in which this peer was found slow reflects
+        // its own fault instead, so the averages start again.
         if (_wasFoundSlowInStreak)
         {
             AverageShare = 0;

@@ -7,9 +7,9 @@ namespace Raft.Storage.Limping;
 /// about the same time. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// In an attempt, the leader first gets time to hand over, which costs clients the least and lets its leader work end.
-/// But its request to campaign can be stuck behind a backlog for many seconds. So the followers then force an election:
-/// they ignore the leader, as if it had died.
+/// In an attempt, the leader first gets time to hand over, which costs clients the least and lets its leader-only work
+/// end. But the message that asks its successor to campaign can be stuck behind a backlog for many seconds. So the
+/// followers then force an election: they ignore the leader, as if it had died.
 /// </remarks>
 internal sealed class LeaderReplacement(ILogger logger)
 {
@@ -21,7 +21,7 @@ internal sealed class LeaderReplacement(ILogger logger)
     // How long the followers wait for the hand-over, once the leader's work may have ended.
     private static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
 
-    // These count from the last verdict against the leader.
+    // How long IsElectionForced and _doublings, respectively, are kept after the last verdict against the leader.
     private static readonly TimeSpan ForcedElectionMemory = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan AttemptMemory = TimeSpan.FromMinutes(10);
 
@@ -103,7 +103,7 @@ internal sealed class LeaderReplacement(ILogger logger)
 
     private bool IsAttemptDue(TimeSpan now)
     {
-        // The leader had already been slow for a streak when the first verdict came.
+        // A verdict needs late answers for at least MinStreak, so the leader was slow that long before the first one.
         TimeSpan? slowFor = Thresholds.MinStreak + (now - _slowSince);
         TimeSpan delay = Thresholds.MinStreak * (1 << _doublings);
         return slowFor >= delay && now - _leadsSince >= delay;

@@ -6,8 +6,9 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Finds members that run but are slow, by connecting the parts of this folder to the node. Used under the consensus
-/// lock, unless documented otherwise.
+/// Finds members that limp, which means that they run but are slow. Members measure each other with pings, called
+/// echoes. This class connects the parts of this folder to the node. Used under the consensus lock, unless documented
+/// otherwise.
 /// </summary>
 /// <remarks>
 /// Whenever the <see cref="EchoSchedule"/> says so, <see cref="RunRound"/> takes four steps.
@@ -15,7 +16,7 @@ namespace Raft.Storage.Limping;
 /// <item>It measures the peers (<see cref="PeerComparison"/>) and this member (<see cref="SelfMonitor"/>).</item>
 /// <item>It turns the reports of all members into a <see cref="LimpVerdict"/>.</item>
 /// <item>
-/// It acts on that: operators are warned, a follower whose requests wait stops being ready, and a slow leader is
+/// It acts on the verdict: operators are warned, a follower whose requests wait stops being ready, and a slow leader is
 /// replaced (<see cref="LeaderReplacement"/>).
 /// </item>
 /// <item>It sends the next echoes, which carry this member's report (<see cref="EchoExchange"/>).</item>
@@ -81,7 +82,7 @@ internal sealed class LimpDetector
 
     private TimeSpan Now => _options.TimeProvider.Elapsed();
 
-    /// <summary>Whether a member is of the majority that finds the leader slow, and could lead itself.</summary>
+    /// <summary>Whether a member belongs to the majority that finds the leader slow, and could lead itself.</summary>
     public bool IsSuccessor(int node)
     {
         if (_peers.Find(node) is not { } peer || _limping.Contains(node))
@@ -239,7 +240,7 @@ internal sealed class LimpDetector
         if (SelfMonitor.ServesRequests(server))
             _self.Waits.OnVerdict(verdict.WaitsTooLong, now);
 
-        // A balancer may know no other node than the leader, so that stays ready until it is replaced.
+        // A load balancer may know only the leader, so a slow leader stays ready until an election is forced.
         bool mustStayReady = server.Role == RaftRole.Leader && !_replacement.IsElectionForced;
         _isTooSlow = _self.Waits.IsTooSlow && !mustStayReady;
     }

@@ -8,7 +8,7 @@ namespace Raft.Storage.Limping;
 /// </summary>
 internal readonly record struct LimpVerdict
 {
-    /// <summary>The members that limp, which may include this one.</summary>
+    /// <summary>The members that limp (run, but answer late or not at all), which may include this one.</summary>
     public ImmutableArray<LimpingMember> Limping { get; init; }
 
     /// <summary>The ids of the members that a majority finds too slow to lead.</summary>
@@ -20,10 +20,15 @@ internal readonly record struct LimpVerdict
     /// </summary>
     public bool IsLeaderSuspected { get; init; }
 
-    /// <summary>Why the leader is slow, if it is. Without clear signs of the network, that is its processor.</summary>
+    /// <summary>
+    /// Why the leader is slow, if it is. This only selects the cooldown that applies to its replacement, and may differ
+    /// from the cause in Limping, which is for operators.
+    /// </summary>
     public LimpCause LeadersCause { get; init; }
 
-    /// <summary>Whether a majority wants another leader, one of it could lead, and the leader allows that.</summary>
+    /// <summary>
+    /// Whether a majority wants another leader, a member of that majority could lead, and the leader agrees.
+    /// </summary>
     public bool ShouldReplaceLeader { get; init; }
 
     /// <summary>Whether this member would go along with an election if the leader failed to hand over.</summary>
@@ -84,6 +89,10 @@ internal readonly record struct LimpVerdict
         evidence.Self.Report.About(evidence.Leader) == Finding.Slow
         || MajorityFinds(evidence, evidence.Leader, Finding.Slow);
 
+    /// <summary>
+    /// Unlike FindLimping, this blames the network only on clear signs. A load that follows the leader must count as
+    /// the same cause at each leader, even at one that it does not starve, or no cooldown would begin.
+    /// </summary>
     private static LimpCause FindLeadersCause(Evidence evidence)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || leader.Report.Has(EchoFlags.IsStarved))

@@ -13,7 +13,7 @@ internal enum LimpCause
     Link,
 }
 
-/// <summary>A member that limps, as this member sees it.</summary>
+/// <summary>A member that limps (runs, but answers late or not at all), as this member sees it.</summary>
 internal readonly record struct LimpingMember(int NodeId, LimpCause Cause)
 {
     /// <summary>A sentence for operators, without its full stop.</summary>

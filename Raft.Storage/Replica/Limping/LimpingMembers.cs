@@ -1,6 +1,8 @@
 namespace Raft.Storage.Limping;
 
-/// <summary>The members that recent verdicts have named, for operators. Changed under the consensus lock.</summary>
+/// <summary>
+/// The members that recent verdicts have found limping, for operators. Changed under the consensus lock.
+/// </summary>
 internal sealed class LimpingMembers
 {
     // A member stays listed for this long, so that a fault that comes and goes gives one warning.

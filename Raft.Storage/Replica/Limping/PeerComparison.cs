@@ -1,9 +1,9 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Tracks the echoes in flight, and decides for each which peers have answered clearly later than the other voters.
-/// An echo goes to all peers at the same moment, which cancels this member's own delays and those that all share.
-/// This class has no clock and sends nothing.
+/// Tracks the echoes (pings) in flight, and decides for each which peers have answered clearly later than the other
+/// voters. An echo goes to all peers at the same moment, which cancels this member's own delays and those that all
+/// share. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
 /// Four delays are allowed for, because another leader would not cure them or the operator has chosen them: the peer's

@@ -21,7 +21,7 @@ internal static class PeerFindings
         return Finding.Answers;
     }
 
-    /// <summary>Compares the shares of late answers among so many of the newest echoes.</summary>
+    /// <summary>Compares the shares of late answers among the given number of the newest echoes.</summary>
     private static bool IsWorseThanOthers(EchoPeer peer, EchoPeers peers, int echoes)
     {
         double share = peer.Late.ShareOf(echoes);

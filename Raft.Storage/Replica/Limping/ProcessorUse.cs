@@ -37,7 +37,7 @@ internal sealed class ProcessorUse(bool hasRealTime)
         return _load;
     }
 
-    /// <summary>Records after what time a timer has fired that was set to <paramref name="interval"/>.</summary>
+    /// <summary>Records how late a timer has fired. The timer was set to <paramref name="interval"/>.</summary>
     public void OnTimer(TimeSpan interval, TimeSpan elapsed, TimeSpan now)
     {
         TimeSpan overdue = elapsed - interval;

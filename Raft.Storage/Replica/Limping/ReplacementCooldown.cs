@@ -8,11 +8,11 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// A probation follows the departure of a slow leader. If another leader turns slow for the same cause during the
-/// probation, the cooldown begins. Every member keeps track of this, so it outlasts a restart or a transfer.
+/// probation, the cooldown begins. Every member keeps track of the cooldown, so it outlasts a restart or a transfer.
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 {
-    // A leader that was slow this recently has left for that reason.
+    // If the leader changes within this time of being suspected, it is assumed to have been replaced for being slow.
     private static readonly TimeSpan ElectionTime = TimeSpan.FromSeconds(10);
 
     // A load near the limit may need minutes to get the next leader found slow.
@@ -43,10 +43,14 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
     {
         Expire(now);
         BeginProbationIfReplaced(leader, now);
+
+        // A suspicion is enough to begin a probation later, because the leader may hand over before this member has the
+        // reports of a majority.
         bool hasThisCause = verdict.LeadersCause == cause;
         if (hasThisCause && verdict.IsLeaderSuspected)
             _lastSuspicion = (leader, now);
 
+        // The cooldown, however, begins or continues only if a majority finds the leader slow.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } cooldown)
             ExtendCooldown(cooldown, now);
@@ -66,8 +70,10 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         if (_probation is not { } probation || leader == probation.FormerLeader)
             return;
 
-        // If the former leader stays slow, either the fault is its own, or its clients have yet to move. So a slow
-        // successor counts only shortly after the former leader has recovered.
+        // Normally a slow successor begins the cooldown. The exception is while the former leader is still slow after
+        // DrainTime: then either the fault is its own, or its clients have yet to move. Each such verdict replaces the
+        // end of the probation, which at first shortens it. The probation thus ends LoadMoveTime after the former
+        // leader has recovered.
         bool hasDrained = now - probation.BeganAt >= DrainTime;
         if (hasDrained && verdict.Slow.Contains(probation.FormerLeader))
             _probation = probation with { EndsAt = now + LoadMoveTime };

@@ -1,15 +1,16 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Measures how long this member's requests wait, and smooths the verdicts on that into its readiness. It goes by the
-/// age of the oldest request, because a queue that moves can still be long. The queues are sampled, so a request does
-/// not read the clock.
+/// Measures how long this member's requests wait, and decides from a series of verdicts on those waits whether the
+/// member is too slow to be ready. It goes by the age of the oldest request, because a queue that moves can still be
+/// long. The queues are sampled, so a request does not read the clock.
 /// </summary>
 internal sealed class RequestWaits
 {
     private const int MaxSamples = 1024;
 
-    // The bucket drains more slowly than it fills, so waiting for over two fifths of the time fills it in the end.
+    // The leaky bucket (_slowTime) drains more slowly than it fills, so waiting for over two fifths of the time fills
+    // it in the end.
     private const double DrainRate = 2.0 / 3;
 
     private static readonly TimeSpan MaxSlowTime = TimeSpan.FromSeconds(5);

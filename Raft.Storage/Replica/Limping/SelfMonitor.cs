@@ -44,7 +44,10 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
             SampleWaits(server, isUnready, now);
     }
 
-    /// <summary>Rewrites the figures and flags of <see cref="Report"/>. Flags that only echoes carry are off.</summary>
+    /// <summary>
+    /// Rewrites the figures and flags of <see cref="Report"/>. InUse and Suspects are left off, because replies do not
+    /// carry them. The caller sets them before it sends an echo.
+    /// </summary>
     public void UpdateReport(RaftServer server, TimeSpan workLimit, bool isUnready, bool mayReplaceLeader, TimeSpan now)
     {
         if (workLimit > TimeSpan.Zero)
@@ -56,7 +59,8 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         Report.Wait = Waits.Current;
         Report.Load = processor.MeasureLoad(now);
 
-        // Leader work would begin again at the next leader, and slow that one too.
+        // A leader that may be slowed by its leader-only work refuses to be replaced. The work would begin again at the
+        // next leader, and slow that one too.
         bool seesNetworkDelay = SeesNetworkDelay(now);
         bool mayBeSlowedByWork = now - _workSeenAt < Thresholds.WorkMemory && !seesNetworkDelay;
 
@@ -74,7 +78,8 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         // A leader's wait includes the time to commit, so a load that all share shows there even without clients.
         long awaitedIndex = server.Role == RaftRole.Leader ? server.Cursors.Last : server.Cursors.Committed;
 
-        // An unready member has few clients left, and goes by how far it lags.
+        // An unready member has few clients left, so it measures how long it takes to apply what its peers have
+        // committed.
         if (isUnready)
             awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
 

@@ -1,8 +1,8 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// The figures that decide whether a member limps, in the order in which they are applied. About ten echoes are sent a
-/// second while a member is under suspicion.
+/// The figures that decide whether a member limps (runs, but is slow), in the order in which they are applied. About
+/// ten echoes (pings) are sent a second while a member is under suspicion.
 /// </summary>
 internal static class Thresholds
 {
@@ -14,7 +14,7 @@ internal static class Thresholds
     /// <summary>It may take this much longer still, which covers the scheduling of a healthy machine.</summary>
     public static readonly TimeSpan Margin = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>Extra distance is allowed for this many times, because long links have jitter.</summary>
+    /// <summary>The allowance for a peer's extra distance is multiplied by this, as long links have jitter.</summary>
     public const double DistanceFactor = 1.5;
 
     /// <summary>The allowance for a process that uses a whole core, because requests queue in it.</summary>
@@ -87,7 +87,7 @@ internal static class Thresholds
 
     // 6. Is a member delayed by its network, or only by its process? See SelfMonitor.
 
-    /// <summary>A round trip passes several threads, so the process's pauses explain this multiple of one.</summary>
+    /// <summary>A round trip passes several threads, so it may meet this many pauses of the process.</summary>
     public const int PausesPerRoundTrip = 3;
 
     /// <summary>A delay is remembered for longer than <see cref="MaxStreakGap"/>, and so outlasts its streak.</summary>

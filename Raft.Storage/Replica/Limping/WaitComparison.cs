@@ -11,7 +11,8 @@ internal static class WaitComparison
 {
     public static bool WaitsTooLong(Evidence evidence)
     {
-        // These two cases need no comparison, because the others' reports may be stuck behind this member's backlog.
+        // A leader, and a member that is known to limp, need no comparison, because the others' reports may be stuck
+        // behind this member's backlog.
         bool waitsLong = WaitsAtLeast(evidence, Thresholds.LongWait);
         if (evidence.Self.Id == evidence.Leader)
             return waitsLong && evidence.IsElectionForced;

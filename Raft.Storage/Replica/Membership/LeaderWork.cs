@@ -87,7 +87,7 @@ internal sealed class LeaderWork(TimeSpan limit, ILogger logger)
         }
     }
 
-    /// <returns>Null if the job was added; otherwise the end of the pause.</returns>
+    /// <returns>Null if the job was added; otherwise a task that completes when the pause ends.</returns>
     private Task? AddUnlessPaused(Job job)
     {
         lock (_lock)

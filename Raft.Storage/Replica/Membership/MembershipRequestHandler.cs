@@ -156,6 +156,10 @@ internal sealed class MembershipRequestHandler(
         ClusterConfiguration members = context.Configuration;
         Member[] registered = [];
         int id = 0;
+
+        // The three steps run in this order. CheckAsync fills `registered` with the claimable members whose address
+        // leads to the joining node. Admit reads that, sets `id` and appends the entry. Done gets `id` after the
+        // commit.
         _ = ChangeAsync(CheckAsync(), Admit, () => Done(id), reply);
 
         async Task<string?> CheckAsync()
@@ -214,8 +218,10 @@ internal sealed class MembershipRequestHandler(
                 : server.MoveMember(id, address, out entry);
         }
 
-        // A request that its sender has given up may be overtaken by the next one. A second id would then belong to
-        // nobody. If the connection is only the remnant of a lost member's, a retry succeeds.
+        // Whether a member seems to be the joining node itself: it has the same address, and it is connected or was
+        // added after this request arrived (`members` is the configuration at that time). That happens if the node
+        // abandoned this request and its next one succeeded first. A second id would then belong to nobody. If the
+        // connection is only a stale one to a member that has died, a retry succeeds once it has closed.
         bool IsSender(Member member) => HostPort.AreSame(member.Address, address)
             && (context.Mesh.IsConnected(member.Id) || members.Find(member.Id) is null);
     }
@@ -265,7 +271,10 @@ internal sealed class MembershipRequestHandler(
         return true;
     }
 
-    /// <summary>Other nodes that are catching up may get their votes before or after this one.</summary>
+    /// <summary>
+    /// Asks the host whether the joining node may become a voter. Other nodes that are catching up may get their votes
+    /// before or after it, so the host is asked both without and with them.
+    /// </summary>
     private async Task<string?> CheckNewVoterAsync(string address)
     {
         IReadOnlyList<Member> members = context.Configuration.Members;

@@ -10,7 +10,7 @@ namespace Raft.Storage.Membership;
 /// </summary>
 /// <remarks>
 /// A machine that has just failed still looks healthy, and its last replies may be in flight. So only replies to a new
-/// round of heartbeats count. Those need no disk, so the disks are checked as well.
+/// round of heartbeats count. Those replies need no disk, so the disks are checked as well.
 /// </remarks>
 internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[] losing, long round)
 {
@@ -21,6 +21,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
 
     private enum Finding
     {
+        /// <summary>Not known yet.</summary>
         Open,
         Acknowledges,
         Silent,
@@ -90,7 +91,8 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
 
         if (gaining.Contains(id))
         {
-            // Raft itself refuses a successor that does not answer, in a way that lets the request be repeated.
+            // Do not object to a successor that does not answer. Raft itself refuses that change, in a way that lets
+            // the request be repeated.
             if (!IsInContact(server, peer))
                 return Finding.Acknowledges;
         }
@@ -113,7 +115,8 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         null => Finding.Open,
         DiskState.Healthy => Finding.Acknowledges,
 
-        // A full disk can commit the change, which makes nothing worse unless a healthy voter leaves.
+        // A member with a full disk can still commit the change, which makes nothing worse unless a healthy voter
+        // leaves.
         DiskState.Full when !losing.Any(voter => IsHealthy(server, voter)) => Finding.Acknowledges,
         _ => Finding.BadDisk,
     };

@@ -15,7 +15,11 @@ internal sealed class SnapshotInstaller(
     private BackgroundThread? _thread;
     private volatile bool _isInstalling;
 
-    /// <summary>Whether a received snapshot is yet to be installed or rejected. Thread-safe.</summary>
+    /// <summary>
+    /// Whether a received snapshot is yet to be installed or rejected. No snapshot is taken meanwhile. This is set on
+    /// receipt, whereas the loop's IsInstallingSnapshot, which stops reads, is set only when the apply loop begins the
+    /// installation. Thread-safe.
+    /// </summary>
     public bool IsInstalling => _isInstalling;
 
     /// <inheritdoc cref="SnapshotManager.ReceivedCount"/>
@@ -58,6 +62,8 @@ internal sealed class SnapshotInstaller(
         // replace the snapshot from the leader.
         Store.IsLocalSnapshotObsolete = replica.Digests.IsDiverged;
         format.OnInstallStarted();
+
+        // Only a witness receives a snapshot of size 0.
         if (id.Size == 0)
             EndInstall(id, StoreMetadata(snapshot));
         else if (format.LoadsInBackground)
@@ -136,7 +142,8 @@ internal sealed class SnapshotInstaller(
             }
 
             // First fail this node's pending proposals that the snapshot may include, since their results are unknown.
-            // Then let reads resume, before any later entry is applied.
+            // Then let reads resume. This method runs on the apply loop, so the queued action runs only after it has
+            // returned: after ResetTo, but before any later entry is applied.
             replica.FailProposalsInSnapshot(id.Last, loaded.Configuration, format.Proposals);
             loop.Enqueue(() => loop.IsInstallingSnapshot = false);
             server.SnapshotInstalled(id);

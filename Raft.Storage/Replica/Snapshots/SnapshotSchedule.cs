@@ -76,7 +76,7 @@ internal sealed class SnapshotSchedule(
         Volatile.Write(ref _optionalRetryAt, long.MinValue);
     }
 
-    /// <summary>Pauses all snapshots after an attempt that took so long.</summary>
+    /// <summary>Pauses all snapshots after a failure. The argument is the duration of the attempt.</summary>
     public void OnFailed(long milliseconds)
     {
         Volatile.Write(ref _retryAt, Now + RetryMilliseconds + (RetryFactor * milliseconds));
@@ -87,7 +87,8 @@ internal sealed class SnapshotSchedule(
     /// <summary>Pauses only the optional snapshots.</summary>
     public void OnOptionalFailed(long milliseconds)
     {
-        // Otherwise each attempt would postpone the regular snapshot, and the log would grow without a limit.
+        // Measure the log's growth from the previous capture again. Otherwise each attempt would postpone the regular
+        // snapshot, and the log would grow without a limit.
         _logSizeBefore = _formerLogSizeBefore;
         long pause = (long)RetryMilliseconds << _optionalFailures;
         _optionalFailures = Math.Min(_optionalFailures + 1, MaxRetryDoublings);
@@ -110,7 +111,8 @@ internal sealed class SnapshotSchedule(
         if (replica.Digests.IsDiverged)
             return SnapshotUrgency.None;
 
-        // A snapshot acknowledges its entries, so the leader would send more although those still wait for the disk.
+        // A snapshot acknowledges its entries, so the leader would send more although earlier entries still wait for
+        // the disk.
         if (replica.Steps.Backlog.IsFull && replica.State.Role != RaftRole.Leader)
             return SnapshotUrgency.None;
 

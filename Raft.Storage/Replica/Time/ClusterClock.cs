@@ -17,8 +17,9 @@ public sealed class ClusterClock
     private readonly Func<long> _wallClock;
     private readonly Func<long> _elapsed;
 
-    // A follower's mark never stamps an entry. It may be ahead of what a later leader has stamped, and time would then
-    // jump forward when this node is elected.
+    // A mark is the point from which cluster time advances at half speed. One that was set as a follower is never used
+    // for an entry's timestamp. It may be ahead of what a later leader has stamped, and time would then jump forward
+    // when this node is elected.
     private volatile Mark? _ofLeader;
     private volatile Mark? _ofFollower;
     private long _term;

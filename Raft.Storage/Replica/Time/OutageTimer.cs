@@ -2,7 +2,7 @@ namespace Raft.Storage.Driver;
 
 /// <summary>
 /// Measures for how long this member has been unable to commit: it reaches no leader, or its requests time out although
-/// it does. Used under the lock that guards the Raft server, except for <see cref="Elapsed"/>.
+/// it reaches one. Used under the lock that guards the Raft server, except for <see cref="Elapsed"/>.
 /// </summary>
 internal sealed class OutageTimer(TimeProvider time)
 {
@@ -24,7 +24,9 @@ internal sealed class OutageTimer(TimeProvider time)
         Volatile.Write(ref _elapsed, 0);
     }
 
-    /// <summary>The time that a member with a leader spends applying its backlog does not count.</summary>
+    /// <summary>
+    /// Advances the timer. The time that a member with a leader spends applying its backlog does not count.
+    /// </summary>
     public void OnTick(TimeSpan timeout, bool reachesLeader, bool isAnyOverdue, bool isApplyLagging)
     {
         // As in StallTimer, a long gap between two ticks means that this process was paused.
@@ -34,6 +36,7 @@ internal sealed class OutageTimer(TimeProvider time)
         if (!reachesLeader || !isApplyLagging)
             elapsed += Math.Min(now - _sampledAt, 1 + (limit / 4));
 
+        // A request that has timed out shows that the outage has lasted for at least the timeout.
         if (_hasTimedOut || isAnyOverdue)
             elapsed = Math.Max(elapsed, limit);
         else if (reachesLeader)

@@ -26,12 +26,14 @@ namespace Raft.Storage.Links;
 /// <param name="minLargeBytes">The size from which an entry is large, and with it the append that carries it.</param>
 internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : IDisposable
 {
-    // The unanswered frames that end with a large entry, oldest first: the index before each, and that entry.
+    // The unanswered frames that end with a large entry, oldest first: the index that precedes each frame, and the id
+    // of its large entry.
     private readonly Queue<(long Previous, EntryId Last)> _unanswered = new(0);
     private IFrameLane? _lane;
     private bool _wasLastLaneRefused;
 
-    // The heartbeat that precedes those frames, and the last large entry (None if there is no such frame).
+    // _largeAppend has no entries. It holds the term of those frames, and an entry before them, which heartbeats name
+    // as their previous one. _largeAppendEnd is the last large entry, or None if all are answered.
     private AppendRequest _largeAppend;
     private EntryId _largeAppendEnd;
 
@@ -96,7 +98,10 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             _largeAppendEnd = EntryId.None;
     }
 
-    /// <summary>Sends the message after the large appends in flight, if any: a successor needs them to win.</summary>
+    /// <summary>
+    /// Sends a TimeoutNow over the lane, after the large appends in flight, because the successor needs their entries
+    /// to win. Returns false, and sends nothing, if no large append of that term is in flight.
+    /// </summary>
     public bool TryFollow(in TimeoutNow message)
     {
         if (!IsInFlight || message.Term != _largeAppend.Term)

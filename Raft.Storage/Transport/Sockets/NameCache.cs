@@ -17,7 +17,9 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
     /// <summary>How long a lookup may take before the previous result is used.</summary>
     public static readonly TimeSpan StaleAfter = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>How long a lookup may take before a hint is used.</summary>
+    /// <summary>
+    /// How long a lookup may take before a hint is used: the address from which the host has connected to this node.
+    /// </summary>
     public static readonly TimeSpan HintAfter = TimeSpan.FromSeconds(1);
 
     /// <summary>By default, glibc tries each of up to three name servers twice, for five seconds.</summary>
@@ -29,8 +31,8 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
     private readonly Dictionary<string, Name> _names = new(StringComparer.OrdinalIgnoreCase);
 
     /// <summary>
-    /// The cache of this process. A lookup blocks its thread, so it gets its own: a few slow ones would otherwise
-    /// starve the thread pool.
+    /// The cache of this process. A lookup blocks its thread, so each gets a thread of its own. A few slow lookups
+    /// would otherwise starve the thread pool.
     /// </summary>
     public static NameCache Shared { get => Platform.Simulation?.Names ?? field; } = new(
         static host => Task.Factory.StartNew(() => Dns.GetHostAddresses(host), CancellationToken.None,

@@ -135,7 +135,10 @@ public sealed class SocketLoop
     /// </summary>
     internal static void Register(Socket socket, Action<Transport> onAccepted) => Next.Accept(socket, onAccepted);
 
-    /// <summary>The same for this loop. Only the connections of one loop are served in order.</summary>
+    /// <summary>
+    /// Like Register for an accepted socket, but uses this loop instead of the next one. Only the connections of one
+    /// loop are served in order.
+    /// </summary>
     internal void Accept(Socket socket, Action<Transport> onAccepted)
     {
         if (UsesEpoll)

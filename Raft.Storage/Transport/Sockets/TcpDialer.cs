@@ -67,7 +67,7 @@ public static class TcpDialer
 
     /// <summary>
     /// Records the address from which a trusted host has connected. It is dialled only if no name server answers and
-    /// this process has never resolved the host's name, as after a restart during their outage.
+    /// this process has never resolved the host's name, as after a restart during a DNS outage.
     /// </summary>
     /// <param name="host">The host's name.</param>
     /// <param name="address">The source address of its connection.</param>

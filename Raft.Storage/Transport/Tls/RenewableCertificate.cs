@@ -9,11 +9,11 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// A certificate and its key from PEM files, which follows the renewals of those files. Thread-safe.
+/// A certificate and its key (a "pair"), loaded from PEM files and reloaded when those files are renewed. Thread-safe.
 /// </summary>
 /// <remarks>
 /// It compares the files' content, because renewals arrive through swapped links and with old modification times. A
-/// pair that cannot serve never replaces the loaded one. It is examined again at each poll, since it may become valid.
+/// pair that is unusable never replaces the loaded one. It is examined again at each poll, since it may become valid.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
@@ -66,7 +66,7 @@ public sealed class RenewableCertificate
     /// <summary>The pair for the next handshake.</summary>
     public SslStreamCertificateContext Current => _current;
 
-    /// <summary>Why the new content of the files is not loaded; null if there is none.</summary>
+    /// <summary>Why the new content of the files is not loaded; null if no new content was refused.</summary>
     internal string? Refusal => _refusal;
 
     /// <summary>
@@ -76,11 +76,13 @@ public sealed class RenewableCertificate
     /// <param name="authorities">Supplies the intermediate certificates if the file has none.</param>
     /// <param name="findFault">Returns why peers would refuse a pair, or null.</param>
     /// <param name="logger">Receives the outcome.</param>
-    /// <param name="isImmediate">Whether to load the files now, even if they are unchanged or not yet quiet.</param>
+    /// <param name="isImmediate">
+    /// Whether to load the files now, even if they are unchanged or have only just changed.
+    /// </param>
     public void Poll(X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault,
         ILogger logger, bool isImmediate)
     {
-        // A file system that hangs must not collect a thread for each poll.
+        // Skip this poll if another is still running, so that a hung file system does not block one thread per poll.
         if (!_lock.TryEnter(isImmediate ? PollInterval : TimeSpan.Zero))
             return;
 
@@ -139,7 +141,7 @@ public sealed class RenewableCertificate
         }
     }
 
-    /// <summary>Returns why the content cannot replace the present pair, or null if it has.</summary>
+    /// <summary>Returns why the content cannot replace the present pair, or null after loading it.</summary>
     private string? TryLoad(
         Content content, X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault)
     {
@@ -170,7 +172,10 @@ public sealed class RenewableCertificate
         return null;
     }
 
-    /// <summary>Checks the certificate and its issuer. Peers may have a way around an expired one further up.</summary>
+    /// <summary>
+    /// Checks the validity periods of the certificate and its issuer. The rest of the chain is not checked, because
+    /// peers may have another path to a root.
+    /// </summary>
     private static string? FindTimeFault(SslStreamCertificateContext pair)
     {
         DateTime now = Platform.UtcNow.UtcDateTime;
@@ -214,7 +219,7 @@ public sealed class RenewableCertificate
 
         public string Digest => Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes($"{certificates}\0{key}")));
 
-        /// <summary>The PEM reader skips an unfinished block in silence.</summary>
+        /// <summary>Whether a PEM block is unfinished. The PEM reader would silently skip it.</summary>
         public bool IsCutShort =>
             certificates.AsSpan().Count("-----BEGIN ") != certificates.AsSpan().Count("-----END ");
     }

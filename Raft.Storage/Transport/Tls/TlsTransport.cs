@@ -23,7 +23,8 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
     private readonly Lock _lock = new();
     private readonly X509Certificate? _peerCertificate = stream.RemoteCertificate;
 
-    // OpenSSL's buffer keeps the size of the longest write for good. That matters where connections are many.
+    // OpenSSL's buffer grows to the longest write and never shrinks. Accepted connections can be many, so they write
+    // one record at a time.
     private readonly int _maxWriteBytes = stream.IsServer ? RecordBytes : int.MaxValue;
     private bool _isSending;
     private bool _isClosed;
@@ -93,7 +94,10 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
             Release();
     }
 
-    /// <summary>A pending read or send fails. SslStream keeps its handles and buffers until that has ended.</summary>
+    /// <summary>
+    /// Closes the connection. A pending read or send fails, and SslStream keeps its handles and buffers until that
+    /// operation has ended.
+    /// </summary>
     private void Release()
     {
         socket.Close();

@@ -33,7 +33,8 @@ internal sealed class SeedListPolicy(MembershipContext context) : IBootstrapPoli
             return exception.Message;
         }
 
-        // A seed that refuses this node's login or certificate is the likelier cause, so every node names it.
+        // Every node appends the obstacles to its message, because a seed that refuses its login or certificate is a
+        // likelier cause of the wait than a wrong list.
         string also = string.Concat(obstacles.Select(obstacle => $"; {obstacle}"));
         if (!_seeds.Any(seed => HostPort.AreSame(seed, own)))
         {

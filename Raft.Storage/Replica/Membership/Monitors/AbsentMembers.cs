@@ -15,8 +15,8 @@ internal sealed class AbsentMembers
     /// <summary>Records the current members, and which of them are reachable.</summary>
     public void Update(ClusterConfiguration members, Func<int, bool> isReachable, long now)
     {
-        // An absence does not outlast a change of role. Its size was that of another role, and a member that was
-        // promoted has answered, if only between two updates.
+        // An absence does not outlast a change of role. The intended size that it recorded was that of the old role,
+        // and a member that was promoted has answered, if only between two updates.
         foreach (int id in _absences.Keys.Where(id => !KeepsRole(id) || isReachable(id)).ToArray())
             _absences.Remove(id);
 

@@ -5,7 +5,8 @@ namespace Raft.Storage.Membership;
 /// <summary>
 /// Detects a copied data directory. Two processes with one identity could vote twice in a term, and the directory's
 /// lock does not cover a copy. So a node that starts at a new address checks whether another process with its identity
-/// is running at its old address. Its links are open meanwhile, so the others check that too before they move a member.
+/// is running at its old address. The node already connects to the other members during that check, so they make the
+/// same check before they accept a member's new address.
 /// </summary>
 internal static class DuplicateIdentityCheck
 {
@@ -28,8 +29,8 @@ internal static class DuplicateIdentityCheck
     }
 
     /// <summary>
-    /// Whether a member still answers at its address, and that process does not answer at a new one. A copy stops as
-    /// soon as it finds the original, so it may be silent by now.
+    /// Whether a member's new address was announced by a copy: the original process still answers at the old address,
+    /// and does not answer at the new one. A copy stops as soon as it finds the original, so it may be silent by now.
     /// </summary>
     public static async Task<bool> IsCopyAsync(MembershipContext context, Member member, string address)
     {

@@ -11,8 +11,8 @@ namespace Raft.Storage.Membership;
 /// Every transfer pauses writes, so a preferred node that keeps crashing or resigning must not get leadership back at
 /// once. The probation period doubles whenever that node loses its leadership or a transfer to it fails. The period is
 /// reset once the node has led for ten minutes. Every node counts the doublings, because any of them may be the next
-/// leader. A node that is too weak for a leader's load looks healthy as a follower. So if it limps again after its
-/// return, it stays a follower for an hour.
+/// leader. A node that is too weak for a leader's load looks healthy as a follower. So if it limps (is found slow)
+/// again after its return, it stays a follower for an hour.
 /// </remarks>
 internal sealed class PreferredLeader(MembershipContext context, LeadershipTransfer transfer)
 {
@@ -130,7 +130,10 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         return !context.Options.ReplacesSlowLeader || context.Read(_ => CheckRecovery(peer.Id), false);
     }
 
-    /// <summary>Returns whether a member is known not to limp. Until then, it keeps the echoes going.</summary>
+    /// <summary>
+    /// Returns false if a member has limped, and has yet to prove healthy. In that case it also requests more
+    /// measurements, which an idle cluster would not take.
+    /// </summary>
     private bool CheckRecovery(int node)
     {
         if (!context.Replica.Limping.IsRecovering(node))

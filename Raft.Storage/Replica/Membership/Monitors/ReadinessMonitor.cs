@@ -99,7 +99,8 @@ internal sealed class ReadinessMonitor
             _ => isTooSlow ? "slow" : null,
         };
 
-        // The grace for an election is not for a node that has been slow for seconds, while the others serve.
+        // WasRecentlyReady is meant to bridge an election. It ends at once for a node that has been slow for seconds
+        // while the others serve.
         if (obstacle is null)
             Volatile.Write(ref _readyAt, Platform.TickCount);
         else if (isTooSlow && phase == MembershipPhase.Member && obstacle is "behind" or "slow")
