@@ -6,8 +6,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Changes;
 
 /// <summary>
-/// Appends the selected key events to an ordinary stream in database 0, in the log entry that causes them. Its rules
-/// decide what logged entries do, so a change to them needs a group version. docs/changes.md lists them.
+/// Appends the selected key events to an ordinary stream in database 0, in the log entry that causes them. The rules of
+/// this class affect the result of applying an entry, so changing them needs a new group version. docs/changes.md lists
+/// the rules.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -32,13 +33,15 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     // More pending events than this are appended before the next command.
     private const int BatchBytes = 64 * 1024;
 
-    // The stream may pass its length by this part, so that a long one is trimmed only by whole nodes, which is cheap.
+    // The stream may exceed its maximum length by a hundredth, so that a long stream is trimmed only by whole nodes
+    // (blocks of entries), which is cheap.
     private const int LengthSlackDivisor = 100;
 
-    // A group may have this many more pending entries than the stream has events. They show that it has lost some.
+    // A consumer group may have this many more pending entries than the stream has events. The extra entries show the
+    // group that it has lost events.
     private const int PendingSlack = 1000;
 
-    // Nodes nearly fill the arrays that they reuse, whatever stream-node-max-entries says.
+    // These limits replace the configured ones, so that the stream's nodes nearly fill the arrays that they reuse.
     private static readonly DataOptions NodeLimits = new() { StreamNodeMaxBytes = 4000, StreamNodeMaxEntries = 0 };
 
     private readonly PendingChanges _pending = new();
@@ -111,7 +114,10 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             Reset("copy"u8);
     }
 
-    /// <summary>Events are left only if the entry was abandoned, and then the state is about to be replaced.</summary>
+    /// <summary>
+    /// Discards the events that were not appended. Some are left only if the entry was abandoned, and then the state is
+    /// about to be replaced.
+    /// </summary>
     public void EndEntry()
     {
         _isInEntry = false;
@@ -119,7 +125,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             _pending.Clear();
     }
 
-    /// <summary>Bounds the events that wait in a long script, transaction or eviction. Only between commands.</summary>
+    /// <summary>
+    /// Bounds the events that wait in a long script, transaction or eviction. Call it only between commands.
+    /// </summary>
     public void AppendIfMany()
     {
         if (_options is not null && _pending.Length > BatchBytes)
@@ -162,7 +170,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     /// <summary>
     /// Called before a command of an upstream Redis, which must not fail because that server has another value under
     /// the stream's name. Returns false for a stream command on that key, which is left out: the ids of two writers
-    /// would collide. A command that creates another value there finds the key free.
+    /// would collide. Before a command that would create another value there, the stream is deleted.
     /// </summary>
     public bool AdmitUpstream(Command command, CommandArgs args)
     {
@@ -293,8 +301,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     }
 
     /// <summary>
-    /// Finds or creates the stream after its key may have changed, and adds a reset unless it is as it was left.
-    /// Returns null if the key holds another type, or a stream whose ids are used up.
+    /// Finds or creates the stream after its key may have changed, and adds a reset event unless the stream still ends
+    /// with the last event that was appended. Returns null if the key holds another type, or a stream whose ids are
+    /// used up.
     /// </summary>
     private StreamValue? Reopen(Keyspace keyspace)
     {
@@ -324,7 +333,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
 
     private bool Append(StreamValue stream)
     {
-        // The number may be lower than that of an entry which a client has added, so the time has to be higher.
+        // Ids must increase. An entry that a client has added may have a higher sequence number than the next event, so
+        // the event's id then needs a later time.
         ulong time = Math.Max((ulong)context.Now, _last.Milliseconds);
         if (stream.LastId != _last)
             time = Math.Max(time, stream.LastId.Milliseconds + 1);
@@ -360,7 +370,10 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         return true;
     }
 
-    /// <summary>The stream is never evicted, so a group that acknowledges nothing would fill the memory.</summary>
+    /// <summary>
+    /// Drops the oldest pending entries of consumer groups. The stream is never evicted, so a group that acknowledges
+    /// nothing would fill the memory.
+    /// </summary>
     private void TrimGroups(StreamValue stream)
     {
         int selected = context.Keyspace.Number;

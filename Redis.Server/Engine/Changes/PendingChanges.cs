@@ -29,7 +29,7 @@ internal sealed class PendingChanges
     private int _readAt = Names.Length;
     private int _end = Names.Length;
 
-    /// <summary>The bytes of the events.</summary>
+    /// <summary>The size of the events in bytes.</summary>
     public int Length => _end - Names.Length;
 
     public bool HasReset { get; private set; }

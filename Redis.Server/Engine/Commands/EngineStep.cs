@@ -76,8 +76,8 @@ internal sealed class EngineStep(CommandContext context)
     /// <summary>
     /// Random numbers that affect only the reply. Normally only the client's node builds the reply. If that node drew
     /// from <see cref="Random"/>, the entry's later commands would get different numbers on different nodes. The node
-    /// therefore draws from a generator of its own. So does a reply to a script, because the point at which one that is
-    /// too long is dropped depends on the node's buffers.
+    /// therefore draws from a generator of its own. The same applies to a reply to a script: an overlong reply is
+    /// dropped at a point that depends on the node's buffers, so nodes may draw different amounts of numbers.
     /// </summary>
     public DeterministicRandom RandomForReply
     {
@@ -175,8 +175,9 @@ internal sealed class EngineStep(CommandContext context)
     }
 
     /// <summary>
-    /// Counts this node's reads within the leader's millisecond. Once an entry has got a value in it, reads repeat that
-    /// value, because the next one belongs to the next entry.
+    /// The value of TIME for a read. The leader's clock gives only milliseconds, so the microseconds count this node's
+    /// reads. Once an entry has used TIME in this millisecond, reads repeat that entry's value, because the next
+    /// microsecond belongs to the next entry.
     /// </summary>
     private long NextForRead()
     {

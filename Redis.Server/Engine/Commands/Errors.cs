@@ -55,7 +55,7 @@ internal static class Errors
 
     public static ReadOnlySpan<byte> OutOfMemory => "OOM command not allowed when used memory > 'maxmemory'."u8;
 
-    /// <summary>A script may store the text, so older groups keep theirs.</summary>
+    /// <summary>A script may store the text, so older group versions keep the old wording.</summary>
     public static ReadOnlySpan<byte> OverHardLimit(int version) => version >= GroupVersion.MajorityMemory
         ? "OOM command not allowed when it needs more memory than the nodes have left."u8
         : "OOM command not allowed when it needs more memory than the smallest node has left."u8;

@@ -33,7 +33,9 @@ internal class NodeObservers
     /// <summary>Called after an entry that leaves the data above maxmemory, with keys to evict.</summary>
     public virtual void OnEvictionDue() { }
 
-    /// <summary>Ends the cached keys and shard subscriptions of slots that this group gives away.</summary>
+    /// <summary>
+    /// Invalidates the keys that clients cache, and ends the shard subscriptions, in slots that this group gives away.
+    /// </summary>
     public virtual void OnSlotsChanged(Func<int, bool> departs, Func<int, bool> isElsewhere) { }
 
     /// <summary>Called before a command of a script, or else of an upstream Redis.</summary>

@@ -37,7 +37,10 @@ internal sealed class OnceExecutor(CommandContext context)
     /// <summary>Whether the reply being written will be stored on all nodes.</summary>
     public bool IsRecording => _clientReply is not null;
 
-    /// <summary>The length of that reply so far. One that is too long counts as the limit, dropped or not.</summary>
+    /// <summary>
+    /// The length of the reply that is being recorded. An overlong reply counts as the buffer's limit, whether or not
+    /// this node has dropped it.
+    /// </summary>
     public long CapturedBytes
     {
         get

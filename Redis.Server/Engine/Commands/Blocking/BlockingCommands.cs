@@ -40,7 +40,8 @@ internal enum UnblockReason : byte
 /// </para>
 /// <para>
 /// The log cannot know whether a client is still there when its waiter is served. So the waiter pops at once, as in
-/// Redis, but into a <see cref="Reservation"/>, which its node has to claim.
+/// Redis, but into a <see cref="Reservation"/>, which the client's node has to claim. If the client is gone, the
+/// reservation is released instead, and its elements are put back.
 /// </para>
 /// </remarks>
 internal sealed class BlockingCommands
@@ -168,7 +169,8 @@ internal sealed class BlockingCommands
     /// </summary>
     public bool Unblock(EntryPosition id, UnblockReason reason)
     {
-        // An older reservation is left to its node, which releases several in the order that restores the list.
+        // Only a node's newest reservation is released here. Older ones are left to that node, which releases them in
+        // the order that restores the list.
         if (reason == UnblockReason.Disconnected && _clients.Reservations.Find(id) is { } reservation
             && _clients.Reservations.IsNewestOfItsNode(reservation))
         {
@@ -356,7 +358,10 @@ internal sealed class BlockingCommands
         return DenialOf?.Invoke(client.User, args) ?? client.PendingError;
     }
 
-    /// <summary>Whether the waiter has a node that can claim, and its key stays in this group until then.</summary>
+    /// <summary>
+    /// Whether a reservation could be claimed: the waiter's node is known, and the key is not migrating to another
+    /// group.
+    /// </summary>
     private bool MayReserve(BlockedClient client, byte[] key) => _context.Version >= GroupVersion.Reservations
         && client.IncarnationId != 0 && _context.State.Slots?.IsMigrating(key) != true;
 

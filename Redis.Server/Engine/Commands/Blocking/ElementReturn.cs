@@ -5,7 +5,7 @@ using static Redis.Server.Engine.Store.TakenElements;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>Returns reserved elements that no client has claimed.</summary>
+/// <summary>Puts back elements that were popped (reserved) for a blocked client, but never claimed.</summary>
 internal static class ElementReturn
 {
     /// <summary>
@@ -53,8 +53,8 @@ internal static class ElementReturn
     }
 
     /// <summary>
-    /// If the group has read on, rewinding it would deliver later entries twice. The entries then become pending, as
-    /// after a read without NOACK.
+    /// Undoes an XREADGROUP with NOACK by rewinding the consumer group. If the group has read further since, rewinding
+    /// it would deliver later entries twice. The entries then become pending, as after a read without NOACK.
     /// </summary>
     private static void RewindGroup(TakenElements taken, CommandContext context)
     {

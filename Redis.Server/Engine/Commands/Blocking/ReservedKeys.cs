@@ -4,12 +4,14 @@ using Redis.Server.Engine.Store;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// Makes reserved elements follow their key, so that they are put back where they would be had they stayed. A key whose
-/// last element is reserved is absent, and a command replies accordingly, but still has its effect on the elements.
+/// Reserved elements were popped for a blocked client, and are put back if that client does not claim them. This type
+/// applies deletions, renames and expiries of their key to them, so that they return to where they would have been. A
+/// key whose last element is reserved does not exist. A command on it replies as for a missing key, but still affects
+/// the reserved elements.
 /// </summary>
 internal readonly struct ReservedKeys(CommandContext context)
 {
-    /// <summary>The reserved keys; null if there are none, or the group does not follow them yet.</summary>
+    /// <summary>The reserved keys; null if there are none, or the group version is too old for this.</summary>
     public static ReservedKeys? Of(CommandContext context) =>
         context.Databases.Blocked.Reservations.Count > 0 && context.Version >= GroupVersion.ReservedKeys
             ? new ReservedKeys(context) : null;
@@ -18,7 +20,9 @@ internal readonly struct ReservedKeys(CommandContext context)
 
     public void OnDeleted(int database, ReadOnlySpan<byte> key) => Reservations.Update(database, key, static _ => null);
 
-    /// <summary>Called after a command has changed data: what it overwrites loses its reserved elements too.</summary>
+    /// <summary>
+    /// Called after a command has changed data: a key that it overwrites loses its reserved elements too.
+    /// </summary>
     public void OnChangedBy(Command command, CommandArgs args)
     {
         if (command.Has(CommandTraits.ReportsTarget) || !MayStoreCollection(command))
@@ -50,7 +54,7 @@ internal readonly struct ReservedKeys(CommandContext context)
     /// <summary>Sets the expiry of a key in the selected database, or removes it with -1.</summary>
     /// <param name="key">The key.</param>
     /// <param name="at">The new expiry.</param>
-    /// <param name="mayReplace">Judges the present expiry; null to accept any.</param>
+    /// <param name="mayReplace">Whether the present expiry may be replaced; null to replace any.</param>
     public void OnExpirySet(ReadOnlySpan<byte> key, long at, Predicate<long>? mayReplace = null)
     {
         long now = context.Now;
@@ -63,7 +67,10 @@ internal readonly struct ReservedKeys(CommandContext context)
         });
     }
 
-    /// <summary>Nothing can be put back into a string anyway, so the common commands need no search.</summary>
+    /// <summary>
+    /// False for fast commands and string commands, which saves searching their keys. If one overwrites a key with a
+    /// string, nothing can be put back into that key anyway.
+    /// </summary>
     private static bool MayStoreCollection(Command command) =>
         !command.Has(CommandFlags.Fast) && (command.Categories & AclCategories.String) == 0;
 }

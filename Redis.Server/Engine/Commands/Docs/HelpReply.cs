@@ -19,7 +19,7 @@ internal static class HelpReply
         Texts.Value.GetValueOrDefault(container) ?? [.. CommandDocs.Instance.HelpLines(container)]);
 
     /// <summary>
-    /// Writes help that a script or a token can store, and that must therefore be equal on all nodes.
+    /// Writes help that a script or RAFT.ONCE can store, and that must therefore be equal on all nodes.
     /// </summary>
     public static void Write(CommandContext context, string container)
     {
