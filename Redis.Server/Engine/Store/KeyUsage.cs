@@ -5,7 +5,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// Keeps each key's <see cref="KeyEntry.Usage"/> for an eviction policy. It is node-local advice, which no entry sees.
+/// Keeps each key's <see cref="KeyEntry.Usage"/>, by which an eviction policy ranks the keys. The usage differs between
+/// nodes, so the result of a log entry must not depend on it.
 /// </summary>
 /// <remarks>
 /// For LFU the 24 bits hold, as in Redis, the minute of the last access and a logarithmic counter
@@ -26,10 +27,12 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
     // A new key starts above 0, so that it has time to be read.
     private const int InitialCount = 5;
 
-    // The counter of a hot key rarely changes. A node that has just started learns it from this share of the reads.
+    // The counter of a hot key rarely changes. About one in this many reads is reported anyway, so that a node that has
+    // just started learns the counter.
     private const int RepeatEvery = 64;
 
-    // A stamp may come from a read, whose clock is ahead of cluster time.
+    // A key's minute of last access may lie this far in the future, because a read stamps it with a clock that is ahead
+    // of cluster time.
     private const int MaxSkewMinutes = 24 * 60;
     private const int MaxReportBytes = 1 << 20;
 
@@ -61,6 +64,7 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
         return (int)Math.Max(0, (usage & byte.MaxValue) - decay);
     }
 
+    /// <summary>Packs an LFU counter and the current minute into a usage value.</summary>
     public int WithCount(int count) => Minute << 8 | count;
 
     /// <summary>Returns a key's usage after an access.</summary>
@@ -86,7 +90,7 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
         return WithCount(count);
     }
 
-    /// <summary>Returns the reads since the last call.</summary>
+    /// <summary>Returns the report of the reads since the last call, and starts an empty one.</summary>
     public byte[] TakeReport()
     {
         byte[] report = _report.WrittenSpan.ToArray();
@@ -116,7 +120,7 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
 
     private void Report(int database, uint hash, int count)
     {
-        // Only a read has a clock.
+        // Only reads are reported. Clock is 0 unless a read is running.
         if (Reported is null || databases.Clock == 0 || _report.WrittenCount >= MaxReportBytes)
             return;
         Span<byte> record = _report.GetSpan(RecordLength);

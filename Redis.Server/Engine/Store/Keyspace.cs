@@ -12,7 +12,8 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 internal sealed class Keyspace : IFieldExpiryObserver
 {
-    // Only database 0 counts while it is empty: which others exist differs between nodes.
+    // The counted size of an empty database. Only database 0 is charged for it, because nodes differ in which of the
+    // other empty databases they have created.
     private const int EmptyBytes = 512;
     private const int ExpiryBytes = 16;
 
@@ -110,7 +111,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>Prefetches the name and value of the key at an index.</summary>
     public void PrefetchValueAt(int index) => _keys.PrefetchValue(index);
 
-    /// <summary>Returns the key's value for reading; none if the key is absent or expired.</summary>
+    /// <summary>
+    /// Returns the key's value for reading; none if the key is absent or expired. Also counts a hit or a miss, and
+    /// updates the key's usage for eviction.
+    /// </summary>
     public RedisValue Find(ReadOnlySpan<byte> key)
     {
         ref KeyEntry entry = ref _keys.Find(key, out int index);
@@ -508,7 +512,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>Whether the key at an index has expired and so appears absent to readers.</summary>
     public bool IsExpiredAt(int index) => AppearsAbsent(in _keys.EntryAt(index), index);
 
-    /// <summary>Returns the seconds since the last access to a key that the caller has found.</summary>
+    /// <summary>
+    /// Returns the seconds since the last access to a key that the caller has found; 0 under an LFU policy.
+    /// </summary>
     public int IdleSeconds(ReadOnlySpan<byte> key, long now)
     {
         ref KeyEntry entry = ref _keys.Find(key, out _);
@@ -550,7 +556,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>The memory that the removal of the key at an index frees.</summary>
     public long CountedBytesAt(int index) => _keys.CountedBytesAt(index) + KeyTable.BytesPerEntry;
 
-    /// <summary>Evicts a key, unless it is absent or lacks an expiry that it needs.</summary>
+    /// <summary>Evicts a key if it exists. With needsExpiry, a key that has no expiry is kept.</summary>
     /// <returns>Whether the key was evicted.</returns>
     public bool Evict(ReadOnlySpan<byte> key, bool needsExpiry)
     {
@@ -570,7 +576,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     /// <summary>
-    /// Sets the idle time or the frequency of an existing key, whichever is tracked, unless it is negative (RESTORE).
+    /// Sets an existing key's frequency under an LFU policy, and otherwise its idle time (RESTORE). A negative value
+    /// leaves the key's usage unchanged.
     /// </summary>
     public void RestoreUsage(ReadOnlySpan<byte> key, long idleSeconds, long frequency)
     {
@@ -818,7 +825,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
         ReadOnlySpan<byte> key = _keys.KeyAt(index);
         int slot = _keys.EntryAt(index).ExpirySlot;
 
-        // A write can find a hash's last fields expired before ExpireFields does, and their event must not be lost.
+        // A hash also expires when all its fields have. If a write finds such a hash before ExpireFields does, the
+        // "hexpired" event for those fields must be published here.
         bool isByFields = slot == 0 || _expiries.TimeOf(slot) >= _databases.Now;
         if (isByFields && _keys.OutOfLineValueAt(index).Object is HashValue hash)
             _databases.Observer?.OnAllFieldsExpiring(hash);

@@ -10,13 +10,14 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 /// <remarks>
 /// <para>
-/// The record can prove only the absence of a change. A hash collision, a flush or an overflow therefore costs a
-/// transaction a second entry, and never aborts it. Expired keys are not recorded, because the transaction's entry
-/// carries the earliest expiry of its keys.
+/// The record can prove only the absence of a change. After a hash collision, a flush or an overflow, the proof fails.
+/// The transaction is then not aborted, but needs a second log entry. Expired keys are not recorded, because the
+/// transaction's entry carries the earliest expiry of its keys.
 /// </para>
 /// <para>
-/// This is replicated state, and the hash and the rules for forgetting decide what logged entries do. Recording begins
-/// with the first entry that needs it, so a group without WATCH pays nothing.
+/// This is replicated state: changing the hash function, or when changes are forgotten, would change the results of
+/// entries in existing logs. Recording begins with the first entry that needs it, so a group without WATCH pays
+/// nothing.
 /// </para>
 /// </remarks>
 internal sealed class RecentChanges : ISnapshotPart
@@ -27,7 +28,8 @@ internal sealed class RecentChanges : ISnapshotPart
     /// <summary>Changes are forgotten after one or two such periods of cluster time, to keep snapshots small.</summary>
     public const long PeriodMilliseconds = 1000;
 
-    // Ends a period while cluster time stands still, so that the distance between two indexes fits in 32 bits.
+    // A period also ends after this many entries, even if cluster time does not advance. The distance between two
+    // recorded indexes then fits in 32 bits.
     private const long PeriodEntries = 1 << 24;
     private const byte MaxCapacityBits = 20;
 
@@ -37,11 +39,14 @@ internal sealed class RecentChanges : ISnapshotPart
     private const byte Format = 1;
     private const int HeaderBytes = 1 + 1 + (4 * sizeof(long)) + sizeof(int);
 
-    // The first _count items are all changes of the entries after _forgotten, in log order. Empty if not recording.
+    // For each change, the key's hash and the entry's log index. The first _count items hold all changes after the log
+    // index _forgotten, in log order. Both arrays are empty while nothing is recorded.
     private int[] _hashes = [];
     private long[] _indexes = [];
     private int _count;
     private long _forgotten;
+
+    // The log index of the current or last entry.
     private long _entry;
     private (long Index, long Time) _periodStart;
 
@@ -63,7 +68,9 @@ internal sealed class RecentChanges : ISnapshotPart
         return (int)hash;
     }
 
-    /// <summary>Records the entries after the current one, unless that is already done with this capacity.</summary>
+    /// <summary>
+    /// Starts recording with the entry after the current one. Does nothing if already recording with this capacity.
+    /// </summary>
     public void Start(byte capacityBits, long index, long time)
     {
         if (_hashes.Length == CapacityOf(capacityBits))
@@ -160,7 +167,7 @@ internal sealed class RecentChanges : ISnapshotPart
         extras.Add(Field, field);
     }
 
-    /// <summary>Saves a sum, because the order of the changes within an entry decides nothing.</summary>
+    /// <summary>Saves a sum of the changes, so that their order within an entry does not affect the digest.</summary>
     public void SaveForDigest(RdbExtras extras)
     {
         if (!IsRecording)
@@ -221,6 +228,7 @@ internal sealed class RecentChanges : ISnapshotPart
         if (_count == _hashes.Length)
             ForgetThrough(_indexes[_count / 4]); // the oldest quarter, rounded up to whole entries
 
+        // The current entry's earlier changes have been forgotten, so recording its other changes would prove nothing.
         if (_entry <= _forgotten)
             return;
 

@@ -5,9 +5,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// What a waiter has taken from its keys, but its client has not been sent yet. The client's node claims the
-/// reservation with a log entry, and replies when that entry is applied. If the client or the node is gone, the
-/// elements are put back.
+/// The elements that a blocked command (the waiter) has taken from its keys, but that its client has not received yet.
+/// The client's node claims the reservation with a log entry, and replies when that entry is applied. If the client or
+/// the node is gone, the elements are put back.
 /// </summary>
 internal sealed class Reservation(BlockedClient waiter)
 {
@@ -16,7 +16,7 @@ internal sealed class Reservation(BlockedClient waiter)
     /// <summary>What to put back: one item for a pop, and one for each stream that XREADGROUP NOACK has read.</summary>
     public List<TakenElements> Taken { get; } = new(1);
 
-    /// <summary>The reply that the claim stores under the waiter's token; empty if there is none.</summary>
+    /// <summary>The reply that the claim stores under the waiter's idempotency token; empty if there is none.</summary>
     public byte[] TokenReply { get; set; } = [];
 
     /// <summary>Orders the reservations by age. Only that order is replicated state.</summary>
@@ -27,13 +27,15 @@ internal sealed class Reservation(BlockedClient waiter)
 internal sealed class Reservations
 {
     private readonly Dictionary<EntryPosition, Reservation> _byWaiter = [];
+
+    // These two are keyed by the SipHash of the token or key, so a lookup must also compare the bytes.
     private readonly Dictionary<ulong, Reservation> _byToken = [];
     private readonly Dictionary<ulong, HashSet<Reservation>> _byKey = [];
     private long _sequence;
 
     public int Count => _byWaiter.Count;
 
-    /// <summary>A copy in the order that restores the lists when the elements are put back.</summary>
+    /// <summary>Returns a copy, newest first. Putting the elements back in that order restores each list.</summary>
     public Reservation[] NewestFirst() =>
         Count == 0 ? [] : [.. _byWaiter.Values.OrderByDescending(static reservation => reservation.Sequence)];
 
@@ -86,13 +88,14 @@ internal sealed class Reservations
             Update(reservation, database: null, key: default, change);
     }
 
-    /// <summary>Applies such a change to the elements of one key, without visiting other reservations.</summary>
+    /// <summary>Applies a change to the elements taken from one key, without visiting other reservations.</summary>
     public void Update(int database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
     {
         foreach (Reservation reservation in _byKey.GetValueOrDefault(SipHash.Hash(key))?.ToArray() ?? [])
             Update(reservation, database, key, change);
     }
 
+    /// <summary>Applies a change to one reservation. If the database is null, all its keys are changed.</summary>
     private void Update(
         Reservation reservation, int? database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
     {

@@ -17,7 +17,7 @@ internal enum ElementSource : byte
 /// <param name="Source">Where they were.</param>
 /// <param name="Database">The database that the key is in now.</param>
 /// <param name="Key">The key's present name.</param>
-/// <param name="Expiry">The expiry that the key has, or would have with the elements; or -1.</param>
+/// <param name="Expiry">The key's expiry, which is kept even if the pop has deleted the key; -1 for none.</param>
 /// <param name="Words">
 /// For a list, the elements in the order of their pops. For a sorted set, pairs of score and member. For a consumer
 /// group: its name, the consumer, the group's previous id and read count, and the ids that were read.

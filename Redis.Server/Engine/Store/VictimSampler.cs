@@ -3,8 +3,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// Chooses keys to evict. Like Redis it looks at a few random keys for each victim, but for many victims at once, since
-/// they share a log entry. The choice depends on this node's <see cref="KeyUsage"/>, so only the leader makes it.
+/// Chooses the keys to evict (the victims). Like Redis, it samples a few random keys for each victim, and takes those
+/// of the lowest worth under the eviction policy. It chooses many victims at once, because they share a log entry. The
+/// choice depends on this node's <see cref="KeyUsage"/>, so only the leader makes it.
 /// </summary>
 /// <param name="databases">The keys.</param>
 /// <param name="mayEvict">Whether the group may delete a key now.</param>
@@ -25,7 +26,10 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
     private long[] _worths = [];
     private Victim[] _samples = [];
 
-    /// <summary>Returns keys of about <paramref name="bytes"/>, valid until the next entry or call.</summary>
+    /// <summary>
+    /// Returns keys whose removal frees about <paramref name="bytes"/>. The list is valid until the next log entry or
+    /// the next call.
+    /// </summary>
     public IReadOnlyList<Victim> Choose(long bytes, EvictionScope scope, EvictionOrder order, int samplesPerVictim)
     {
         _victims.Clear();
@@ -33,7 +37,8 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
         if (candidates == 0)
             return _victims;
 
-        // The average size is only a guess: a few large keys may hide many small ones.
+        // Estimate the number of victims from the average size. A few large keys can inflate that average, so the loop
+        // tries again with more victims if it has found less than half of the bytes.
         long averageBytes = Math.Max(1, databases.UsedMemory / databases.Count);
         long wanted = Math.Min(1 + (bytes / averageBytes), MaxVictims);
         while (true)
@@ -50,7 +55,10 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
         }
     }
 
-    /// <summary>Draws one key from each of <paramref name="count"/> equal parts, and sorts them by worth.</summary>
+    /// <summary>
+    /// Divides the candidates into <paramref name="count"/> equal ranges, draws one key from each, and sorts these
+    /// samples by rising worth.
+    /// </summary>
     private void Sample(int count, long candidates, EvictionScope scope, EvictionOrder order)
     {
         if (_samples.Length < count)
@@ -92,7 +100,7 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
         long freed = 0, nameBytes = 0;
         for (int i = 0; i < samples && _victims.Count < most && freed < bytes && nameBytes < MaxNameBytes; i++)
         {
-            // The address of a name is in the key's entry, so that is fetched earlier.
+            // A key's table entry holds the address of its name and value, so the entry is prefetched further ahead.
             if (Prefetch.IsSupported && i + PrefetchDistance < samples)
             {
                 _samples[i + PrefetchDistance].PrefetchEntry();

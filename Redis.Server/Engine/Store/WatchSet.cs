@@ -15,7 +15,7 @@ namespace Redis.Server.Engine.Store;
 /// </param>
 internal sealed class WatchSet(Action? onChange = null)
 {
-    // A key is in this set, and in its database's table with a list of watchers.
+    // The overhead of one watched key. The key is stored twice: in this set, and in its database's WatchTable.
     private const int EntryBytes = 150;
 
     private readonly List<WatchedKeys> _databases = [];

@@ -16,7 +16,7 @@ namespace Redis.Server.Engine.Tracking;
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
-    // The work of one call to Trim: a few thousand invalidations, and the search for stale items.
+    // These bound one call to Trim: the bytes that it evicts (a few thousand keys), and the items that it sweeps.
     private const int TrimBytes = 128 * 1024;
     private const int SweptItems = 8192;
 
@@ -29,6 +29,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     private readonly List<(TrackingSession Session, byte[]? Key)> _ownChanges = [];
 
     private long _maxKeys = long.MaxValue;
+
+    // The table's own share of memory, which it may always use. Beyond that, it borrows from SpareBytes.
     private long _ownBytes = long.MaxValue;
 
     /// <summary>The reusable buffer for outgoing messages.</summary>
@@ -135,6 +137,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         {
             ReadOnlySpan<byte> key = args[position.Position];
             long before = _table.Bytes;
+
+            // A key that is larger than the table's own share is invalidated instead of being tracked.
             if (TrackingTable.BytesOf(key.Length) > _ownBytes)
                 SendOrDefer(session, key.ToArray()); // on a full node it would displace all other keys, and not fit
             else
@@ -267,7 +271,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             Send(session, key is null ? null : [key]);
     }
 
-    /// <summary>Sends an invalidation to the client or its REDIRECT target. Null keys invalidate everything.</summary>
+    /// <summary>
+    /// Sends an invalidation to the client, or to its REDIRECT target at this or another node. Null keys invalidate
+    /// everything.
+    /// </summary>
     private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool beforeReply = false)
     {
         ISubscriber? receiver = ReceiverOf(session);

@@ -43,7 +43,7 @@ internal sealed class TrackingSession(ISubscriber client)
     /// <summary>Whether the client has sent CLIENT CACHING, which applies to its next command.</summary>
     public bool HasCachingCommand { get; set; }
 
-    /// <summary>What stands for the client in the table; null before its first read.</summary>
+    /// <summary>The handle by which the tracking table refers to this session; null before the first read.</summary>
     public TrackingTable.Reader? Reader { get; set; }
 
     /// <summary>The key prefixes registered with BCAST.</summary>

@@ -5,25 +5,28 @@ namespace Redis.Server.Engine.Tracking;
 
 /// <summary>Records which sessions have read which keys. Each further reader of a key costs about ten bytes.</summary>
 /// <remarks>
-/// There is no index from a session to its keys, because that would take most of the memory. The items of a session
-/// that has left are therefore stale, until <see cref="Sweep"/> finds them or their keys are removed.
+/// An item is one pair of key and session. There is no index from a session to its keys, because that would take most
+/// of the memory. The items of a session that has left therefore stay in the table as stale items, until
+/// <see cref="Sweep"/> finds them or their keys are removed.
 /// </remarks>
 internal sealed class TrackingTable
 {
-    // A session that leaves pays for sweeping this many items for each of its own, which bounds the stale share.
+    // When a session leaves, this many items are swept for each item that it had. That bounds the share of stale items.
     private const int SweptPerItem = 4;
 
-    // Unused elements come last.
+    // Orders an array of readers by id. Its unused (null) elements come last.
     private static readonly Comparer<Reader?> ById = Comparer<Reader?>.Create(
         static (one, other) => (one?.Id ?? long.MaxValue).CompareTo(other?.Id ?? long.MaxValue));
 
     // A key's value is its only reader, or else a sorted array of them.
     private readonly Dict<object> _keys = new();
 
-    // The index of the next key to evict. The newest key fills the gap, so a full table is a first-in, first-out ring.
+    // The index of the next key to evict. A removal moves the last key, which is the newest, into the gap. A full table
+    // thus works as a first-in, first-out ring.
     private int _hand;
 
-    // The index of the last key that was swept. The sweep runs downwards, so that filling a gap hides no key from it.
+    // The index of the last key that was swept. The sweep runs downwards, so that a removal cannot move an unswept key
+    // into the part that is already swept.
     private int _swept;
     private long _staleItems;
     private long _lastReaderId;
@@ -88,7 +91,9 @@ internal sealed class TrackingTable
         Sweep(SweptPerItem * reader.Items);
     }
 
-    /// <summary>Examines about this many items. Removes the stale ones, and the keys that have no others.</summary>
+    /// <summary>
+    /// Examines about this many items. Removes the stale ones, and the keys that have no reader left.
+    /// </summary>
     public void Sweep(long items)
     {
         while (_staleItems > 0 && items > 0)

@@ -4,7 +4,10 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine.Values;
 
-/// <summary>An address in <see cref="ElementBlocks"/>, stored in six bytes. No element begins beyond 64 KB.</summary>
+/// <summary>
+/// An address in <see cref="ElementBlocks"/>, stored in six bytes. The offset needs only two of them, because every
+/// element begins within the first 64 KB of its block.
+/// </summary>
 [StructLayout(LayoutKind.Sequential, Pack = 2)]
 internal readonly struct ElementAddress(long address)
 {
@@ -30,13 +33,13 @@ internal sealed class ElementBlocks
     private const int MinGrowthBytes = 96;
     private const int MaxBlockBytes = 32 * 1024;
 
-    // A block grows up to this size, because each further block has an overhead.
+    // Up to this size, a full block is enlarged instead of starting another, because each block has an overhead.
     private const int MaxResizedBytes = 2048;
 
     // A longer element gets a block of its own.
     private const int MaxSharedBytes = MaxBlockBytes / 8;
 
-    // A length below this takes one byte. Any other is this byte, followed by 32 bits.
+    // A length below this value is stored in one byte. A greater or equal one is stored as this byte and then 32 bits.
     private const byte LongLength = byte.MaxValue;
     private const int None = -1;
 
@@ -185,7 +188,7 @@ internal sealed class ElementBlocks
     {
         if (_current != None && _blocks[_current].Length + size <= _blocks[_current].Bytes!.Length)
             return _current;
-        // Elements often have equal sizes, and then fill the block exactly.
+        // Grow by a multiple of this element's size. Elements often have equal sizes, and then fill the block exactly.
         int growth = Math.Max(1, GrowthBytes / size) * size;
         if (_current != None && _blocks[_current].Length + growth <= MaxResizedBytes)
         {

@@ -103,7 +103,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     {
         Blocks.ReleaseEmptied();
 
-        // Entries with a score are counted more generously, and cost more to move.
+        // A table with scores tolerates more freed bytes, because its entries have a more generous counted size, and
+        // cost more to move.
         while (Blocks.FreedBytes > MinCompactedBytes + (Blocks.LiveBytes / 6) + ((long)Count * Unsafe.SizeOf<TValue>()))
         {
             (long start, long end) = Blocks.BeginEvacuation();

@@ -27,7 +27,8 @@ internal abstract class HashTable<TItem>
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
 
-    // The capacity of the first chunk in MEMORY USAGE, for which it doubles and all other chunks are whole.
+    // The capacity of the first chunk as MEMORY USAGE reports it. That figure assumes that the first chunk grows by
+    // doubling, and that all chunks have their full size once there are several.
     private int _nominalCapacity;
 
     // Each bucket holds a link to the first entry of its chain. A link is an entry's index + 1, or 0 for none.
@@ -53,8 +54,8 @@ internal abstract class HashTable<TItem>
     public int Count { get; protected set; }
 
     /// <summary>
-    /// The table's nominal bytes, excluding keys and values. Readable from any thread, but approximate while the table
-    /// grows.
+    /// The table's nominal size (the one that MEMORY USAGE reports), excluding keys and values. Readable from any
+    /// thread, but approximate while the table grows.
     /// </summary>
     public long TableBytes => TableBytesFor(Unsafe.SizeOf<Entry>());
 
@@ -140,7 +141,7 @@ internal abstract class HashTable<TItem>
         RehashStep();
     }
 
-    /// <summary>Gives back spare entries and buckets. That shows in <see cref="ScanBuckets"/>.</summary>
+    /// <summary>Frees spare entries and buckets. This can change the results of <see cref="ScanBuckets"/>.</summary>
     public virtual void TrimExcess()
     {
         for (int chunk = Count >> ChunkBits; chunk < _chunkCount; chunk++)
@@ -150,7 +151,7 @@ internal abstract class HashTable<TItem>
                 Array.Resize(ref _chunks[chunk], Math.Max(0, used + (GrowthStep / 2)));
         }
 
-        // A rehash holds two arrays, and no further change may come to complete it.
+        // Advance a rehash now, because it holds two bucket arrays, and the table may never change again.
         if (_buckets.Length <= MaxBucketsPerTrim || _newBuckets?.Length < _buckets.Length)
             Migrate(MaxBucketsPerTrim);
 
@@ -183,7 +184,7 @@ internal abstract class HashTable<TItem>
         LinkAll();
     }
 
-    /// <summary>Gives a table of at most 128 entries the array sizes that it would have after other changes.</summary>
+    /// <summary>Gives a table of at most 128 entries the array sizes that a shape has recorded.</summary>
     public void Reshape(TableShape shape)
     {
         if (shape.Capacity > 0)
@@ -192,7 +193,7 @@ internal abstract class HashTable<TItem>
             _nominalCapacity = shape.Capacity;
         }
 
-        // Keep the chains if possible, because ScanBuckets shows their order.
+        // Avoid relinking if possible, because the results of ScanBuckets depend on the order within each chain.
         bool hasSameSizes = shape.Buckets == _buckets.Length && shape.NewBuckets == (_newBuckets?.Length ?? 0);
         if (hasSameSizes && (_newBuckets == null || shape.Migrated == _migratedBuckets))
             return;

@@ -1,11 +1,11 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// The buffer into which a long string is about to move, because its own is nearly full. Moving into fresh memory
-/// takes several times as long as the copy alone, because of the page faults, and all clients wait for it. So each of
-/// the last writes before the move touches a part of this buffer.
+/// A larger buffer that is prepared for a long, growing string whose own buffer is nearly full. Page faults make a copy
+/// into fresh memory several times slower, and all clients wait for that copy. So each of the last writes before the
+/// move touches some pages of the new buffer.
 /// </summary>
-/// <remarks>There is one for the whole node. No reply depends on it, so the node may drop it at any time.</remarks>
+/// <remarks>The whole node has one such buffer. No reply depends on it, so the node may drop it at any time.</remarks>
 internal sealed class NextStringBuffer
 {
     /// <summary>A shorter string moves within a few milliseconds anyway.</summary>
@@ -41,6 +41,7 @@ internal sealed class NextStringBuffer
         if (buffer is null && wanted <= available)
             buffer = TryAllocate((int)wanted);
 
+        // A buffer of another length is being prepared for another string.
         if (buffer is null || buffer.Length != wanted)
             return;
 
@@ -74,7 +75,7 @@ internal sealed class NextStringBuffer
             Release();
     }
 
-    /// <summary>Thread-safe.</summary>
+    /// <summary>Drops the buffer. Thread-safe.</summary>
     public void Release() => _buffer = null;
 
     private byte[]? TryAllocate(int length)

@@ -19,7 +19,9 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     /// <summary>Extra encoding information, whose meaning depends on the kind.</summary>
     public byte Tag { get; } = tag;
 
-    /// <summary>Takes the place of the tag for a long kind, and is stored before the bytes.</summary>
+    /// <summary>
+    /// Extra information of a "long" kind (LongText or FlatHash), which has no tag. It is stored before the bytes.
+    /// </summary>
     public long Prefix { get; init; }
 
     public bool IsLong => Kind >= RecordKind.LongText;

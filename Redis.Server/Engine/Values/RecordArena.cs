@@ -26,10 +26,12 @@ internal sealed class RecordArena
     // Free space up to this many units never triggers defragmentation.
     private const long DefragmentThresholdUnits = 64 * 1024;
 
-    // After a mass deletion, gigabytes may hold no live record. One search passes at most this many blocks.
+    // The most blocks that one search for a record to evacuate scans. After a mass deletion, gigabytes may hold no live
+    // record.
     private const int MaxBlocksPerSearch = 16;
 
-    // An evacuation fills the blocks that it has emptied, which would otherwise be garbage as large as the data.
+    // An evacuation keeps up to this many emptied blocks for reuse. Without reuse, it would create as much garbage as
+    // there is data.
     private const int MaxEmptiedBlocks = 32;
 
     // _pendingFrees is trimmed if it has grown beyond this capacity.

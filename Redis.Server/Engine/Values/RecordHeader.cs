@@ -16,7 +16,10 @@ internal enum RecordKind
     Set,
     List,
 
-    /// <summary>A string's buffer, with the string's length as the prefix. This kind and the next are "long".</summary>
+    /// <summary>
+    /// A string's buffer, with the string's length as its prefix. This kind and the next are "long": they allow longer
+    /// values, and store an 8-byte prefix before the value in place of a tag.
+    /// </summary>
     LongText,
 
     /// <summary>A hash table that is stored as a listpack (see <see cref="HashValue"/>).</summary>

@@ -34,7 +34,8 @@ internal abstract class RedisObject
     public abstract long CountedBytes { get; }
 
     /// <summary>
-    /// Whether the value has shrunk, and holds far more memory than it counts. <see cref="Clone"/> frees that.
+    /// Whether the value has shrunk, and now holds far more memory than its counted size. Replacing it with its
+    /// <see cref="Clone"/> frees the excess.
     /// </summary>
     public virtual bool IsSparse => false;
 

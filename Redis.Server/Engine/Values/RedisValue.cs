@@ -237,8 +237,8 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// Returns this string resized, with the raw encoding. New bytes are zero, and a buffer that has to grow gets spare
-    /// capacity: by default <see cref="CapacityFor"/>, or else as much again as the length, up to 1 MiB, as in Redis.
+    /// Returns this string resized, with the raw encoding. New bytes are zero. A buffer that has to grow gets the size
+    /// from <see cref="CapacityFor"/>. With growsAsRedis, it gets twice the length instead, but at most 1 MiB extra.
     /// </summary>
     public RedisValue Resize(int length, bool growsAsRedis = false)
     {
@@ -268,7 +268,9 @@ internal readonly struct RedisValue
         return FromBuffer(grown, length);
     }
 
-    /// <summary>Like <see cref="Resize"/> for a long string that grows, into a buffer of any content.</summary>
+    /// <summary>
+    /// Like <see cref="Resize"/> for a long string that grows, but uses the given buffer, which need not be zeroed.
+    /// </summary>
     public RedisValue MoveTo(byte[] buffer, int length)
     {
         Bytes.CopyTo(buffer);
@@ -277,8 +279,8 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// The buffer for a string that has grown. A share of the length makes growth amortized O(1), and a small share
-    /// keeps the heap near the <see cref="CountedBytes"/>.
+    /// The buffer size for a string that has grown. Spare capacity in proportion to the length makes growth amortized
+    /// O(1). It is only an eighth, so that the real size stays near the <see cref="CountedBytes"/>.
     /// </summary>
     public static long CapacityFor(int length) => (long)length + (length / 8);
 

@@ -33,6 +33,7 @@ internal static class BitCombination
     /// <summary>Combines the sources, which must be strings or absent, into <paramref name="length"/> bytes.</summary>
     public static byte[] Compute(CommandContext context, CommandArgs args, BitOperation operation, int length)
     {
+        // The result replaces the destination, so only its excess over the old value counts as new memory.
         context.Budget.OnReplacing(context.Keyspace, args[2]);
         switch (operation)
         {

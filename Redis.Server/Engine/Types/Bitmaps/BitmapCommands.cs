@@ -12,6 +12,7 @@ namespace Redis.Server.Engine.Types;
 /// </summary>
 internal static class BitmapCommands
 {
+    // A calling script is charged one Lua instruction for this many scanned bits.
     private const int BitsPerInstruction = 512;
 
     private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;

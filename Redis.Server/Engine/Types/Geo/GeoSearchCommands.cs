@@ -111,6 +111,8 @@ internal static class GeoSearchCommands
     private static void SearchCell(SortedSetValue source, GeoHash cell, GeoShape shape, long limit,
         List<GeoMatch> matches, CommandContext context)
     {
+        // Each match is charged to the memory budget. Each examined member is charged to a calling script, as a number
+        // of Lua instructions.
         const int bytesPerMatch = 176; // in a list that doubles, with the header of the member's array
         const int workPerMember = 30;
         RankRange ranks = source.Within(

@@ -36,7 +36,8 @@ internal static class HashAccess
         ReadOnlySpan<byte> key = args[1];
         if (!context.TryWrite(key, out hash))
             return false;
-        // HSCAN of release 0.1.0 shows the order within buckets, which only a real table keeps through removals.
+        // A small hash table is normally stored flat, without buckets. But HSCAN of release 0.1.0 exposes the order
+        // within each bucket, and only a real table preserves that order when fields are removed.
         if (context.Version == GroupVersion.Oldest)
             hash?.Unflatten();
         // Older nodes remove all expired fields at once. Replicas must agree, so do the same until all are upgraded.

@@ -14,7 +14,7 @@ namespace Redis.Server.Engine.Types;
 /// </remarks>
 internal static class HyperLogLogCommands
 {
-    // The work of computing an estimate, apart from reading the registers.
+    // The Lua instructions that a calling script is charged for an estimate, apart from reading the registers.
     private const int EstimateCost = 100;
 
     private static ReadOnlySpan<byte> NotHyperLogLog => "WRONGTYPE Key is not a valid HyperLogLog string value."u8;

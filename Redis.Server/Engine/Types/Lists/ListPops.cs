@@ -129,7 +129,7 @@ internal static class ListPops
     /// <summary>Pops and replies with one element of a list that is not empty.</summary>
     public static void PopOne(CommandContext context, ReadOnlySpan<byte> key, QuickList list, ListEnd end)
     {
-        // For a blocked command that is being served, record what it removes.
+        // If a blocked command is being served, record the element, so that it can be put back if the client has left.
         context.State.Waiting.Reserving?.Taken.Add(TakenElements.OfList(context.Keyspace, key, list, end, count: 1));
         QuickListCursor cursor = list.At(end);
         context.Reply.BulkString(cursor.Element);

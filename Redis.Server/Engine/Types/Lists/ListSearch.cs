@@ -10,7 +10,9 @@ namespace Redis.Server.Engine.Types;
 /// </summary>
 internal readonly record struct ListSearch(long Rank, long? Count, long MaxLength)
 {
-    /// <summary>The <see cref="CurrentRequest.Work"/> of comparing one element.</summary>
+    /// <summary>
+    /// What a calling script is charged for comparing one element (<see cref="CurrentRequest.Work"/>).
+    /// </summary>
     public const int StepCost = 3;
 
     /// <summary>Parses the options after the element. Returns false after replying with an error.</summary>

@@ -87,6 +87,8 @@ internal static class SetRandom
             context.Keyspace.SignalModified(key, EventClass.Generic, "del"u8);
             return;
         }
+
+        // Redis replicas cannot repeat the random choice, so they receive the popped members. Charge that memory.
         context.Budget.ChargeEffect(set.CountedBytes / set.Count * count);
         context.Reply.SetHeader((int)count);
         if ((set.Count - count) * RebuildFactor <= count)

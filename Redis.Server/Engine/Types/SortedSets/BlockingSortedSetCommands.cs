@@ -10,7 +10,7 @@ internal static class BlockingSortedSetCommands
     private const KeyFlags SourceKeyFlags = KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete;
 
     /// <summary>
-    /// The command table's rows. InScriptsSince is the cluster version from which scripts may call the command.
+    /// The command table's rows. InScriptsSince is the group version from which scripts may call the command.
     /// </summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
@@ -41,6 +41,8 @@ internal static class BlockingSortedSetCommands
 
         for (int i = pop.FirstKey; i < pop.FirstKey + pop.KeyCount; i++)
         {
+            // MayTake is false only in entries of release 0.1.0, where a woken command may pop only from the key that
+            // woke it.
             if (context.State.Waiting.MayTake(args[i])
                 && SortedSetPops.TryPopWithKey(context, args[i], pop.IsMax, pop.Count))
             {

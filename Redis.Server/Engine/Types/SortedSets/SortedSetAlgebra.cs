@@ -65,6 +65,8 @@ internal static class SortedSetAlgebra
             return;
         context.Budget.OnReplacing(context.Keyspace, args[1]);
         SortedSetValue result = SortedSetValue.FromTable(operation(query, context), context.Options);
+
+        // A Redis replica may not know AGGREGATE COUNT, so it receives the whole result. Charge that memory.
         if (operation != Subtract && SortedSetAlgebraQuery.UsesAggregateCount(args))
             context.Budget.ChargeEffect(result.CountedBytes);
         Store(context, args[1], result, name);

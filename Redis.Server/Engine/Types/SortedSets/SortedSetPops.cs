@@ -125,6 +125,9 @@ internal static class SortedSetPops
         int count, bool isNested)
     {
         RankRange range = new(isMax ? set.Count - count : 0, count);
+
+        // If a blocked command is being served, record the members, so that they can be put back if the client has
+        // left.
         context.State.Waiting.Reserving?.Taken.Add(
             TakenElements.OfSortedSet(context.Keyspace, key, set.Seek(range.First), count));
         SortedSetCursor cursor = set.Seek(isMax ? range.Last : range.First);

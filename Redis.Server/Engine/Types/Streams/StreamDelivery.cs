@@ -37,6 +37,8 @@ internal static class StreamDelivery
             return true;
         }
 
+        // NOACK leaves no pending entries. So if a blocked command is being served, record what it reads, which can
+        // then be undone if the client has left.
         if (read.IsNoAck && context.State.Waiting.Reserving is { } reservation)
         {
             reservation.Taken.Add(

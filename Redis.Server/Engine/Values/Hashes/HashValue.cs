@@ -8,8 +8,9 @@ namespace Redis.Server.Engine.Values;
 /// expired field appears absent until a write or active expiry removes it.
 /// </summary>
 /// <remarks>
-/// A hash table with few fields is stored "flat": as a listpack of strings in the table's order, which fits in the
-/// key's record. Commands cannot tell it from a real table.
+/// A hash table with few fields is stored "flat": as a listpack of strings in the table's order. It then fits in the
+/// key's record, the slice of a shared block that holds a key and its small value. Commands cannot tell a flat hash
+/// from a real table.
 /// </remarks>
 internal sealed class HashValue : RedisObject
 {
@@ -21,10 +22,10 @@ internal sealed class HashValue : RedisObject
     private ElementTable<byte>? _table;
     private ExpiryTable? _expiry;
 
-    // The nominal size of the fields and values of a table, flat or not.
+    // The size that MEMORY USAGE reports for the fields and values of a table, flat or not.
     private long _elementBytes;
 
-    // The table that a flat hash stands for; otherwise the default.
+    // For a flat hash, the array sizes that its real table would have. For any other hash, the default value.
     private TableShape _shape;
 
     public HashValue()
@@ -56,7 +57,8 @@ internal sealed class HashValue : RedisObject
         }
     }
 
-    // A small table counts as flat whether it is or not, because loading a snapshot makes it so.
+    // A small table is counted as flat even if it is a real table. A node that loads it from a snapshot makes it flat,
+    // and all nodes must count the same size.
     public override long CountedBytes
     {
         get
@@ -83,7 +85,7 @@ internal sealed class HashValue : RedisObject
 
     private bool CountsAsFlat => _expiry == null && Count <= MaxFlatFields && TextBytes <= RecordHeader.MaxLongBytes;
 
-    // The fields and values of a table, each rounded up to 8 bytes, which stands in for its header.
+    // The lengths of a table's fields and values, each rounded up to 8 bytes. The rounding approximates their headers.
     private long TextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
 
     // What a flat hash stores before its listpack: _elementBytes in the high half, and _shape in the low half.
@@ -382,7 +384,9 @@ internal sealed class HashValue : RedisObject
         return name.Length + length;
     }
 
-    /// <summary>Whether a copy is flat. A listpack needs up to 6 bytes more for a field than the table.</summary>
+    /// <summary>
+    /// Whether a clone of this hash would be flat. A listpack needs up to 6 bytes more per field than the table.
+    /// </summary>
     private bool FitsFlat(ElementTable<byte> table) =>
         CountsAsFlat && FlatHeaderBytes + table.Blocks.LiveBytes + (6 * Count) <= RecordHeader.MaxLongBytes;
 
@@ -450,7 +454,10 @@ internal sealed class HashValue : RedisObject
         return true;
     }
 
-    /// <summary>Changes the encoding, and reserves space for fields that are about to be set.</summary>
+    /// <summary>
+    /// Switches to the hash table encoding, and reserves space for fields that are about to be set. The result is flat
+    /// unless it is too large or a field has an expiry.
+    /// </summary>
     private void ConvertToTable(int addedBytes = 0)
     {
         const int spareBytes = 32; // integers become strings

@@ -8,9 +8,9 @@ namespace Redis.Server.Engine.Values;
 /// O(nodes). A very large element gets a node of its own, which the format calls "plain".
 /// </summary>
 /// <remarks>
-/// DUMP shows the nodes, and scripts can store that, so the placement must never change. A new element joins its
-/// neighbour's node if it fits. Otherwise the list is cut at that point, and the element joins the node beyond the cut,
-/// or else starts a node. The result equals Redis's.
+/// DUMP exposes how the elements are divided into nodes, and a script can store its result, so the following rule must
+/// never change. A new element joins its neighbour's node if it fits. Otherwise the list is cut at that point, and the
+/// element joins the node beyond the cut, or else starts a node. The result equals Redis's.
 /// </remarks>
 internal sealed class QuickList : RedisObject
 {
@@ -212,6 +212,8 @@ internal sealed class QuickList : RedisObject
             return;
         }
 
+        // The element does not fit. If it belongs in the middle of the node, cut the node there: 'node' keeps the part
+        // with the cursor's element, and 'beyond' gets the other part.
         QuickListNode? beyond = index > 0 && index < node.Count ? Cut(node, index, keepsFront: isAfter) : null;
         if (beyond == null || isPlain)
         {
@@ -331,7 +333,10 @@ internal sealed class QuickList : RedisObject
         return twin;
     }
 
-    /// <summary>Closes the four boundaries nearest to a cut node, where that fits: the outer two first.</summary>
+    /// <summary>
+    /// Merges nodes that fit together, among a cut node and its two neighbours on each side. The outer pairs are tried
+    /// first.
+    /// </summary>
     private void MergeAround(QuickListNode center)
     {
         TryMerge(center.Previous?.Previous, center.Previous);

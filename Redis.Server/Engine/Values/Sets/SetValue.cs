@@ -19,7 +19,7 @@ internal sealed class SetValue : RedisObject
     private MemberPack _members;
     private ElementTable<byte>? _table;
 
-    // The nominal size of the members in _table.
+    // The size that MEMORY USAGE reports for the members in _table.
     private long _memberBytes;
 
     /// <summary>An empty set with the encoding that its first members need (Redis's setTypeCreate).</summary>

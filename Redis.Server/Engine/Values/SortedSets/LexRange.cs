@@ -15,7 +15,10 @@ internal readonly ref struct LexRange
     /// <summary>Where the range ends.</summary>
     public LexBound End { get; }
 
-    /// <summary>Whether the group has reached <see cref="Formats.GroupVersion.LexicalSearchByRank"/>.</summary>
+    /// <summary>
+    /// Whether a large set with unequal scores is searched by rank, so that the result does not depend on the shape of
+    /// its tree. True from <see cref="Formats.GroupVersion.LexicalSearchByRank"/> on.
+    /// </summary>
     public bool SearchesByRank { get; init; }
 
     public bool IsEmpty => Start.IsAfter(End);

@@ -25,7 +25,9 @@ internal interface IScoreBound
     /// <summary>Whether the given entry sorts before this boundary.</summary>
     bool IsAbove(double score, scoped ReadOnlySpan<byte> member);
 
-    /// <summary>Whether the member matters at this score. Fetching one is usually a cache miss.</summary>
+    /// <summary>
+    /// Whether IsAbove needs the member of an entry with this score. Fetching a member is usually a cache miss.
+    /// </summary>
     bool NeedsMember(double score);
 }
 

@@ -83,8 +83,9 @@ internal sealed class ScoreTree(ElementBlocks members)
     }
 
     /// <summary>
-    /// Bisects the ranks. Unlike <see cref="CountBelow"/>, it gives one result for every shape of the tree, even if the
-    /// members are not in the bound's order. Loading a snapshot changes the shape.
+    /// Counts the entries below a bound by binary search over the ranks. With unequal scores, the members are not in
+    /// lexicographic order, and the result of <see cref="CountBelow"/> depends on the tree's shape. Loading a snapshot
+    /// changes that shape. This method gives the same result for every shape.
     /// </summary>
     public int SearchByRank(LexBound bound)
     {

@@ -121,7 +121,9 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         InsertAt(_entries, Count++, index, entry);
     }
 
-    /// <summary>Keeps the array near the number of entries, because a leaf may stay less than half full.</summary>
+    /// <summary>
+    /// Resizes the array to just over this many entries, because a leaf may stay less than half full.
+    /// </summary>
     private void Fit(int count)
     {
         int step = count < MaxEntries / 2 ? 4 : 8;

@@ -18,8 +18,11 @@ internal abstract class ScoreTreeNode
     /// </summary>
     public abstract ScoreEntry Lowest { get; set; }
 
-    /// <summary>Whether it has so few items that it should be merged with a sibling.</summary>
-    /// <remarks>Old logs depend on it: the tree's shape shows in their lexical ranges over unequal scores.</remarks>
+    /// <summary>Whether this node has so few items that it should be merged with a sibling.</summary>
+    /// <remarks>
+    /// The threshold must not change. It determines the tree's shape, and in old log entries the result of a
+    /// lexicographic range over unequal scores depends on that shape.
+    /// </remarks>
     public bool IsUnderfull => Count < Capacity / 4;
 
     protected abstract int Capacity { get; }

@@ -8,6 +8,8 @@ internal sealed class SortedSetTable
 {
     private readonly ElementTable<double> _scores;
     private readonly ScoreTree _order;
+
+    // Compacting the table moves members' bytes. This callback updates their addresses in the tree.
     private readonly Action<double, long> _relocate;
     private long _memberBytes;
 
@@ -25,7 +27,7 @@ internal sealed class SortedSetTable
 
     public int Count => _scores.Count;
 
-    /// <summary>The nominal size, including 40 bytes for this object.</summary>
+    /// <summary>The size that MEMORY USAGE reports, including 40 bytes for this object.</summary>
     public long MemoryBytes => 40 + _scores.NominalBytes + _order.MemoryBytes + _memberBytes;
 
     public ScoreTree Order => _order;

@@ -135,7 +135,10 @@ internal sealed class SortedSetValue : RedisObject
     /// <summary>The ranks of the members whose scores lie in the range.</summary>
     public RankRange Within(ScoreRange range) => range.IsEmpty ? RankRange.Empty : Within(range.Start, range.End);
 
-    /// <summary>With unequal scores the result is unspecified, as in Redis, but all replicas must agree.</summary>
+    /// <summary>
+    /// The ranks of the members in a lexicographic range. If the scores are unequal, the result is unspecified, as in
+    /// Redis, but it must be the same on all replicas.
+    /// </summary>
     public RankRange Within(LexRange range)
     {
         if (range.IsEmpty)

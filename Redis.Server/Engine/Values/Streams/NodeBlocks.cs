@@ -23,7 +23,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     // A block is no larger than the stream's size divided by this number, which bounds the unused space.
     private const int MinBlockCount = 8;
 
-    // With SavesMemory, blocks are this much smaller in relation to the stream, and the smallest this much larger.
+    // With SavesMemory, a block's share of the stream is divided by this factor, and MinBlockSize is multiplied by it.
     private const int SavingFactor = 4;
 
     // The block that is being filled, and where its next node begins.
@@ -35,12 +35,14 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     private byte[]? _spareNode;
 
     /// <summary>
-    /// Whether nodes get arrays of their own, and a new node takes that of the last one removed. A stream of any length
-    /// that is trimmed as it grows then allocates no nodes.
+    /// Whether each node gets its own array instead of a slice, and a new node reuses the array of the last removed
+    /// node. A stream of any length that is trimmed as it grows then allocates no arrays for nodes.
     /// </summary>
     public bool ReusesNodes { get; set; }
 
-    /// <summary>Whether less space is reserved ahead. That shows in MEMORY USAGE, which old logs store.</summary>
+    /// <summary>
+    /// Whether less space is reserved ahead. This changes MEMORY USAGE, whose result scripts in old logs may store.
+    /// </summary>
     public bool SavesMemory { get; set; }
 
     /// <summary>An upper bound of the blocks' bytes that hold no node. <see cref="TrimExcess"/> measures it.</summary>
@@ -85,7 +87,10 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
             node.Trim();
     }
 
-    /// <summary>Returns the blocks for a copy of the stream. Neither fills the current block any further.</summary>
+    /// <summary>
+    /// Returns the allocator for a copy of the stream. The current block is now shared, so neither allocator puts
+    /// further nodes into it.
+    /// </summary>
     public NodeBlocks Share(IdTable<StreamNode> copy)
     {
         _block = null;
@@ -101,6 +106,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// </summary>
     public long TrimExcess(long streamBytes)
     {
+        // UnusedBytes is only an upper bound, so it is measured and checked again before anything is copied.
         if (UnusedBytes <= streamBytes / 8)
             return 0;
 

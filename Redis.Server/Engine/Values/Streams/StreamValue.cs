@@ -15,11 +15,12 @@ internal sealed class StreamValue : RedisObject
 
     private const int OverheadBytes = 200;
 
-    // What the stream's own objects count, and what each node adds to its listpack.
+    // A stream has two sizes: MemoryBytes, which MEMORY USAGE reports, and CountedBytes, which counts towards
+    // maxmemory. These are the overheads in CountedBytes: of the stream, and of each node beyond its listpack.
     private const int CountedOverheadBytes = CountedSize.Stream;
     private const int CountedNodeBytes = 72;
 
-    // What the nominal size leaves out of the objects of a stream, and of each group.
+    // The object overhead that MemoryBytes omits, once for the stream and once for each group.
     private const int UnlistedBytes = 240;
 
     private readonly MemoryCounter _memory = new();
@@ -30,7 +31,7 @@ internal sealed class StreamValue : RedisObject
     private long _nodeBytes;
     private long _countedNodeBytes;
 
-    // The part of ExcessBytes that could not be given back.
+    // The ExcessBytes that the last trim could not free. TrimExcess tries again only when the excess has grown.
     private long _keptExcess;
 
     // Counts the nodes removed so far. A bookmark (the saved position of an entry) is valid only while this count is
@@ -98,7 +99,7 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The nodes, for RDB files.</summary>
     public IdTable<StreamNode> Nodes => _nodes;
 
-    // About how much more heap the stream takes than it counts.
+    // An estimate of how far the stream's real heap size exceeds its CountedBytes.
     private long ExcessBytes =>
         MemoryBytes + (UnlistedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes - CountedBytes
         - (_blocks.ReusesNodes ? NodeBlocks.DefaultNodeSize : 0);
@@ -196,7 +197,9 @@ internal sealed class StreamValue : RedisObject
         return before - _count;
     }
 
-    /// <summary>Removes the oldest nodes, except the last, until the entries count at most this many bytes.</summary>
+    /// <summary>
+    /// Removes the oldest nodes until their total counted size is within the limit. The last node stays.
+    /// </summary>
     public void TrimToBytes(long maxBytes)
     {
         while (_countedNodeBytes > maxBytes && _nodes.Count > 1)
