@@ -11,7 +11,8 @@ namespace Redis.Server.Frontend.Clients;
 /// Detects nodes whose configured users and passwords differ. A password on one node alone protects nothing, because
 /// the others have the same data. Each node polls the others, and reports differences in the log and in INFO. If the
 /// leader has a password and a follower has none, the follower requires the leader's password from its own clients
-/// (<see cref="RefusalOf"/>). Followers exchange no other messages, so the polls also show them who is silent.
+/// (<see cref="RefusalOf"/>). Followers send each other no other messages, so they also use these polls to detect
+/// members that have stopped answering.
 /// </summary>
 internal sealed class AccessComparison(
     IGroupView group, NodeStatus nodeStatus, NodeClient client, UserDirectory users,
@@ -75,8 +76,8 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                // Poll faster while a new difference has yet to be confirmed by a second poll, or while a peer requires
-                // a password and this node does not, or is silent.
+                // Poll faster while a new difference has yet to be confirmed by a second poll, while a peer requires a
+                // password and this node does not, or after a connected peer has missed a poll.
                 bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null
                     && _missedLastPoll.Length == 0;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);

@@ -42,8 +42,9 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
     }
 
     /// <summary>
-    /// Clients may share the nodes' credentials. At a node that has not yet applied a new password, such a client gets
-    /// only the rights of a node. This gives it those of its ACL user, once that user has the password.
+    /// A client may log in with the credentials that nodes use among themselves. If this node has not yet applied that
+    /// password to the ACL user of the same name, the client gets only the rights of a node. This method switches the
+    /// client to the ACL user once that user has the password.
     /// </summary>
     public void CompleteLogin(ClientSession session)
     {

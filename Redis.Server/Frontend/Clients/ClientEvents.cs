@@ -22,7 +22,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
     private bool _isSweepPosted;
 
-    /// <summary>Whether a stop would lose an element, as of the last check of <see cref="StopAsync"/>.</summary>
+    /// <summary>
+    /// Whether stopping now could lose a popped element whose reply has not been sent. It is true until
+    /// <see cref="StopAsync"/> has checked, and each of its checks updates it.
+    /// </summary>
     public bool MayLoseElements { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); } =
         true;
 
@@ -44,7 +47,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         group.StateChanged += change => OnLeaderChanged(change);
     }
 
-    /// <summary>Sends clients away from a node that cannot commit. Called by one timer.</summary>
+    /// <summary>
+    /// Once an outage has lasted too long, disconnects the clients that subscribe, cache or wait, so that they try
+    /// another node. Called by one timer.
+    /// </summary>
     public void OnTick()
     {
         if (group.Outage != OutageStage.Expired || Interlocked.Exchange(ref _isSweepPosted, true))
@@ -73,8 +79,9 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         {
             Hold(PauseKind.All, int.MaxValue); // each time, because a CLIENT UNPAUSE may have been in flight
 
-            // A connection pool notices a closed connection before it uses it, whereas a held request fails. New
-            // connections stay open, because they may be health checks or come from other nodes.
+            // End the ordinary connections that have been used. A connection pool notices a closed connection before it
+            // uses it, whereas a held request would fail. Connections without a request so far stay open, because they
+            // may be health checks or come from other nodes.
             foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
             {
                 if (client is { IsPaused: false, Session.PeerUser: null, Requests.IsSubmitting: false }
@@ -99,8 +106,9 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     }
 
     /// <summary>
-    /// Holds back writes and claims for a while, and waits until those in flight are answered. A node needs this
-    /// before its removal is proposed, because it then receives no more entries. If it stays, it continues by itself.
+    /// Holds back writes, and the claims of elements reserved for blocked clients, for the given time. Waits until
+    /// those in flight are answered, and returns false if the time runs out first. A node needs this before its removal
+    /// is proposed, because it then receives no more entries. If the node is not removed, the pause simply expires.
     /// </summary>
     public Task<bool> PauseAsync(TimeSpan duration)
     {
@@ -149,12 +157,15 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         clients.Pause.Begin(kind, milliseconds);
 
-        // From here on, a network thread either sees the pause or is seen as submitting. This barrier spares the
-        // network threads one for each batch.
+        // From here on, each network thread either sees the pause, or has set IsSubmitting visibly to this thread. With
+        // one process-wide barrier here, the network threads need no barrier of their own for each batch.
         Interlocked.MemoryBarrierProcessWide();
     }
 
-    /// <summary>Repeats a check on the apply thread until it holds. That thread may be stuck in a script.</summary>
+    /// <summary>
+    /// Repeats a check on the apply thread until it returns true, or mayWait returns false. Each attempt is polled
+    /// instead of awaited, because the apply thread may be stuck in a script.
+    /// </summary>
     private async Task<bool> PollAsync(Func<bool> mayWait, Func<bool> check)
     {
         Task<bool> attempt = Post(check);

@@ -36,7 +36,10 @@ internal sealed class ClientEviction(ClientRegistry registry, ServerOptions opti
     /// <summary>Disconnects clients because the heap is nearly full, whatever maxmemory-clients is.</summary>
     public void FreeMemory() => Evict(LargeBuffersBytes, "leave no memory for writes");
 
-    /// <summary>Disconnects TLS clients for their native memory: the longest idle first.</summary>
+    /// <summary>
+    /// Disconnects TLS clients to free their native memory. Other nodes go last, and waiting or subscribed clients just
+    /// before them. Within each of these classes, the longest idle goes first.
+    /// </summary>
     /// <returns>How many were closed, which is less than the count if the others are exempt.</returns>
     public int CloseEncrypted(int count)
     {

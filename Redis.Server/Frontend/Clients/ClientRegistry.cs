@@ -10,11 +10,13 @@ namespace Redis.Server.Frontend.Clients;
 /// Applications pass client ids between connections, so an id must not name another client at another node or after a
 /// restart. Ids are needed before the node has a cluster or a leader, so each process counts from a random number.
 /// </remarks>
-/// <param name="seed">Differs for each process.</param>
+/// <param name="seed">A text that differs for each process. Its hash selects the first id.</param>
 internal sealed class ClientRegistry(string seed)
 {
     // Ids have 14 digits, which is the most that Lua's tostring and cjson keep.
     private const long MinId = 10_000_000_000_000;
+
+    // The size of the range above MinId from which a process picks its first id.
     private const ulong FirstIds = 8 * MinId;
 
     private readonly long _firstId = MinId + (long)(SipHash.Hash(Encoding.UTF8.GetBytes(seed)) % FirstIds);
@@ -32,7 +34,8 @@ internal sealed class ClientRegistry(string seed)
     // The total traffic of the connections that have closed.
     private Traffic _closedTraffic;
 
-    // The clients of other groups' nodes, with numbers that keep their order reproducible.
+    // The queues of clients whose requests another shard group relays to this node. Each has a sequence number, so that
+    // they are enumerated in a reproducible order.
     private readonly ConcurrentDictionary<RequestQueue, long> _relayed = [];
     private long _relayedCount;
 
@@ -42,7 +45,7 @@ internal sealed class ClientRegistry(string seed)
 
     public bool IsStopping { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-    /// <summary>The tick count until which the node expects to be removed.</summary>
+    /// <summary>The tick count until which writes are held back, because the node is about to be removed.</summary>
     public long DrainsUntil { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Whether the node accepts no new writes (<see cref="ClientEvents"/>).</summary>

@@ -53,7 +53,10 @@ internal sealed class ClientSocket : ISendTarget
 
     public SendQueue Output { get; }
 
-    /// <summary>Asked at the first long message in each direction. If it returns false, the connection ends.</summary>
+    /// <summary>
+    /// Checks whether there is memory for the TLS buffers to grow. It is called at the first long message in each
+    /// direction. If it returns false, the connection ends.
+    /// </summary>
     public Func<bool>? MayGrow { get; set; }
 
     /// <summary>The bytes received and not yet parsed.</summary>

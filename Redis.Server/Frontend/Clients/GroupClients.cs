@@ -8,7 +8,7 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Clients;
 
-/// <summary>Where a CLIENT command comes from. Only a client's own request can wait for other members.</summary>
+/// <summary>Where a CLIENT command comes from. Only a Direct call can wait for replies from other members.</summary>
 internal enum ClientCall
 {
     Direct,
@@ -94,7 +94,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     /// <summary>Asks all other members at once. The client's reply is deferred.</summary>
     /// <param name="client">The client that waits.</param>
     /// <param name="words">The verb and its arguments.</param>
-    /// <param name="isEnough">Whether a reply makes those of the remaining members needless.</param>
+    /// <param name="isEnough">Whether one reply settles the request, so that the others need not be awaited.</param>
     /// <param name="write">Writes the client's reply.</param>
     public LocalResult Ask(ClientConnection client, List<byte[]> words, Predicate<RespReply> isEnough,
         Action<List<MemberReply>, RespWriter> write)
@@ -103,7 +103,10 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
         return LocalResult.Deferred;
     }
 
-    /// <summary>Asks all other members at once, and calls back with the reply that is enough, or with all.</summary>
+    /// <summary>
+    /// Asks all other members at once. The callback gets only the first reply that satisfies isEnough, or all replies
+    /// if none does.
+    /// </summary>
     public void Ask(List<byte[]> words, Predicate<RespReply> isEnough, TimeSpan limit, Action<List<MemberReply>> done)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -141,8 +144,8 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     }
 
     /// <summary>
-    /// Like <see cref="Ask"/>, for a verb that returns a number of clients. <paramref name="write"/> gets the sum,
-    /// unless a member has not answered.
+    /// Like <see cref="Ask"/>, for a verb that returns a number of clients. <paramref name="write"/> gets the sum. If a
+    /// member's answer is needed but missing, the client gets a TIMEOUT error instead.
     /// </summary>
     public LocalResult AskForCount(
         ClientConnection client, List<byte[]> words, bool namesOneClient, Action<long, RespWriter> write) =>
@@ -174,7 +177,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
         }
         finally
         {
-            // A member that lacks a user has no clients of that user. Any other error leaves the question open.
+            // "No such user" means that the member has no matching clients. Any other error counts as no answer.
             if (reply is { IsError: true } && !reply.Text.StartsWith("ERR No such user", StringComparison.Ordinal))
                 reply = null;
 

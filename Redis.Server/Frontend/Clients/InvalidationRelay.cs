@@ -13,9 +13,9 @@ namespace Redis.Server.Frontend.Clients;
 /// invalidations over one connection for each such member (a feed). Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A lost invalidation would leave a cache stale for ever, so both ends act. While the receiver misses the feed's
-/// heartbeats, it repeatedly tells the targets to flush their caches. The sender waits for a slow receiver, and closes
-/// the tracking connections only if the feed breaks or stays stuck for a minute.
+/// A lost invalidation would leave a cache stale for ever, so both ends of a feed watch for failures. While the
+/// receiver gets no heartbeats, it repeatedly tells the targets to flush their caches. The sender waits for a slow
+/// receiver, and closes the tracking connections only if the feed breaks, overflows or stays stuck for a minute.
 /// <para>
 /// A request is <c>INVALIDATE feed-id is-first</c>, followed by any number of <c>target count key…</c>. A count of 0
 /// only announces the target. A negative count invalidates everything, and gives the tracking client's RESP version.
@@ -29,7 +29,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     private const int WordOverhead = 32;
     private const int HeartbeatsPerTimeout = 4;
 
-    // Not an option, because the receiver relies on the sender's value.
+    // How long a sender waits for a reply. It is not configurable, because the receiver must know the sender's value.
     private const long MaxSilenceMilliseconds = 60_000;
 
     private static long MaxQueuedBytes =>
@@ -44,7 +44,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     /// <summary>Relays the invalidations of a session whose target is a client of the given member.</summary>
     /// <param name="session">The session.</param>
     /// <param name="member">The target's node.</param>
-    /// <param name="done">Called when that node knows of it, or the feed has ended.</param>
+    /// <param name="done">Called when that node has learned of the target, or when the feed has ended.</param>
     public void Attach(TrackingSession session, Member member, Action done)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -135,7 +135,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             reply.Integer(target);
     }
 
-    /// <summary>Called at each tick of the Raft clock, on its thread, where the counts are only a hint.</summary>
+    /// <summary>
+    /// Called at each tick of the Raft clock, on the clock's thread. There the numbers of feeds and sources are only a
+    /// hint.
+    /// </summary>
     public void OnTick()
     {
         if (_feeds.Count + _sources.Count > 0 && Platform.TickCount >= _nextHeartbeat)
@@ -162,7 +165,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         return source;
     }
 
-    /// <summary>Any thread. If a sender does not confirm in time, the target is told to flush its cache.</summary>
+    /// <summary>
+    /// Asks the senders of a target's feeds to deliver their pending invalidations. If a sender does not confirm in
+    /// time, the target is told to flush its cache. Thread-safe.
+    /// </summary>
     private Task FetchAsync(ClientConnection target)
     {
         Completion fetched = new();
@@ -202,7 +208,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         long silentSince = now - (2 * TimeoutMilliseconds);
         foreach ((long id, Source source) in _sources.Where(one => one.Value.CurrentAt < silentSince).ToArray())
         {
-            // By this time the sender has closed the tracking connections, so nothing is cached through them later.
+            // After this long, the sender has closed its tracking connections. Nothing more can be cached through them,
+            // so the flush below is the last one needed.
             if (source.HeardAt < silentSince - MaxSilenceMilliseconds)
                 _sources.Remove(id);
 
@@ -212,6 +219,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         }
     }
 
+    /// <summary>
+    /// Queues an invalidation. Null keys invalidate everything, and an empty list only announces the target. Returns
+    /// false if the target is gone. If the queue overflows, the keys are dropped and Send ends the feed.
+    /// </summary>
     private bool TryQueue(Feed feed, TrackingSession session, IReadOnlyList<byte[]>? keys)
     {
         if (!feed.Targets.Contains(session.Redirect))

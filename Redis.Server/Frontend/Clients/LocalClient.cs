@@ -54,8 +54,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     private bool ObservesLog => Subscriptions.Total > 0 || Requests.Tracking is not null;
 
-    // Whether the connection is closed after an outage's error. Of the local commands, only those that subscribe close
-    // it: libraries repeat a subscription only on a new connection, whereas operators must stay connected.
+    // Whether the connection is closed after an error that an outage has caused. Among local commands, this applies
+    // only to those that subscribe, because client libraries repeat a subscription only on a new connection. The other
+    // local commands keep the connection, because operators must stay connected.
     private bool IsSentAway => Requests.Head?.Command is LocalCommand local
         ? local.Subscription is { Subscribes: true }
         : node.Group.Outage == OutageStage.Expired;
@@ -134,8 +135,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     }
 
     /// <summary>
-    /// Sends the client away if it subscribes, caches or waits. Called repeatedly in <see cref="OutageStage.Expired"/>.
-    /// Proposals and relayed requests have their own deadlines, and end in <see cref="Respond"/>.
+    /// Disconnects the client if it has subscriptions, uses tracking or is blocked, so that it tries another node.
+    /// Called repeatedly in <see cref="OutageStage.Expired"/>. Proposals and relayed requests have their own deadlines,
+    /// and their errors are handled in <see cref="Respond"/>.
     /// </summary>
     public void OnOutageExpired()
     {
@@ -149,16 +151,18 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     }
 
     /// <summary>
-    /// Called when a script has waited too long for the leader. A plain request that cannot get BUSY gets TIMEOUT. Its
-    /// connection ends, because the request keeps its slot until the script continues.
+    /// Called when a paused script has waited too long for the leader. A request that can no longer be refused with
+    /// BUSY is abandoned, unless OutageRules lets it wait. A plain request then gets TIMEOUT. The connection is closed,
+    /// because the request keeps its slot until the script continues.
     /// </summary>
     public void OnScriptOverdue(OutageEvent what)
     {
-        // Only clients with queued work get BUSY, and a read without a leader has none.
+        // BUSY goes only to clients that have work in the apply loop's queue. A read that still waits for its read
+        // index has none, so add some.
         if (Requests.Head is { State: RequestState.Confirming })
             node.ApplyLoop.Add(Work.Advance(Requests));
 
-        // The flush for a lost leader is queued behind the script.
+        // Losing the leader invalidates all client-side caches, but that work is queued after the script. Do it now.
         if (Requests.Tracking is { } tracking)
             node.ApplyLoop.Observers.Invalidations.InvalidateAllNow(tracking);
 

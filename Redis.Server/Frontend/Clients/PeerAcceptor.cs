@@ -51,9 +51,9 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
             return false;
         }
 
-        // While a password is being changed, a node may send another one than this node would. That is accepted only
-        // before a handshake, which ends the connection's life as a client. A client therefore cannot use this path to
-        // log in at a lagging node with a revoked password.
+        // While a password is being changed, a peer may send a different password than the one that this node uses for
+        // its own links. That is accepted here only if RAFT.PEER follows, after which the connection cannot act as a
+        // client. A client therefore cannot use this path to log in at a lagging node with a revoked password.
         bool isOwnPassword = options.PeerCredentials is { } own
             && AclPassword.AreEqual(args[2], ByteText.Encode(own.Password));
         if (!isOwnPassword && !IsPermittedHandshake(client, args[1], following))
@@ -103,8 +103,9 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     }
 
     /// <summary>
-    /// Whether a refusal shows no mistake. A node that has not started refuses only temporarily. And a member looks for
-    /// a missing one at every address that it knows; if it expected that one here, it warns itself.
+    /// Whether a refusal is expected, and indicates no misconfiguration. There are two such cases. This node may not
+    /// have started yet. Or the peer wanted another node, because it tries every known address when a member is
+    /// missing. If the peer expected that member at this address, it logs a warning of its own.
     /// </summary>
     public bool IsRoutine(string refusal) =>
         !group.IsStarted || refusal.StartsWith(WrongNodePrefix, StringComparison.Ordinal);
@@ -254,10 +255,13 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
             && users.Find(user)?.Rights.Check(peer, args).IsDenied == false;
     }
 
-    /// <summary>Clients may share the nodes' credentials, so statistics and MONITOR still see the login.</summary>
+    /// <summary>
+    /// Records the login for statistics and MONITOR, because a client may use the nodes' credentials too.
+    /// </summary>
     private void Record(ClientConnection client, Command command, byte[] frame)
     {
-        // The work is only queued, since signalling could run the apply loop on this thread. Raft's next step signals.
+        // Queue the work without signalling the apply loop, which could then run on this network thread. Raft's next
+        // step signals the loop.
         applyLoop.Add(Work.Run(() =>
         {
             RequestParser parser = new();

@@ -122,8 +122,9 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     }
 
     /// <summary>
-    /// Whether a client that was told "master" stays connected. In an outage, <see cref="OutageRules"/> decides. But
-    /// StackExchange.Redis holds connections to all nodes, and moves to another as soon as it learns the new role.
+    /// Whether a client that was told "master" stays connected. During an outage most clients stay, and
+    /// <see cref="OutageRules"/> decides when they are closed. StackExchange.Redis stays only while this node serves
+    /// writes, because it is connected to all nodes, and moves to another as soon as it learns the new role.
     /// </summary>
     private bool MayStay(ClientSession session) =>
         session.IsStackExchange ? ServesWrites : options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up;

@@ -10,9 +10,10 @@ namespace Redis.Server.Frontend.Clients;
 /// those of silent nodes. Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A report normally lists only the counts that have changed, and several may be in flight. Whenever the replicated
-/// state may not be what this node has proposed, the next report is a complete one. That one rule covers a lost
-/// proposal, a restart, a snapshot, the end of an upgrade, and a leader that wrongly presumed this node dead.
+/// A report is a log entry with this node's number of subscribers for each topic (a channel or pattern). It normally
+/// lists only the counts that have changed, and several reports may be in flight. Whenever the replicated counts may
+/// differ from what this node has proposed, the next report is a complete one. That rule covers a lost proposal, a
+/// restart, a snapshot, the end of an upgrade, and a leader that wrongly presumed this node dead.
 /// </remarks>
 internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, NodeStatus nodeStatus, Channels channels,
     SubscriberCounts replicated, RaftSection options)
@@ -31,6 +32,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     private readonly Dictionary<Topic, int> _proposed = [];
     private readonly HashSet<Topic> _changed = [];
     private readonly HashSet<int> _beingDropped = [];
+
+    // False if the next report must be a complete one.
     private bool _isInSync;
     private ReportId _last;
     private long _lastComplete;
@@ -54,7 +57,9 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             _changed.Add(topic);
     }
 
-    /// <summary>Makes reports count a client as it will be after its waiting requests.</summary>
+    /// <summary>
+    /// Makes reports count a client as if its waiting requests had already changed its subscriptions.
+    /// </summary>
     public void AddIntents(ISubscriber client, Dictionary<Topic, bool> intents)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -93,8 +98,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     /// <summary>Proposes a report, if one is needed and possible now. Returns whether it did.</summary>
     /// <param name="isAwaited">Whether clients wait for the entry, so that it is needed even without a change.</param>
     /// <param name="done">
-    /// Called directly after the report's entry, or when that has failed. If the leader had dropped this node's
-    /// counts, they are right only after the next report, but no message is missed.
+    /// Called directly after the report's entry is applied, or when the proposal has failed. If the leader had dropped
+    /// this node's counts, they are right only after the next report, but no message is missed.
     /// </param>
     public bool TryReport(bool isAwaited, Action<ProposalFate> done)
     {
@@ -103,7 +108,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             return false;
 
         int node = group.Self.NodeId;
-        // With no report in flight, the replicated state must end with this node's last report.
+        // With no report in flight, the last report that the group has accepted must be the last one proposed.
         _isInSync &= _inFlight > 0 || replicated.LastOf(node) == _last;
         if (_isInSync)
             _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));

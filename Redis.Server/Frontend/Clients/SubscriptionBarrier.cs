@@ -20,7 +20,7 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
     /// <summary>The sequence number of the last of the requests.</summary>
     public long Through { get; set; }
 
-    /// <summary>Whether one of the requests subscribes. The others also succeed without a leader.</summary>
+    /// <summary>Whether one of the requests subscribes. Unsubscribing succeeds even without a leader.</summary>
     public bool Subscribes { get; set; }
 
     /// <summary>The tick count at which the wait began.</summary>
@@ -31,11 +31,11 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 }
 
 /// <summary>
-/// Gives each change of subscriptions a position in the log: it takes effect, and is confirmed, directly after the
-/// entry that counts it (<see cref="SubscriberReporter"/>). Messages are log entries too, so a subscriber receives
-/// exactly those that count it, and none from before its subscription. While older members prevent such entries, a read
-/// barrier takes their place. A subscription that cannot be made gets no error: its connection ends. Apply thread only,
-/// unless stated otherwise.
+/// Gives each change of subscriptions a position in the log. The change takes effect, and is confirmed, directly after
+/// the entry that reports the new numbers of subscribers (<see cref="SubscriberReporter"/>). Messages are log entries
+/// too, so a subscriber receives exactly the messages whose PUBLISH counted it, and none from before its subscription.
+/// Until all members support such reports, a change waits for a read barrier instead. A subscription that cannot be
+/// made gets no error: its connection ends. Apply thread only, unless stated otherwise.
 /// </summary>
 internal sealed class SubscriptionBarrier
 {
@@ -52,6 +52,8 @@ internal sealed class SubscriptionBarrier
     // All unanswered changes, and those among them that no entry or barrier in flight covers.
     private readonly HashSet<SubscriptionChange> _pending = [];
     private List<SubscriptionChange> _waiting = [];
+
+    // The change whose requests Finish is running at this moment; otherwise null.
     private SubscriptionChange? _passing;
     private bool _isSubmitPosted;
 
@@ -146,7 +148,10 @@ internal sealed class SubscriptionBarrier
         Reporter.DropSilentNodes();
     }
 
-    /// <summary>A client that has closed its sending side may still read, but is not kept through an outage.</summary>
+    /// <summary>
+    /// Whether a subscription is abandoned. A client that has closed its sending side may still read, so it waits too,
+    /// but only until it is overdue. Other clients wait until the outage expires.
+    /// </summary>
     private static bool HasWaitedTooLong(ConnectionLifecycle connection, bool isOverdue, double timeouts) =>
         connection.IsGone ? isOverdue : timeouts >= OutageRules.TimeoutsUntilExpiry;
 
@@ -167,8 +172,11 @@ internal sealed class SubscriptionBarrier
         if (_hasFailed || !TrySubmit(batch))
             return;
 
-        // Later writes now follow the entry. A read barrier has no place in the log, so they wait for its end.
+        // The batch is now in flight.
         _waiting = [];
+
+        // Writes that arrived after these changes have been waiting. They can proceed now, because they follow the
+        // report in the log. A read barrier has no position in the log, so with one they wait until it ends.
         if (!Reporter.IsSupported)
             return;
 
@@ -189,8 +197,8 @@ internal sealed class SubscriptionBarrier
 
     private void OnReported(List<SubscriptionChange> batch, ProposalFate fate)
     {
-        // A snapshot has covered the report, and may hold messages that arrived after it. Like the other subscribers,
-        // these clients must notice the gap.
+        // The report's entry was replaced by a snapshot, which may also cover messages published after it. These
+        // clients would miss those messages unnoticed, so they are disconnected, like the other subscribers.
         if (fate == ProposalFate.Unknown)
         {
             foreach (SubscriptionChange change in batch)

@@ -6,8 +6,9 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
-/// Sizes the table of client-side caching. It has a share of the heap even on a full node, and borrows from the memory
-/// that the data does not use. It returns that step by step as the data grows, or all at once if the heap fills.
+/// Limits the memory of the tracking table for client-side caching. The table has its own share of the heap, even on a
+/// full node, and also borrows memory that the data does not use. It returns the borrowed memory step by step as the
+/// data grows, or all at once if the heap fills.
 /// </summary>
 internal sealed class TrackingLimit
 {
@@ -33,7 +34,8 @@ internal sealed class TrackingLimit
                 QueueTrim();
         };
 
-        // One message for each key would take more memory than the table frees.
+        // If the heap fills, invalidate everything at once. One message for each key would take more memory than the
+        // table frees.
         heap.Add(() => _invalidations.IsBorrowing, _invalidations.InvalidateAll);
 
         void ApplyOptions() =>

@@ -31,8 +31,9 @@ internal static class EngineEntries
         runner.ApplyRaftEntry(entry.Id.Position, entry.Time, beginsTerm: entry.Type == EntryType.Noop);
 
     /// <summary>
-    /// Applies a configuration entry. A snapshot's configuration must only be observed: the snapshot may still have
-    /// records of removed members, which the other nodes keep until the next such entry.
+    /// Applies a configuration entry, and drops the records of removed members. For a snapshot's configuration, call
+    /// Observe instead. The snapshot may still have records of removed members, and this node must keep them until the
+    /// next configuration entry, as the other nodes do.
     /// </summary>
     public static void ApplyConfiguration(this CommandContext context, ClusterConfiguration configuration)
     {
@@ -48,6 +49,8 @@ internal static class EngineEntries
     public static void Observe(this CommandContext context, ClusterConfiguration configuration)
     {
         context.State.Majority = configuration.Members.Count(static member => member.IsVoter) / 2 + 1;
+
+        // Pass the old and the new set of voters. They differ only in a joint configuration.
         context.Budget.Members.SetMembers([.. configuration.Members.Select(static member => member.Id)],
             VotersExcept(MemberVote.Incoming), VotersExcept(MemberVote.Outgoing));
 

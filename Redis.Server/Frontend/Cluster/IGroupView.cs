@@ -19,13 +19,15 @@ internal enum Need
 /// <summary>For how long a node has been unable to commit.</summary>
 internal enum OutageStage
 {
-    /// <summary>Not at all, or for less than raft.proxy-response-timeout. Every request waits.</summary>
+    /// <summary>
+    /// The node can commit, or the outage is shorter than raft.proxy-response-timeout. Requests wait.
+    /// </summary>
     None,
 
-    /// <summary>For that timeout. Plain reads and writes fail.</summary>
+    /// <summary>The outage has lasted for raft.proxy-response-timeout. Plain reads and writes fail.</summary>
     Overdue,
 
-    /// <summary>For twice as long. Clients are sent away.</summary>
+    /// <summary>The outage has lasted twice as long. Clients are disconnected, so that they try another node.</summary>
     Expired,
 }
 
@@ -70,7 +72,7 @@ internal interface IGroupView
 
     OutageStage Outage { get; }
 
-    /// <summary>Like <see cref="Outage"/>, but also true as soon as no leader is known.</summary>
+    /// <summary>Whether there is an <see cref="Outage"/>, or no leader is known.</summary>
     bool CannotCommit => State.Leader == 0 || Outage != OutageStage.None;
 
     /// <summary>Whether this node forwards writes to the leader while it is a follower.</summary>
@@ -101,7 +103,9 @@ internal interface IGroupView
 
     bool IsConnected(int nodeId) => LinkTo(nodeId) is { IsConnected: true };
 
-    /// <summary>Whether a member has stopped answering, even if it is connected. Followers notice it later.</summary>
+    /// <summary>
+    /// Whether a member has stopped answering, even if it is connected. Followers detect this later than the leader.
+    /// </summary>
     bool IsSilent(int nodeId);
 
     /// <inheritdoc cref="DiskSurvey.RunAsync"/>

@@ -28,7 +28,10 @@ internal interface INodeControl
     /// <summary>Reconnects to the other members, so that they learn this node's current address.</summary>
     void AnnounceAddress();
 
-    /// <summary>Serves a member's Raft connection after its handshake, until it ends.</summary>
+    /// <summary>
+    /// Serves a member's Raft connection after its handshake, until it ends. A lane is the additional connection for
+    /// large messages.
+    /// </summary>
     Task ServePeerAsync(Transport transport, int from, string address, bool isLane, ILogger logger);
 
     /// <summary>The term of an entry; 0 if the log does not have it.</summary>
@@ -59,8 +62,9 @@ internal interface INodeControl
     void OverrideDataOptions(Func<DataOptions, DataOptions> change);
 
     /// <summary>
-    /// Replicates the group-wide options among those that CONFIG SET has set, and what CONFIG REWRITE has saved.
-    /// Returns true if a proposal is under way, whose end calls <paramref name="done"/>. Apply thread only.
+    /// Replicates those of the changed options that are group-wide, and the values that CONFIG REWRITE has saved.
+    /// Returns true if a proposal is in flight. In that case <paramref name="done"/> is called when the proposal ends.
+    /// Apply thread only.
     /// </summary>
     bool ShareOptions(IEnumerable<Option> changed, Action done);
 

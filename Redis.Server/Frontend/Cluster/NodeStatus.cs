@@ -34,7 +34,10 @@ internal sealed class NodeStatus
     /// <summary>Whether a tool has opened the node's files. It then has no address, peers or clients.</summary>
     public bool IsOffline { get; init; }
 
-    /// <summary>The current stage. Thread-safe.</summary>
+    /// <summary>
+    /// The current stage. While the node installs a snapshot, has diverged or is held, that condition overrides the
+    /// stage that was set. Thread-safe.
+    /// </summary>
     public NodeState State
     {
         get =>
@@ -78,7 +81,7 @@ internal sealed class NodeStatus
         set => _held = value;
     }
 
-    /// <summary>The entry that this node has been applying for long; otherwise null.</summary>
+    /// <summary>The entry that this node is applying, if that is taking a long time; otherwise null.</summary>
     public StuckEntry? Slow { get; set; }
 
     /// <summary>
@@ -99,7 +102,7 @@ internal sealed class NodeStatus
     /// <summary>How this node's configuration differs from the group's options; empty if it does not.</summary>
     public string OptionsWarning { get; set; } = "";
 
-    /// <summary>That maxmemory has been lowered, and why; otherwise empty.</summary>
+    /// <summary>A warning that says why maxmemory has been lowered; empty if it has not.</summary>
     public string MaxMemoryWarning { get; set; } = "";
 
     /// <summary>A warning for each member that cannot hold as much data as the group accepts.</summary>

@@ -4,8 +4,8 @@ using Raft.Core;
 namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
-/// The request at which a node is held, or which it has been applying for long. Its arguments are left out, because
-/// monitoring shows it to people who may not read the data.
+/// Describes a request that a node cannot apply (the node is then "held"), or that is taking a long time to apply. The
+/// arguments are left out, because monitoring shows this description to people who may not read the data.
 /// </summary>
 /// <param name="Index">The index of its entry.</param>
 /// <param name="Command">The name of its command, or the names of those in its transaction.</param>
@@ -21,7 +21,10 @@ internal sealed record StuckEntry(long Index, string Command, string User)
     public Refusal Refusal { get; } = Refusal.Held.With(string.Create(CultureInfo.InvariantCulture,
         $"cannot apply entry {Index} of its log, and waits for an operator: see INFO raft"));
 
-    /// <summary>Describes a part of an entry. The entry may be stuck because it is malformed.</summary>
+    /// <summary>
+    /// Describes one request of an entry, or all of them. It tolerates a malformed entry, because that may be why the
+    /// entry is stuck.
+    /// </summary>
     public static StuckEntry Of(in LogEntry entry, EntryPart part, CommandTable table)
     {
         SortedSet<string> commands = new(StringComparer.Ordinal);

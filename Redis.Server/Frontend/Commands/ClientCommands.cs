@@ -56,7 +56,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
     public static bool IsValidName(string name) => name.All(c => c is >= '!' and <= '~');
 
-    /// <summary>Handles RAFT.NODE CLIENTS.</summary>
+    /// <summary>Handles RAFT.NODE CLIENTS, with which another member reaches this node's clients.</summary>
     public LocalResult RunForPeer(ClientConnection peer, CommandArgs args, RespWriter reply)
     {
         NodeIdentity self = group.Self;
@@ -202,14 +202,14 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         return LocalResult.Replied;
     }
 
-    /// <summary>Whether CLIENT LIST must ask the other members. Without an ID filter, there are no ids.</summary>
+    /// <summary>Whether CLIENT LIST must ask the other members. The list is empty if there is no ID filter.</summary>
     private bool ListsOtherMembers(List<long> ids) =>
         ids.Count > 0 ? ids.Exists(groupClients.MayBeElsewhere) : groupClients.CoversGroup;
 
     /// <summary>Adds the lines of the members that have answered. If ids were given, they decide the order.</summary>
     private static IEnumerable<string> Merge(string[] own, List<MemberReply> replies, List<long> ids)
     {
-        // Replies are decoded as UTF-8, but a line has one character for each byte.
+        // The members' replies were decoded as UTF-8. Convert them to Latin-1, which this node's own lines use.
         IEnumerable<string> lines = own.Concat(replies.OrderBy(static one => one.Member.Id).SelectMany(static one =>
             Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(one.Reply?.Text ?? ""))
                 .Split('\n', StringSplitOptions.RemoveEmptyEntries)));
@@ -357,7 +357,8 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
                 || applyLoop.Blocked.Unblock(found.Requests, reason)
                 || hooks.Router?.Unblock(found.Requests, reason) == true);
 
-        // The caller's next write must not overtake the entry that ends the wait, so reply after a later entry.
+        // The caller is at another node, and its next write must not overtake the entry that ends the wait. So propose
+        // a tick after that entry, and reply only when the tick's proposal has ended.
         if (wasWaiting && call == ClientCall.FromPeer)
         {
             bool isProposed = proposer.ProposeViaLeader(

@@ -6,9 +6,7 @@ using Redis.Server.Frontend.Requests;
 
 namespace Redis.Server.Frontend.Commands;
 
-/// <summary>
-/// RAFT.COMPARE, which compares digests of the members' data, and the INFO fields that report the latest result.
-/// </summary>
+/// <summary>RAFT.COMPARE, which compares digests of the members' data.</summary>
 internal sealed class CompareCommand(IGroupView group, INodeControl control)
 {
     public static IReadOnlyList<Command> Rows { get; } =

@@ -6,8 +6,8 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
-/// RAFT.HELD: the operator's ways past an entry that cannot be applied (<see cref="EntryHolds"/>). Any member takes
-/// it, also one that is held or runs a long script.
+/// RAFT.HELD, with which an operator recovers a held node: one that has stopped at an entry that it cannot apply
+/// (<see cref="EntryHolds"/>). Every member accepts the command, even while it is held or runs a long script.
 /// </summary>
 internal sealed class HeldCommand(IGroupView group, NodeStatus nodeStatus, EntryHolds holds, ServerApplyLoop applyLoop)
 {
@@ -86,7 +86,7 @@ internal sealed class HeldCommand(IGroupView group, NodeStatus nodeStatus, Entry
         (SkipOutcome outcome, int member) = await holds.SkipAsync(index, isForced).ConfigureAwait(false);
         string line = outcome == SkipOutcome.Skipped ? "+OK" : $"-{ErrorOf(outcome, index, member)}";
 
-        // Unlike a posted action, a finished reply is also sent during a long script.
+        // Queue the finished reply, which is sent even during a long script. A posted action would wait for the script.
         applyLoop.Add(Work.Resolve(queue, number, Encoding.ASCII.GetBytes($"{line}\r\n")));
         applyLoop.Signal();
     }

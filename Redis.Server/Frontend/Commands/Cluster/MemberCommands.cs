@@ -24,7 +24,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     [
         new LocalCommand<MemberCommands>("raft.node", -2, RaftCommands.Flags, AclCategories.None, self => self.Node)
         {
-            // A pause concerns this node's clients, and not those of the member that asks.
+            // RAFT.NODE CLIENTS acts for a client of another member, to which this node's CLIENT PAUSE does not apply.
             IgnoresPauseIf = static args => args.Is(1, "clients"u8),
             AwaitedClientAt = UnblockedIdPosition,
         },
@@ -146,7 +146,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         });
     }
 
-    /// <summary>An instance has 32 hexadecimal digits, and is thus far longer than any role.</summary>
+    /// <summary>Whether the word is an instance id (32 hexadecimal digits) rather than a mistyped role.</summary>
     private static bool IsInstance(ReadOnlySpan<byte> word) => word.Length == 32;
 
     /// <summary>ROLE id VOTER | LEARNER.</summary>
@@ -230,7 +230,10 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         client.Complete(reply => reply.Integer(isDrained));
     }
 
-    /// <summary>CANSTOP, for a container that has no memory to spare for <c>status --can-stop</c>.</summary>
+    /// <summary>
+    /// CANSTOP, which reports whether this node can be stopped safely. It serves containers that lack the memory to run
+    /// <c>status --can-stop</c> as a second process.
+    /// </summary>
     private async Task CheckStopAsync(ClientConnection client)
     {
         IReadOnlyList<Member> voters = [.. group.Status?.Configuration.Members.Where(member => member.IsVoter) ?? []];
@@ -240,8 +243,9 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             .WhenAll(others.Select(member => nodeClient.GetHealthAsync(member.Address, limit.Token)))
             .ConfigureAwait(false);
 
-        // Only the link proves that the node at a member's address is that member. It also outlasts a new certificate
-        // authority, with which this node's next connection may be refused.
+        // A health reply does not prove that the node at a member's address is that member; only the Raft link does.
+        // Nor does a missing reply prove that the member is down: after a change of certificate authority, a new
+        // connection may be refused while the existing link still works.
         int running = 0;
         List<int> ready = [];
         foreach ((Member member, string? reply) in others.Zip(health))
