@@ -161,14 +161,23 @@ internal sealed class ProcessTests() : FreshCluster(0, TestCluster.ProductTiming
 
     [Test]
     [Category("Smoke")]
-    public async Task ATornLastRecord_IsTruncated()
+    public async Task ATornLastRecord_IsTruncated_UnlessItWasSynced()
     {
+        string[] notes = ["raft.meta", "raft.durable"];
         TestNode node = await SingleAsync();
-        for (int i = 0; i < 10; i++)
-            Assert.That(await node.AskAsync("SET", $"key{i}", $"value-number-{i}"), Is.EqualTo("+OK"));
+        Assert.That(await node.AskAsync("SET", "key8", "value-number-8"), Is.EqualTo("+OK"));
+        foreach (string name in notes)
+            File.Copy(Path.Combine(node.Directory, name), Path.Combine(Cluster.Root, name));
+
+        Assert.That(await node.AskAsync("SET", "key9", "value-number-9"), Is.EqualTo("+OK"));
         Assert.That(await node.TerminateAsync(), Is.Zero);
-        // as if the power had failed while this was written
         Overwrite(node.Directory, "value-number-9"u8, log => log.Clear());
+        node.Start();
+        Assert.That(await node.Process.ExitAsync(), Is.EqualTo(ExitCode.DataDamaged), node.Output);
+
+        // If the power had failed during that write, no file would say that it was synced.
+        foreach (string name in notes)
+            File.Copy(Path.Combine(Cluster.Root, name), Path.Combine(node.Directory, name), overwrite: true);
 
         node.Start();
         await node.ReadyAsync();
