@@ -37,9 +37,9 @@ internal sealed class EchoExchange(IPeerLinks links, EchoPeers peers, PeerCompar
                 continue;
 
             // A padded reply measures the bandwidth of a possible next leader. The padding must not add to a backlog.
-            bool couldSucceed = peer.Member.IsVoter && peer.Id != leader;
+            bool couldBecomeLeader = peer.Member.IsVoter && peer.Id != leader;
             bool mayHaveBacklog = selfLimps || peer.Late.WasLastAnswerLate;
-            bool isPadded = wantsPadding && couldSucceed && !mayHaveBacklog;
+            bool isPadded = wantsPadding && couldBecomeLeader && !mayHaveBacklog;
             EchoCodec.Write(queue, PeerFrame.Echo, new Echo(now, isPadded, peer.Distance.OwnMinimum), ownReport);
         }
     }

@@ -1,6 +1,9 @@
 namespace Raft.Storage.Limping;
 
-/// <summary>What one member has found out about another. The values are part of the wire format.</summary>
+/// <summary>
+/// What one member has found out about another. Findings are compared by their values, where higher is worse. The
+/// values are part of the wire format.
+/// </summary>
 internal enum Finding : byte
 {
     /// <summary>It answers, and not clearly later than the others.</summary>

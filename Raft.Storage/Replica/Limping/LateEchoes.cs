@@ -1,7 +1,7 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Remembers which of the recent echoes (pings) peer has answered late. A streak begins with a late answer, and lasts
+/// Remembers which of the recent echoes (pings) a peer has answered late. A streak begins with a late answer, and lasts
 /// until there has been none for <see cref="Thresholds.MaxStreakGap"/>.
 /// </summary>
 internal sealed class LateEchoes
@@ -31,7 +31,7 @@ internal sealed class LateEchoes
     /// <summary>A decaying count of the answers that took far longer than the one before.</summary>
     public double LatencySpikes { get; private set; }
 
-    /// <summary>Whether the peer was late on several occasions, or for much of the window.</summary>
+    /// <summary>Whether the peer was late on several occasions, or for many of the remembered echoes.</summary>
     public bool IsFrequent =>
         CountOccasions() >= Thresholds.FrequentOccasions || ShareOf(WindowLength) >= Thresholds.FrequentShare;
 

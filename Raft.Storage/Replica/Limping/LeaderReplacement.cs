@@ -15,21 +15,23 @@ internal sealed class LeaderReplacement(ILogger logger)
 {
     private const int ElectionTimeoutsPerAttempt = 3;
 
-    // The delay doubles with each attempt that the same leader survives, up to about 85 minutes.
+    // The delay before an attempt doubles with each one that the same leader survives, up to about 85 minutes.
     private const int MaxDoublings = 10;
 
     // How long the followers wait for the hand-over, once the leader's work may have ended.
     private static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
 
-    // How long IsElectionForced and _doublings, respectively, are kept after the last verdict against the leader.
+    // IsElectionForced is cleared this long after the last verdict against the leader.
     private static readonly TimeSpan ForcedElectionMemory = TimeSpan.FromSeconds(10);
+
+    // The delay returns to its minimum this long after the last verdict against the leader.
     private static readonly TimeSpan AttemptMemory = TimeSpan.FromMinutes(10);
 
     private readonly ReplacementCooldown _processorCooldown = new(LimpCause.Processor, logger);
     private readonly ReplacementCooldown _networkCooldown = new(LimpCause.Network, logger);
     private long _leadersTerm;
     private TimeSpan _leadsSince;
-    private TimeSpan? _slowSince;
+    private TimeSpan? _slowSince; // the first of the verdicts that lead to the next or the running attempt
     private TimeSpan _lastSlowAt;
     private Attempt? _attempt;
     private int _doublings;

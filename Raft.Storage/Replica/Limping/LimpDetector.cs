@@ -106,6 +106,7 @@ internal sealed class LimpDetector
         if (!_peers.CanBeCompared)
             return;
 
+        // Findings go stale once the echoes have stopped.
         if (_schedule.IsIdle(now) && _self.Report.Findings.Count > 0)
         {
             _peers.All.ForEach(static peer => peer.Late.OnIdle());
@@ -147,7 +148,10 @@ internal sealed class LimpDetector
         TimeSpan now = Now;
         Echo echo = _exchange.Receive(from, kind, ref reader, now);
         if (kind == PeerFrame.Echo)
-            _exchange.Reply(from, echo, UpdateOwnReport(server, now));
+        {
+            UpdateOwnReport(server, now);
+            _exchange.Reply(from, echo, _self.Report);
+        }
 
         if (_peers.Find(from) is not { } peer)
             return;
@@ -177,9 +181,10 @@ internal sealed class LimpDetector
         _comparison.Judge(now);
         _self.Measure(server, _isTooSlow, now);
 
+        UpdateOwnReport(server, now);
         LimpVerdict verdict = LimpVerdict.Of(CollectEvidence(server, now));
 
-        NameLimpingMembers(verdict, now);
+        RecordLimpingMembers(verdict, now);
         AdvanceReplacement(server, verdict, now);
         UpdateReadiness(server, verdict, now);
 
@@ -195,7 +200,7 @@ internal sealed class LimpDetector
     {
         int self = server.NodeId;
         _evidenceBuffer.Clear();
-        _evidenceBuffer.Add(new MemberEvidence(self, UpdateOwnReport(server, now)));
+        _evidenceBuffer.Add(new MemberEvidence(self, _self.Report));
         foreach (EchoPeer peer in _peers.All)
             _evidenceBuffer.Add(MemberEvidence.Of(peer, now));
 
@@ -210,7 +215,7 @@ internal sealed class LimpDetector
         };
     }
 
-    private void NameLimpingMembers(LimpVerdict verdict, TimeSpan now)
+    private void RecordLimpingMembers(LimpVerdict verdict, TimeSpan now)
     {
         foreach (LimpingMember member in verdict.Limping)
             _limping.Add(member, now);
@@ -247,20 +252,25 @@ internal sealed class LimpDetector
 
     private void SendEchoes(RaftServer server, TimeSpan now)
     {
-        EchoReport report = UpdateOwnReport(server, now);
+        UpdateOwnReport(server, now);
+
+        // These two flags ask the peers to measure too. Only echoes carry them, so the next update clears them.
+        EchoReport report = _self.Report;
         report.Set(EchoFlags.InUse, _schedule.IsInUse);
         report.Set(EchoFlags.Suspects, HasSuspicion(now));
         _schedule.OnEchoSent(now);
         _exchange.Send(report, _replacement.Leader, selfLimps: _limping.Contains(server.NodeId), now);
     }
 
-    /// <summary>Returns this member's report, with its latest measurements and decisions.</summary>
-    private EchoReport UpdateOwnReport(RaftServer server, TimeSpan now)
+    /// <summary>
+    /// Writes the latest measurements and decisions into this member's report. The report is one reused object, so
+    /// every verdict, echo and reply begins with this call.
+    /// </summary>
+    private void UpdateOwnReport(RaftServer server, TimeSpan now)
     {
         TimeSpan workLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
         bool mayReplaceLeader = _replacesLeader && !_replacement.IsInCooldown;
         _self.UpdateReport(server, workLimit, isUnready: _isTooSlow, mayReplaceLeader, now);
-        return _self.Report;
     }
 
     private void NoteNewRequests(RaftServer server, TimeSpan now)
@@ -294,7 +304,12 @@ internal sealed class LimpDetector
 
     private void FollowConfiguration(RaftServer server, TimeSpan now)
     {
-        if (ReferenceEquals(_configuration, server.Configuration) || !_options.AllowsEchoes())
+        if (ReferenceEquals(_configuration, server.Configuration))
+            return;
+
+        // Members of older releases do not know echoes. Until echoes are allowed, the list of peers stays empty, which
+        // keeps CanBeCompared false and so prevents all rounds.
+        if (!_options.AllowsEchoes())
             return;
 
         _configuration = server.Configuration;
@@ -304,6 +319,7 @@ internal sealed class LimpDetector
         WithdrawFindings();
     }
 
+    /// <summary>Takes back what this member has found about its peers, and about its own waits.</summary>
     private void WithdrawFindings()
     {
         _self.Report.Findings.Clear();

@@ -28,7 +28,7 @@ internal sealed class LimpingMembers
     {
         foreach ((int node, Entry entry) in _entries)
         {
-            if (now - entry.NamedAt > Retention)
+            if (now - entry.LastFoundAt > Retention)
             {
                 _entries.Remove(node);
                 Publish();
@@ -39,5 +39,5 @@ internal sealed class LimpingMembers
     private void Publish() =>
         _current = [.. _entries.Values.Select(entry => entry.Member).OrderBy(member => member.NodeId)];
 
-    private readonly record struct Entry(LimpingMember Member, TimeSpan NamedAt);
+    private readonly record struct Entry(LimpingMember Member, TimeSpan LastFoundAt);
 }

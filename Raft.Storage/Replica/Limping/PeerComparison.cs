@@ -158,6 +158,7 @@ internal sealed class PeerComparison(EchoPeers peers)
     /// <summary>How long a voter would need as the leader to send so many bytes to every member.</summary>
     private TimeSpan TimeToDeliver(EchoPeer voter, long bytes)
     {
+        // The voter's last padded reply shows how long it needs for one padding, so count the bytes in that unit.
         double paddings = (double)bytes * peers.All.Count / EchoCodec.PaddingBytes;
 
         // A reply to an earlier run of this node can yield any time, which must not overflow.

@@ -3,27 +3,35 @@ namespace Raft.Storage.Limping;
 /// <summary>The longest of some recent durations. Each is remembered for between one and two periods.</summary>
 internal sealed class RecentMaximum(TimeSpan period)
 {
-    private long _lastPeriod; // the number of the period in which the last duration was added
-    private long _ticksInLastPeriod;
-    private long _ticksInPeriodBefore;
+    // Periods are numbered from time zero. The two maxima are in ticks.
+    private long _latestPeriod; // the period in which the latest duration was added
+    private long _maximumOfLatest;
+    private long _maximumBeforeLatest;
 
     /// <summary>The maximum of this period and the one before; zero if they have no durations.</summary>
-    public TimeSpan At(TimeSpan now) => new(Math.Max(TicksIn(PeriodOf(now)), TicksIn(PeriodOf(now) - 1)));
+    public TimeSpan At(TimeSpan now)
+    {
+        long current = PeriodOf(now);
+        return new TimeSpan(Math.Max(MaximumOf(current), MaximumOf(current - 1)));
+    }
 
     public void Add(TimeSpan duration, TimeSpan now)
     {
         long current = PeriodOf(now);
-        _ticksInPeriodBefore = TicksIn(current - 1);
-        _ticksInLastPeriod = Math.Max(TicksIn(current), duration.Ticks);
-        _lastPeriod = current;
+        long currentMaximum = MaximumOf(current);
+        long previousMaximum = MaximumOf(current - 1);
+
+        _latestPeriod = current;
+        _maximumOfLatest = Math.Max(currentMaximum, duration.Ticks);
+        _maximumBeforeLatest = previousMaximum;
     }
 
     private long PeriodOf(TimeSpan time) => time.Ticks / period.Ticks;
 
-    private long TicksIn(long number) => (_lastPeriod - number) switch
+    private long MaximumOf(long periodNumber) => (_latestPeriod - periodNumber) switch
     {
-        0 => _ticksInLastPeriod,
-        1 => _ticksInPeriodBefore,
+        0 => _maximumOfLatest,
+        1 => _maximumBeforeLatest,
         _ => 0,
     };
 }

@@ -7,8 +7,9 @@ namespace Raft.Storage.Limping;
 /// A load that follows the leader would otherwise depose one after another. This class has no clock.
 /// </summary>
 /// <remarks>
-/// A probation follows the departure of a slow leader. If another leader turns slow for the same cause during the
-/// probation, the cooldown begins. Every member keeps track of the cooldown, so it outlasts a restart or a transfer.
+/// When a slow leader is replaced, its successor is on probation. If the slowness moves from the former leader to the
+/// successor during the probation, the cooldown begins. Every member keeps track of the cooldown, so it outlasts a
+/// restart or a transfer.
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 {
@@ -70,13 +71,9 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         if (_probation is not { } probation || leader == probation.FormerLeader)
             return;
 
-        // Normally a slow successor begins the cooldown. The exception is while the former leader is still slow after
-        // DrainTime: then either the fault is its own, or its clients have yet to move. Each such verdict replaces the
-        // end of the probation, which at first shortens it. The probation thus ends LoadMoveTime after the former
-        // leader has recovered.
-        bool hasDrained = now - probation.BeganAt >= DrainTime;
-        if (hasDrained && verdict.Slow.Contains(probation.FormerLeader))
-            _probation = probation with { EndsAt = now + LoadMoveTime };
+        // While the former leader stays slow, the slowness has not moved, so nothing counts against the successor.
+        if (probation.IsFormerLeaderStillSlow(verdict, now))
+            _probation = probation with { FormerLeaderStillSlowAt = now };
         else if (isLeaderSlow)
             BeginCooldown(leader, now);
     }
@@ -88,7 +85,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
         _lastSuspicion = null;
         if (now - suspicion.At < ElectionTime)
-            _probation = new Probation(suspicion.Leader, BeganAt: now, EndsAt: now + ProbationTime);
+            _probation = new Probation(suspicion.Leader, BeganAt: now);
     }
 
     private void BeginCooldown(int leader, TimeSpan now)
@@ -101,13 +98,14 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
     private void Expire(TimeSpan now)
     {
-        if (_probation is { } probation && now >= probation.EndsAt)
+        if (_probation is { } probation && probation.IsOver(now))
             _probation = null;
 
         if (_cooldown is not { } cooldown)
             return;
 
-        // An hourly job keeps the cooldown going, but a fault that never ends is worth another try.
+        // The cooldown ends after an hour without slowness. It also ends after an hour of unbroken slowness, because a
+        // lasting fault is worth another try. Slowness that comes and goes, as with an hourly job, keeps it going.
         bool wasFastThroughout = now - cooldown.LastSlowAt >= CooldownTime;
         bool wasSlowThroughout = cooldown.LastSlowAt - cooldown.SlowSince >= CooldownTime;
         if (wasFastThroughout || wasSlowThroughout)
@@ -117,5 +115,24 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
     /// <summary>A running cooldown, with the latest unbroken period in which the leader was slow.</summary>
     private readonly record struct Cooldown(TimeSpan SlowSince, TimeSpan LastSlowAt);
 
-    private readonly record struct Probation(int FormerLeader, TimeSpan BeganAt, TimeSpan EndsAt);
+    /// <summary>The period after a slow leader's replacement, which shows whether the slowness moves along.</summary>
+    private readonly record struct Probation(int FormerLeader, TimeSpan BeganAt)
+    {
+        /// <summary>When the former leader was last found to be still slow; null if it never was.</summary>
+        public TimeSpan? FormerLeaderStillSlowAt { get; init; }
+
+        /// <summary>Whether the former leader is slow although it has had the time to drain its backlog.</summary>
+        public bool IsFormerLeaderStillSlow(LimpVerdict verdict, TimeSpan now) =>
+            now - BeganAt >= DrainTime && verdict.Slow.Contains(FormerLeader);
+
+        public bool IsOver(TimeSpan now)
+        {
+            // A former leader that stayed slow probably had a fault of its own. But its clients may just have been late
+            // to move, so the successor is watched until shortly after the former leader has recovered.
+            if (FormerLeaderStillSlowAt is { } lastSlowAt)
+                return now >= lastSlowAt + LoadMoveTime;
+
+            return now >= BeganAt + ProbationTime;
+        }
+    }
 }

@@ -9,15 +9,16 @@ internal sealed class RequestWaits
 {
     private const int MaxSamples = 1024;
 
-    // The leaky bucket (_slowTime) drains more slowly than it fills, so waiting for over two fifths of the time fills
-    // it in the end.
+    // Long waits are added up in a leaky bucket (_slowTime), which drains at this share of the rate at which it fills.
+    // So it fills in the end if requests wait too long for over two fifths of the time.
     private const double DrainRate = 2.0 / 3;
 
     private static readonly TimeSpan MaxSlowTime = TimeSpan.FromSeconds(5);
 
-    // A longer time between two verdicts is a pause, of which nothing is known.
+    // One verdict counts for at most this time, because nothing is known about a longer pause between two.
     private static readonly TimeSpan MaxStep = TimeSpan.FromMilliseconds(200);
 
+    // Each sample holds the newest requests of one moment, and is dropped once they have all completed.
     private readonly Queue<QueueSample> _samples = new();
 
     // A leaky bucket, which fills while requests wait too long, and drains while they do not.

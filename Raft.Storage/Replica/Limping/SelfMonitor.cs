@@ -8,7 +8,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
 {
     private QueuePositions _newestRequests;
     private bool _isAnyPeerCatchingUp;
-    private TimeSpan? _workSeenAt;
+    private TimeSpan? _workSeenAt; // when leader-only work last ran here; null if it never has
 
     public EchoReport Report { get; } = new();
 
@@ -75,7 +75,8 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
 
     private void SampleWaits(RaftServer server, bool isUnready, TimeSpan now)
     {
-        // A leader's wait includes the time to commit, so a load that all share shows there even without clients.
+        // A follower waits for its committed entries to be applied. A leader also waits for its entries to commit, so a
+        // load that slows all members shows in its wait even if it has no clients of its own.
         long awaitedIndex = server.Role == RaftRole.Leader ? server.Cursors.Last : server.Cursors.Committed;
 
         // An unready member has few clients left, so it measures how long it takes to apply what its peers have

@@ -11,22 +11,33 @@ internal static class WaitComparison
 {
     public static bool WaitsTooLong(Evidence evidence)
     {
-        // A leader, and a member that is known to limp, need no comparison, because the others' reports may be stuck
-        // behind this member's backlog.
+        // A leader's long wait counts only once the followers have begun to elect a successor.
         bool waitsLong = WaitsAtLeast(evidence, Thresholds.LongWait);
         if (evidence.Self.Id == evidence.Leader)
             return waitsLong && evidence.IsElectionForced;
 
+        // At a follower that limps, a long wait is proof enough. The others' reports may be stuck behind its backlog.
         if (waitsLong && evidence.IsSelfKnownToLimp)
             return true;
 
+        return WaitsLongerThanOthers(evidence);
+    }
+
+    /// <summary>Whether the others are much faster, and this follower's wait is long enough to matter.</summary>
+    private static bool WaitsLongerThanOthers(Evidence evidence)
+    {
         if (evidence.Find(evidence.Leader) is not { } leader || leader.ReportAge > Thresholds.MaxLeaderReportAge)
             return false;
 
-        // Asking for a fast majority ensures that only a minority turns unready.
-        if (!IsMuchFaster(leader.Report, evidence) || !evidence.Configuration.HasMajority(evidence, CountsAsFast))
+        if (!IsMuchFaster(leader.Report, evidence))
             return false;
 
+        // Asking for a fast majority ensures that only a minority turns unready. A voter without a current report is
+        // presumed fast, because the leader, which was just found fast, needs a majority for each commit.
+        if (!evidence.Configuration.HasMajority(evidence, IsMuchFasterOrUnknown))
+            return false;
+
+        // At a follower that limps, a shorter wait already matters.
         TimeSpan limit = evidence.IsSelfKnownToLimp ? Thresholds.LongWaitWhileLimping : Thresholds.LongWait;
         TimeSpan distanceAllowance = Thresholds.WaitFactor * leader.UsualRoundTrip;
         return WaitsAtLeast(evidence, limit + distanceAllowance);
@@ -36,8 +47,7 @@ internal static class WaitComparison
     private static bool WaitsAtLeast(Evidence evidence, TimeSpan limit) =>
         evidence.Self.Report.Wait.TotalMilliseconds >= StallTimer.Limit(limit, evidence.OldestProposalBytes);
 
-    /// <summary>A voter without a current report counts as fast, because the leader commits quickly.</summary>
-    private static bool CountsAsFast(Member voter, Evidence evidence) =>
+    private static bool IsMuchFasterOrUnknown(Member voter, Evidence evidence) =>
         evidence.CurrentReportOf(voter.Id) is not { } report || IsMuchFaster(report, evidence);
 
     private static bool IsMuchFaster(EchoReport other, Evidence evidence) =>
