@@ -3,7 +3,8 @@ using Microsoft.Extensions.Logging;
 namespace Redis.Server.Frontend.Hosting;
 
 /// <summary>
-/// Logs a condition when it begins, when more than its figures change, once a day, and when it ends. Not thread-safe.
+/// Logs a condition when it begins, when the words of its warning change (figures do not count), once a day, and when
+/// it ends. Not thread-safe.
 /// </summary>
 internal sealed class ConditionLog(ILogger logger)
 {

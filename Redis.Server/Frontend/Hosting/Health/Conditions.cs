@@ -3,7 +3,8 @@ namespace Redis.Server.Frontend.Hosting;
 /// <summary>
 /// Everything that can be wrong with a node or its group. A row yields the field of INFO, the gauge, the alert rule,
 /// the warnings of the cluster page and of status, and the log line. Add new rows last, because their order is that of
-/// the output. <see cref="HealthCondition"/> explains the properties.
+/// the output. <see cref="HealthCondition"/> explains the properties. A row without Measure is measured elsewhere: by
+/// code that calls NodeHealth.Provide, or by whoever sees all nodes, such as Prometheus.
 /// </summary>
 internal static class Conditions
 {

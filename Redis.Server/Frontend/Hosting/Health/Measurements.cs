@@ -11,6 +11,7 @@ namespace Redis.Server.Frontend.Hosting;
 /// </summary>
 internal static class Measurements
 {
+    // By default, a condition holds at any value above 0.
     private static readonly Reading Healthy = new(0);
 
     /// <summary>Only a leader has the status of its peers.</summary>
@@ -144,13 +145,16 @@ internal static class Measurements
             })
             .DefaultIfEmpty(Healthy);
 
+    /// <summary>A hint for an operator who has chosen an eviction policy, and so expects keys to be evicted.</summary>
     private static string? WhyNothingIsEvicted(ModuleContext node)
     {
-        if (node.Options.Data.Eviction.Scope == EvictionScope.None)
+        EvictionScope configuredScope = node.Options.Data.Eviction.Scope;
+        if (configuredScope == EvictionScope.None)
             return null;
 
         string policy = node.Options.Table.Find("maxmemory-policy")!.Text;
-        return node.Options.Data.Evicts switch
+        EvictionScope effectiveScope = node.Options.Data.Evicts; // None until maxmemory is set, whatever the policy
+        return effectiveScope switch
         {
             EvictionScope.None => $"The policy {policy} evicts keys only once maxmemory is set.",
             EvictionScope.Volatile => $"The policy {policy} evicts only keys that have an expiry.",

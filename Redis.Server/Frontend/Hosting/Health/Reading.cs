@@ -14,7 +14,10 @@ internal sealed record Reading(double Value, string? Text = null, double Limit =
     /// <summary>A sentence that follows the condition's action, if this case has a particular cause.</summary>
     public string? Hint { get; init; }
 
-    /// <summary>The number of faults that these texts describe. Empty ones do not count.</summary>
+    /// <summary>
+    /// A reading whose value is the number of faults. Pass either a list with a text for each fault, or a single text
+    /// that is null or empty if all is well.
+    /// </summary>
     public static Reading Count(params IReadOnlyList<string?> faults) =>
         new(faults.Count(text => !string.IsNullOrEmpty(text)), string.Join("; ", faults));
 }
