@@ -35,6 +35,8 @@ internal sealed record Callbacks(
     /// <exception cref="SerializationException">Such a method has failed, or has changed stored values.</exception>
     public void Complete(object target, ObjectShape shape, ShapeCatalog catalog, bool lacksMembers)
     {
+        // The check is skipped if the callback may change values on purpose (it is the interface's, or has new members
+        // to fill), if the program is older than the check, or if the class comes from a package.
         if (target is IJsonOnDeserialized || lacksMembers || catalog.CompiledFor < Releases.CheckedCallbacks
             || shape.Package is { IsForeign: true })
         {
@@ -57,6 +59,8 @@ internal sealed record Callbacks(
         OnSerializing?.Invoke(target);
         ReadOnlyMemory<byte>? found = DigestWriter.TryWriteRow(catalog, target, shape);
         OnSerialized?.Invoke(target);
+
+        // Different bytes may only mean another order of elements, which the digests ignore.
         if (stored is { } before && found is { } after && !before.Span.SequenceEqual(after.Span)
             && JsonDigest.Of(before.Span) != JsonDigest.Of(after.Span))
         {

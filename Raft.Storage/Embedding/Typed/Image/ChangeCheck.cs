@@ -79,6 +79,8 @@ internal sealed class ChangeCheck(ImageFormat format)
             string fault = $"{slot.Field.DeclaringType!.DisplayName()}{slot.Name} was stored "
                 + (shape is CollectionShape { Comparer: not null } ? "without the comparer of its initializer."
                     : "as a list that cannot grow, unlike that of its initializer.");
+
+            // A known change throws, so that the adapter gets its turn. After the adapter, or in doubt, it only warns.
             format.Warn(isOwn == false && !isAdapted ? throw new SerializationException(fault)
                 : $"{fault} It stays so. If the member has changed, replace the collection in OnDeserialized.");
         }

@@ -8,6 +8,9 @@ using System.Runtime.Serialization;
 
 namespace Raft.Storage.Typed;
 
+// In all these shapes, Value is null for a collection of single elements, such as a list or a set. Otherwise the
+// elements are pairs, and each takes two consecutive items of a CollectionContent: its key, and then its value.
+
 /// <summary>An array. Its layout is the length of each dimension, followed by the lower bounds.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = Kept)]
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "Without the instantiation, there is a slower way.")]
@@ -37,6 +40,8 @@ internal sealed class ArrayShape : CollectionShape
         [.. Enumerable.Range(0, array.Rank).Select(array.GetLength),
             .. Enumerable.Range(0, array.Rank).Select(array.GetLowerBound)];
 
+    // An ordinary array (one dimension, from index 0) needs no layout. The exception is an empty one other than the
+    // shared Empty: without a layout, Build would replace it with that shared instance.
     public override int[]? LayoutOf(object collection) =>
         Type.IsSZArray && (((Array)collection).Length > 0 || collection == Empty) ? null : BoundsOf((Array)collection);
 
@@ -186,6 +191,8 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         if (items.Count == 0)
             return built;
 
+        // Most types are filled through a builder. A stack or a queue has none, so each addition returns a new
+        // collection. A stack lists its top first, and is therefore filled in reverse.
         built = _toBuilder?.Invoke(built, null) ?? built;
         for (int i = 0; i < items.Count; i += Value is null ? 1 : 2)
         {
@@ -285,6 +292,7 @@ internal sealed class FSharpShape(ShapeCatalog catalog, Type type) : CollectionS
 
     private readonly ConstructorInfo _create = type.GetConstructors().Single();
 
+    // The key field and the value field of a Map's KeyValuePair. Entries looks them up when it reads the first key.
     private FieldInfo[]? _pair;
 
     public override bool ComparesKeys => true;

@@ -159,6 +159,8 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         }
         else if (_referenced is null)
         {
+            // A cycle is cut off here, as an empty array. If the tree then exceeds the lower limit, TryCapture falls
+            // back to rows.
             _limit = Math.Min(_limit, MaxCyclicBytes);
         }
 
@@ -204,6 +206,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         json.WriteStartObject();
         foreach (Slot slot in shape.Slots)
         {
+            // Skip a cached hash code, and the links of a LinkedListNode.
             if (slot.Field == shape.VisibleHash || (shape.Type.Is(typeof(LinkedListNode<>)) && slot.Name != ".item"))
                 continue;
 

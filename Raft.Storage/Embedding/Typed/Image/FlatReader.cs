@@ -48,6 +48,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
         if (head.IsEmpty || root.Shape is ConvertedShape || _templates.Length >= MaxTypes || Find(head) is not null)
             return;
 
+        // A head is either Start alone, or TypedStart with a type's name, a closing quote and a comma.
         Shape shape = head.Length == Start.Length ? root.Shape
             : catalog.Of(catalog.Names.Resolve(Encoding.UTF8.GetString(head[TypedStart.Length..^2]), root.Type));
         ObjectShape? flat = shape is ObjectShape { Collection: null, NeedsConstructor: false, Callbacks: null } one
@@ -76,6 +77,8 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
                 return null;
 
             rest = rest[labels[i].Length..];
+
+            // A string's length includes its two quotes. One with an escape is cut short, and TrySet then rejects it.
             int length = rest is [(byte)'"', ..] ? rest[1..].IndexOfAny(Special) + 2 : rest.IndexOfAny(",}"u8);
             if (length <= 0 || !TrySet(target, shape.Slots[i], rest[..length]))
                 return null;

@@ -18,7 +18,7 @@ internal sealed class GraphCompletion(ShapeCatalog catalog)
 {
     private readonly List<PendingCollection> _pending = [];
     private readonly List<(object Target, ObjectShape Shape, bool LacksMembers)> _callbacks = [];
-    private HashSet<object>? _keys; // the keys of collections that have an OnDeserialized callback
+    private HashSet<object>? _keys; // the objects that serve as keys and have an OnDeserialized callback
 
     public void Add(PendingCollection collection) => _pending.Add(collection);
 

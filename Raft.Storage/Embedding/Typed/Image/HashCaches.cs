@@ -19,6 +19,7 @@ internal static class HashCaches
     /// <summary>The fields that GetHashCode uses, and that are assigned right after a hash code is computed.</summary>
     public static FieldInfo[] Find(Type type, IEnumerable<FieldInfo> fields)
     {
+        // A cache is an integer of 32 or 64 bits or a Lazy<int>. A bool may say whether it is filled.
         FieldInfo[] candidates = [.. fields.Where(field => !field.DeclaringType!.IsFramework()
             && (IsFlag(field) || field.FieldType == typeof(Lazy<int>)
                 || Type.GetTypeCode(Nullable.GetUnderlyingType(field.FieldType) ?? field.FieldType)
@@ -107,6 +108,7 @@ internal static class HashCaches
     /// <param name="argumentFor">What its constructor may get for a stored value.</param>
     private static bool AreRebuilt(object value, ObjectShape shape, Func<object?, object?> argumentFor)
     {
+        // GetHashCode may fill a cache, so it is called on a shallow copy of the live object.
         object original = shape.CreateUninitialized();
         foreach (FieldInfo field in shape.Type.AllFields())
             field.SetValue(original, field.GetValue(value));

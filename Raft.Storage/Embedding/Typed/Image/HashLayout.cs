@@ -68,6 +68,8 @@ internal abstract class HashLayout
         public override object Build(CollectionContent content, int count, Action<object, int> add)
         {
             int[] free = content.Layout!;
+
+            // Maps each free slot to the next one in the free list.
             Dictionary<int, int> next = free.Zip([.. free.Skip(1), -1]).ToDictionary();
             object collection = type.GetConstructor([typeof(int), type.GetProperty("Comparer")!.PropertyType])!
                 .Invoke([count + free.Length, content.Comparer]);
@@ -107,6 +109,8 @@ internal abstract class HashLayout
         private readonly FieldInfo _buckets = Field(Field(type, "_tables").FieldType, "_buckets");
         private readonly FieldInfo _locks = Field(Field(type, "_tables").FieldType, "_locks");
 
+        // The layout is: locks, buckets, the budget (elements per lock before the table grows), and 1 if growth adds
+        // locks.
         public override bool Accepts(int[] layout, int count) => layout is [> 0, > 0, >= 0, 0 or 1];
 
         public override int[] Read(object collection)

@@ -248,6 +248,7 @@ internal sealed class ImageFormat
         return JsonSerializer.Deserialize(JsonSerializer.SerializeToUtf8Bytes(value, any), any) ?? value;
     }
 
+    // Returns the member of the initial state that holds equivalent code; null if there is none.
     public string? FindInitialCode(object code) => CodeValues.KeyOf(code, Catalog) is { } key
         ? _initialCode.FirstOrDefault(known => CodeValues.KeyOf(known.Value, Catalog)?.SequenceEqual(key) == true).Key
         : null;
@@ -290,6 +291,7 @@ internal sealed class ImageFormat
         return value;
     }
 
+    // The second attempt at a refused image: it is rewritten to fit this build's types, and then read again.
     private object? ReadAdapted(Stream image, Place root, SerializationException refusal)
     {
         using ChunkStream adapted = new();
@@ -312,6 +314,7 @@ internal sealed class ImageFormat
 
     private void Write(Stream destination, object? value, ImageWriter writer, bool triesConstructors = false)
     {
+        // An image that must be read back as a test goes here first. For any other, this stream stays empty.
         using ChunkStream trial = new();
         try
         {

@@ -95,6 +95,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (json.TryEnter(ImageFormat.Notes.EncodedUtf8Bytes))
         {
             ReadOnlySpan<byte> notes = json.Capture();
+
+            // The notes matter only if this build's types differ from the writer's.
             _notes = (_changes, _dropped) is (null, null) ? null : JsonElement.Parse(notes);
             json.Expect(JsonTokenType.EndObject);
             return;
@@ -166,6 +168,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
         if (json.TryEnter(ImageFormat.Type.EncodedUtf8Bytes))
         {
+            // A stored image names the type. The adapter may give the index of a passed shape instead, and a copy
+            // always gives the index of a passed type, as a string.
             shape = IsAdapted && json.Token == JsonTokenType.Number ? (Shape)passed![json.Reader.GetInt32()]
                 : format.Catalog.Of(passed is null || IsAdapted
                     ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
@@ -319,7 +323,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         bool[]? isStored = null; // null while the fields arrive in order
         List<(int Slot, PendingCollection Collection)>? needComparers = null;
         PendingCollection? items = null;
-        int next = 0, code = 0; // the slots that arrived in order, and those that a constructor fills
+        int next = 0, codeSlots = 0; // how many slots arrived in order, and how many a constructor fills with code
         for (; json.Token != JsonTokenType.EndObject; json.Next())
         {
             int index = next;
@@ -344,7 +348,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
             object? value = Read(ref json, slots[index], mayBeCode: true);
             if (value == FromConstructor)
-                ((isStored ??= Stored(slots.Length, next))[index], code) = (false, code + 1);
+                ((isStored ??= Stored(slots.Length, next))[index], codeSlots) = (false, codeSlots + 1);
             else
                 slots[index].Field.SetValue(target, value);
 
@@ -355,7 +359,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         int missing = isStored?.AsSpan().Count(false) ?? slots.Length - next;
-        bool lacksMembers = missing > code;
+        bool lacksMembers = missing > codeSlots;
         if (shape.NeedsConstructor || needComparers is not null || missing > 0
             || shape.Callbacks?.OnDeserializing is not null)
         {
@@ -476,6 +480,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             return Register(id, bytes.Length > 0 ? bytes : shape.Build(header with { Items = bytes }));
         }
 
+        // A shared collection needs its shell before its elements are read, because they may refer to it. An open one
+        // needs a shell because it is filled only at the end.
         object? shell = id != 0 && shape.CreateShell(header.Layout) is { } early ? Register(id, early) : null;
         CollectionContent content = header with { Items = ReadEntries(ref json, shape, out bool isOpen) };
         isOpen |= IsOpen(content.Comparer);

@@ -34,6 +34,8 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     /// <summary>One for each slot; null where the stored value alone shows whether the member was set.</summary>
     public static InitialValue?[] Of(ObjectShape shape, ShapeCatalog catalog)
     {
+        // No sample object is created of the framework's or the compiler's types, or of a class whose finalizer would
+        // then run on it.
         if (shape.Type.IsFramework() || shape.Type.Name[0] == '<'
             || shape.Type.GetMethod("Finalize", TypeFacts.Instance, [])?.DeclaringType?.IsFramework() == false)
         {
@@ -137,6 +139,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
 
     private static bool MayChangeStatics(List<(ILOpCode Code, MemberInfo Operand)> steps, ShapeCatalog catalog)
     {
+        // Looks for a static field of the program that may be assigned, or whose mutable object is used.
         return steps.Where((step, i) => step.Operand is FieldInfo { IsStatic: true, DeclaringType: { } holder } field
             && !holder.IsFramework() && holder.Name[0] != '<'
             && ((step.Code != ILOpCode.Ldsfld && !field.IsInitOnly)

@@ -64,6 +64,7 @@ internal sealed class Initializers
                 $"This version of .NET has other fields in {_shape.Type.DisplayName()}.");
         }
 
+        // A constructor gets only those stored values that are complete and unshared, because it may change them.
         object?[] stored = ValuesOf(target);
         object?[] arguments = [.. stored.Select(
             (value, i) => value is not null && isStored[i] && isExclusive(value) ? value : null)];
@@ -74,7 +75,7 @@ internal sealed class Initializers
 
         _shape.Callbacks?.OnDeserializing?.Invoke(target);
         object?[] made = ValuesOf(target);
-        object?[]? again = null;
+        object?[]? madeBySecondRun = null;
         for (int i = 0; i < slots.Length; i++)
         {
             // The constructor may have connected the object in this slot to events or wrappers that are not stored.
@@ -82,7 +83,7 @@ internal sealed class Initializers
             // run of the constructor checks this: it must yield a different object.
             if (arguments[i] is { } value && made[i] is { } wired && MayBeWired(slots[i], value, wired)
                 && made.Count(other => other == wired) == 1
-                && (again ??= ValuesOf(Prototype(constructors, arguments, isExclusive)))[i] != wired)
+                && (madeBySecondRun ??= ValuesOf(Prototype(constructors, arguments, isExclusive)))[i] != wired)
             {
                 MoveContent(slots[i].Shape, value, wired);
             }
@@ -158,6 +159,8 @@ internal sealed class Initializers
         return prototype;
     }
 
+    // Whether the constructor may have wired the object that it made for a slot: subscribed to its events, or referred
+    // to it from a member that is not stored.
     private bool MayBeWired(Slot slot, object stored, object made) =>
         slot is { Field.IsInitOnly: true, IsReference: true } && made != stored
         && stored.GetType() == slot.Shape.Type && made.GetType() == slot.Shape.Type && slot.Shape switch

@@ -19,7 +19,7 @@ internal ref struct JsonCursor
 
     // Positions in _bytes: where the reader's input begins, and the start of the value that is being captured.
     private int _start;
-    private int _kept = NothingKept;
+    private int _kept = NothingKept; // set only during Capture
 
     public JsonCursor(ReadOnlySpan<byte> json)
     {
@@ -100,6 +100,8 @@ internal ref struct JsonCursor
         if (_source is null || _reader.IsFinalBlock)
             throw new EndOfStreamException();
 
+        // Drop the bytes that have been read, except those of a value that is being captured. The rest moves to the
+        // front of the buffer.
         int consumed = _start + (int)_reader.BytesConsumed;
         int dropped = _kept == NothingKept ? consumed : _kept;
         ReadOnlySpan<byte> rest = _bytes[dropped..];

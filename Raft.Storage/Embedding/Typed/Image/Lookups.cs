@@ -19,6 +19,8 @@ internal static class Lookups
             type.Is(typeof(ILookup<,>)) ? nameof(OfLookup) : nameof(OfGroup))!
             .MakeGenericMethod(type.GenericTypeArguments).Invoke(null, [catalog])!;
 
+    // The framework's class has no public constructor, so a group is rebuilt with GroupBy. The comparer treats all keys
+    // as equal, which yields one group without calling the key's own GetHashCode.
     public static PartsShape OfGroup<TKey, TElement>(ShapeCatalog catalog) => new(
         typeof(IGrouping<TKey, TElement>), FrameworkTypes.Places(catalog, typeof(TKey), typeof(TElement[])),
         group => [((IGrouping<TKey, TElement>)group).Key, ((IGrouping<TKey, TElement>)group).ToArray()],

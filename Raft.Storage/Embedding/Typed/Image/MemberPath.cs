@@ -17,6 +17,7 @@ internal sealed class MemberPath
     /// <summary>An exception filter that never catches.</summary>
     public bool Prepend(string part)
     {
+        // Parts arrive from the innermost member outwards. One ellipsis stands for all those beyond MaxParts.
         _path = ++_parts <= MaxParts ? part + _path : _parts == MaxParts + 1 ? $"…{_path}" : _path;
         return false;
     }

@@ -58,6 +58,7 @@ internal static class MethodBodies
         byte[] code = TryGetCode(method) ?? [];
         for (int i = 0; i + sizeof(int) < code.Length; i++)
         {
+            // Of the opcodes of interest, only ldftn has two bytes (FE 06). Each is followed by a four-byte token.
             ILOpCode operation = i > 0 && code.AsSpan(i - 1) is [0xFE, 0x06, ..] ? ILOpCode.Ldftn : (ILOpCode)code[i];
             if (operation is not ((>= ILOpCode.Ldfld and <= ILOpCode.Stsfld) or ILOpCode.Call or ILOpCode.Callvirt
                 or ILOpCode.Newobj or ILOpCode.Ldftn))

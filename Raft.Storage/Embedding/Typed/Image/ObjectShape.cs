@@ -103,6 +103,9 @@ internal sealed class ObjectShape : Shape
         HasEvents = Array.Exists(omitted, one => one.FieldType.IsAssignableTo(typeof(Delegate)));
         Callbacks = isCopy ? null : Callbacks.Of(type, catalog);
         VisibleHash = visibleHash;
+
+        // The attribute of the most derived class decides. Without one, the serializer's option counts, but only in a
+        // program that was compiled for release 0.4.0 or earlier.
         SkipsUnknownMembers = levels.Select(level => level.GetCustomAttribute<JsonUnmappedMemberHandlingAttribute>())
             .LastOrDefault(declared => declared is not null) is { } handling
             ? handling.UnmappedMemberHandling == JsonUnmappedMemberHandling.Skip
@@ -245,6 +248,7 @@ internal sealed class ObjectShape : Shape
         }
     }
 
+    // Maps each name under which a field may have been stored. The names that this build writes take precedence.
     private void IndexNames(Type[] levels)
     {
         foreach ((int index, Slot slot) in Slots.Index())

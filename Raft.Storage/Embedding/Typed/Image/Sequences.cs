@@ -72,6 +72,7 @@ internal static class Sequences
         if (type.IsFramework() || !type.IsAssignableTo(typeof(IList)))
             return Activator.CreateInstance(type, [content])!;
 
+        // A derived class may lack a constructor that takes the elements, and its own may add initial ones.
         IList list = (IList)Activator.CreateInstance(type, nonPublic: true)!;
         list.Clear();
         foreach (object? item in (IEnumerable)content)

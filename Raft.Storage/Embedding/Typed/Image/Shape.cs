@@ -115,6 +115,8 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
         if (!value.StartsWith("{\""u8) || (_ownStart is { } own && value.StartsWith(own)))
             return read;
 
+        // The first property decides. The data predates the converter if that property is a marker of the image format
+        // or a field of the class, and the converter does not write it for the value that it has just read.
         ReadOnlySpan<byte> start = value[..(value.IndexOf((byte)':') + 1)];
         string name = Encoding.UTF8.GetString(start).Trim('{', '"', ':');
         if ((name is "$type" or "$id" or "$ref" or "$static" or "$json"

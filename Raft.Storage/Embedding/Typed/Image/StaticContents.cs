@@ -52,11 +52,13 @@ internal sealed class StaticContents(ImageFormat format)
         return copy;
     }
 
+    // Compares two JSON values, of which either may have added fields. Without mayAddData, those fields must be null, 0
+    // or false.
     private static bool Agree(JsonElement one, JsonElement other, bool mayAddData) => one.ValueKind switch
     {
         _ when one.ValueKind != other.ValueKind => false,
 
-        // Either build may have added fields.
+        // Swap the two if necessary, so that the added fields are those of other.
         JsonValueKind.Object when one.GetPropertyCount() > other.GetPropertyCount() => Agree(other, one, mayAddData),
         JsonValueKind.Object => one.EnumerateObject().All(member =>
                 other.TryGetProperty(member.Name, out JsonElement value) && Agree(member.Value, value, mayAddData))
@@ -89,6 +91,7 @@ internal sealed class StaticContents(ImageFormat format)
         return agrees;
     }
 
+    // Returns the candidate that has the copy's content; null unless there is exactly one.
     private object? FindEqual(object copy, Shape shape, IEnumerable<object>? candidates) =>
         TryDescribe(copy, shape) is { } content
         && candidates?.Where(one => content.AsSpan().SequenceEqual(TryDescribe(one, shape))).ToArray() is [{ } only]

@@ -35,19 +35,22 @@ internal sealed class StaticInstances
         // A caller may reuse a static buffer or list for its commands, and the state must not share that.
         bool isBuffer = catalog.Purpose == ImagePurpose.Value && (type.IsArray || type.IsFramework())
             && type.IsAssignableTo(typeof(IEnumerable));
-        IEnumerable<FieldInfo> near = type.SelfAndBases().Union(catalog.Names.Reached)
+        IEnumerable<FieldInfo> ofRelatedClasses = type.SelfAndBases().Union(catalog.Names.Reached)
             .Where(holder => !holder.IsFramework() && holder.Assembly != typeof(StaticInstances).Assembly)
             .SelectMany(FieldsOf);
-        IEnumerable<FieldInfo> far = catalog.Names.Assemblies.Append(type.Assembly).Distinct()
+        IEnumerable<FieldInfo> ofAnyClass = catalog.Names.Assemblies.Append(type.Assembly).Distinct()
             .Where(assembly => !assembly.IsFramework()).SelectMany(
                 assembly => FieldsByAssembly.GetValue(assembly, static key => [.. DistinctiveFields(key)]));
-        foreach (FieldInfo field in isBuffer ? [] : near.Union(far).Where(one => type.IsAssignableTo(one.FieldType)))
+        foreach (FieldInfo field in isBuffer ? []
+            : ofRelatedClasses.Union(ofAnyClass).Where(one => type.IsAssignableTo(one.FieldType)))
         {
             if (TryRead(field) is { } instance && FrameworkTypes.Nominal(instance.GetType()) == type
                 && instance is not Array { Length: 0 })
             {
                 string name = (field.DeclaringType == type ? "" : $"{field.DeclaringType}.") + field.SourceName();
                 found.Add(name, instance);
+
+                // The F# compiler gives this prefix to the field of a union case without data.
                 if (field.Name.StartsWith("_unique_", StringComparison.Ordinal))
                     found._singletons.Add(name);
             }
@@ -103,6 +106,7 @@ internal sealed class StaticInstances
         }
     }
 
+    // Compares only the last two parts of the names, the class and the field. The match must be unique.
     private object? FindMoved(string name) => _instances
         .Where(known => known.Key.Split('.', '+').TakeLast(2).SequenceEqual(name.Split('.', '+').TakeLast(2)))
         .ToArray() is [var only] ? only.Value : null;

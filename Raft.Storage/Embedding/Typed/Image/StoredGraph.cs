@@ -43,6 +43,7 @@ internal sealed class StoredGraph
             value = Follow(only.Value);
         }
 
+        // These are the fields of a Memory or of an ArraySegment.
         return FieldsOf(value)
             is [{ Name: "_object" or "_array" } array, { Name: "_index" or "_offset" } start, var length]
             ? Slice(Bare(Follow(array.Value)), start.Value.GetInt32(), length.Value.GetInt32()) : value;

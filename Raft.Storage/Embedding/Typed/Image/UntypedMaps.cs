@@ -80,6 +80,8 @@ internal static class UntypedMaps
         Dictionary<string, object?> values = (Dictionary<string, object?>)parts[1]!;
         ExpandoObject joined = new();
         IDictionary<string, object?> members = joined;
+
+        // A removed name keeps its position in case it returns, so it is added and removed again.
         foreach (string name in (string[])parts[0]!)
         {
             members[name] = values.GetValueOrDefault(name);
