@@ -34,6 +34,7 @@ internal sealed class InputFinalizer(
     /// <summary>Begins a heartbeat round, which confirms this server's leadership for the waiting reads.</summary>
     public void BeginRound()
     {
+        // Round + 1 is the number that the next call gives to the new round.
         leaderReads.JoinRound(state.Leadership!.Round + 1);
         replication.BeginRound();
     }
@@ -60,6 +61,8 @@ internal sealed class InputFinalizer(
 
         leaderReads.AnswerFollowers();
         replication.SendCommitIndexToReaders();
+
+        // A heartbeat also announces how far its receiver may commit without waiting for the leader.
         foreach (Peer peer in leadership.Peers)
         {
             if (FollowerCommit.IsDue(state, peer))

@@ -28,6 +28,7 @@ public sealed class RaftServer
     private readonly Compaction _compaction;
     private readonly InputFinalizer _finalizer;
 
+    // Set by Enter and cleared by FinishInput. An input that has nothing to commit or deliver clears it directly.
     private bool _isBusy;
 
     /// <summary>Creates a server from its persistent state. No callback is invoked.</summary>
@@ -57,6 +58,8 @@ public sealed class RaftServer
         _election = new Election(_state, restart.GrantedLease);
         _replication = new LeaderReplication(_state, new SnapshotSender(_state), new WitnessReplication(_state));
         _followerReads = new FollowerReads(_state);
+
+        // The first read request id is random and positive, so it also serves as the id of this run.
         _append = new FollowerAppend(_state, runId: _followerReads.NextRequestId);
         _snapshots = new SnapshotReceiver(_state, _append);
         _leaderReads = new LeaderReads(_state);

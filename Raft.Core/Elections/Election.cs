@@ -161,8 +161,8 @@ internal sealed class Election
             OnVoterLostLeader(request.Candidate);
 
         // Stickiness also ends when the leader itself requests votes, because it has evidently stepped down.
-        bool isReleased = isTransfer || (request.Candidate == _state.Leader && _state.Now >= _refuseUntil);
-        bool mustRefuse = IsSticky && !isReleased;
+        bool overridesStickiness = isTransfer || (request.Candidate == _state.Leader && _state.Now >= _refuseUntil);
+        bool mustRefuse = IsSticky && !overridesStickiness;
         // LostEntry is an entry that this server acknowledged but lost, by being restored from an old copy of its data.
         // The entry may be committed, so the candidate must have it.
         bool isUpToDate = request.LastEntry >= _state.Log.Last && request.LastEntry >= _state.LostEntry;
@@ -172,9 +172,9 @@ internal sealed class Election
             long replyTerm = wouldGrant ? request.Term : _state.Term;
             _state.Callbacks.Send(from, new VoteReply(replyTerm, IsPreVote: true, wouldGrant, _state.StoreId));
 
-            // The request may also affect when this server campaigns. In the last case below, the sender refused our
-            // pre-vote earlier, but has now lost contact with the leader too. The sender's log is too old to get our
-            // vote, so we repeat our own pre-vote.
+            // The request may also change when this server campaigns. A follower campaigns early if its log is newer
+            // than the sender's. Of two pre-candidates, one yields. And a pre-candidate with the newer log tries again
+            // if the sender had refused it, because the sender has now lost the leader too.
             if (!wouldGrant && !IsSticky && _state.Role == RaftRole.Follower)
                 CampaignIfMoreUpToDate(request);
             else if (wouldGrant && _state.Role == RaftRole.PreCandidate)

@@ -25,7 +25,7 @@ internal sealed class Leadership
     // The last round that all voters were asked to confirm. MarkRound advances Round without changing this field.
     private long _broadcastRound;
     private int _roundDepth; // the pipeline depth of the slowest link that the last confirmed round needed
-    private bool _isVoter;
+    private bool _isSelfVoter;
     private MemberVote _ownVoteKind;
     private bool _isJoint;
     private long _recordedLastIndex;
@@ -91,16 +91,16 @@ internal sealed class Leadership
     public HashSet<int> Demoted { get; } = [];
 
     /// <summary>Whether this server is the only voter, and so is a majority by itself.</summary>
-    public bool IsSoleVoter => _isVoter && _quorumValues.Length == 1;
+    public bool IsSoleVoter => _isSelfVoter && _quorumValues.Length == 1;
 
     /// <summary>Whether this server and the given peer together are a majority.</summary>
     public bool IsMajorityWith(Peer peer) =>
-        _isVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_quorumValues.Length) <= 2;
+        _isSelfVoter && peer.IsVoter && !_isJoint && Quorum.MajorityOf(_quorumValues.Length) <= 2;
 
     /// <summary>
-    /// Returns how far the leader needs to sync its own log. Normally that is the highest index sent to any voter,
-    /// because syncing further cannot advance the commit index yet. But a witness is sent an entry only after the
-    /// leader has synced it. So if there are witnesses, the result is <paramref name="last"/>, the end of the log.
+    /// Returns the highest index sent to any voter. The leader need not sync further, because that could not advance
+    /// the commit index yet. With witnesses, the result is <paramref name="last"/>, the end of the log, because a
+    /// witness is sent an entry only after the leader has synced it.
     /// </summary>
     public long SentToVoter(long last)
     {
@@ -173,7 +173,7 @@ internal sealed class Leadership
 
         // A leader that is being removed keeps leading but does not count itself (thesis, section 4.2.2).
         Member? self = configuration.Find(state.NodeId);
-        _isVoter = self is { IsVoter: true };
+        _isSelfVoter = self is { IsVoter: true };
         _quorumValues = new long[voters];
         _ownVoteKind = self?.Vote ?? MemberVote.Always;
         _isJoint = configuration.IsJoint;
@@ -233,7 +233,7 @@ internal sealed class Leadership
         bool isNew = agreed > ConfirmedRound;
         ConfirmedRound = Math.Max(ConfirmedRound, agreed);
         if (isNew)
-            _roundDepth = DepthOfVotersAt(agreed);
+            _roundDepth = MaxDepthOfVotersThatAnswered(agreed);
         return isNew;
     }
 
@@ -255,7 +255,10 @@ internal sealed class Leadership
         ConfirmedRound > 0 && Round - ConfirmedRound < RememberedRounds
             ? _roundBegan[ConfirmedRound % RememberedRounds] : null;
 
-    /// <summary>For how long after the confirmed round began a majority has promised to elect nobody else.</summary>
+    /// <summary>
+    /// Discards the peers' outdated promises, and returns for how long after the confirmed round began a majority has
+    /// promised to elect nobody else. The leader's own election timeout is the upper limit.
+    /// </summary>
     public TimeSpan LeaseDuration(TimeSpan own)
     {
         // A promise for an earlier round does not count.
@@ -289,7 +292,7 @@ internal sealed class Leadership
 
     private long ReadsSince(long round) => Reads - _readsBeforeRound[round % RememberedRounds];
 
-    private int DepthOfVotersAt(long round)
+    private int MaxDepthOfVotersThatAnswered(long round)
     {
         int depth = 0;
         foreach (Peer peer in _peers)
@@ -313,7 +316,7 @@ internal sealed class Leadership
     private long QuorumValueWithout(MemberVote excluded, long own, Func<Peer, long> reached)
     {
         int count = 0;
-        if (_isVoter && _ownVoteKind != excluded)
+        if (_isSelfVoter && _ownVoteKind != excluded)
             _quorumValues[count++] = own;
 
         foreach (Peer peer in _peers)

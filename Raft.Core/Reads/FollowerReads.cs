@@ -97,6 +97,8 @@ internal sealed class FollowerReads(RaftState state)
         // A negative index confirms nothing. Wiped means that this server has lost its disk; after any other negative
         // value the request is resent.
         bool isReportedWiped = reply.Index == ReadIndexReply.Wiped && from == state.Leader;
+
+        // The latest request counts even if it was answered before, because Periodic repeats it to get this report.
         if (isReportedWiped && (isAwaited || reply.ReadId == _requestId))
             _mustFail = true;
 

@@ -163,6 +163,7 @@ internal sealed class LeaderReads(RaftState state)
         state.Callbacks.Send(batch.NodeId, new ReadIndexReply(state.Term, batch.ReadId, batch.Index));
     }
 
+    /// <summary>Whether any batch has no round yet. Such batches are always the newest.</summary>
     private static bool IsWaiting(RingBuffer<Batch> batches) =>
         batches.Count > 0 && batches[batches.Count - 1].Round == NoRoundYet;
 
@@ -204,8 +205,8 @@ internal sealed class LeaderReads(RaftState state)
     /// <param name="ReadId">The requester's id of the newest read in the batch.</param>
     /// <param name="Index">The read index.</param>
     /// <param name="LastProposed">The last entry of the log when they were requested.</param>
-    /// <param name="Round">The round that confirms them.</param>
-    /// <param name="NextRound">The first round that begins after their arrival.</param>
+    /// <param name="Round">The round that confirms them; NoRoundYet until one is assigned.</param>
+    /// <param name="NextRound">The first round after their arrival. Unlike Round, it is known at once.</param>
     private readonly record struct Batch(
         int NodeId, long ReadId, long Index, long LastProposed, long Round, long NextRound);
 }

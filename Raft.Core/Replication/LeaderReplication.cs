@@ -159,6 +159,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         peer.Disconnect();
         if (peer.State == PeerState.Replicate)
         {
+            // Marking the probe as sent holds back all entries until the peer answers a heartbeat.
             peer.BecomeProbe(peer.Match + 1);
             peer.IsProbeSent = true;
         }
@@ -212,7 +213,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         long end = state.Log.Last.Index;
         if (peer.State != PeerState.Snapshot && (peer.Match > 0 || peer.Next <= end))
         {
-            // Rewind to the first unacknowledged entry, and stream from there.
+            // Rewind to the first unacknowledged entry, and stream from there. A Match of 0 means that the peer's
+            // position is unknown, so Next stays as it is.
             peer.BecomeProbe(peer.Match > 0 ? peer.Match + 1 : peer.Next);
             peer.BecomeReplicate();
             long bytes = state.Options.MaxAppendsInFlight * state.Options.MaxAppendBytes;
@@ -278,6 +280,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         if (peer.MaxUnsyncedBytes > 0 && peer is { IsWitness: false, IsWiped: false })
             SendAheadOfSync(peer);
 
+        // Check the state again, because SendAheadOfSync may have begun a probe or a snapshot.
         if (peer.State == PeerState.Replicate && peer.SentCommitIndex < Math.Min(state.Committed, peer.Next - 1))
             SendHeartbeat(peer);
     }
@@ -347,7 +350,10 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
     private long FullAppendBytes(Peer peer) => Math.Min(peer.Window.Bytes, state.Options.MaxAppendBytes);
 
-    /// <summary>The last index that may be sent to the peer now.</summary>
+    /// <summary>
+    /// The last index that may be sent to the peer now. For a witness, this also records the due entries in DueThrough,
+    /// so that they stay due if one message cannot carry them all.
+    /// </summary>
     private long LastSendableIndex(Peer peer)
     {
         if (!peer.IsWitness)
@@ -405,8 +411,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
         // If more entries are waiting, measure this message's round-trip time, which is used to size the send window.
         // Do the same if pipelined messages have filled the window, so that the next entry would wait.
-        bool isLimited = last < end || (peer.Depth > 1 && peer.BytesInFlight + bytes >= peer.Window.Bytes);
-        if (entries.Length > 0 && isLimited && peer.Window.CanMeasure && Leadership.MayMarkRound)
+        bool isLimitedByWindow = last < end || (peer.Depth > 1 && peer.BytesInFlight + bytes >= peer.Window.Bytes);
+        if (entries.Length > 0 && isLimitedByWindow && peer.Window.CanMeasure && Leadership.MayMarkRound)
             peer.Window.StartMeasurement(Leadership.MarkRound(state.Now), state.Now);
 
         TimeSpan quietFor = RequestQuiescence(peer);
@@ -457,6 +463,9 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     {
         Check.That(match <= state.Log.Last.Index, "the match index is within the leader's log");
         EntryId last = match >= state.Log.Base.Index ? new EntryId(state.Log.TermAt(match), match) : EntryId.None;
+
+        // An acknowledgement ends a probe. It also ends an unforced snapshot transfer, if the log still has all the
+        // entries that the peer lacks.
         peer.Acknowledge(match, last, round);
         if (peer.State == PeerState.Probe
             || (peer.Snapshot is { IsForced: false } && peer.Match >= state.Log.Base.Index))

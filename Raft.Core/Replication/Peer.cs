@@ -214,9 +214,9 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>
-    /// Whether the peer may have committed beyond the leader's commit index before a round began. An acknowledgement in
-    /// that round rules this out, because the peer acknowledges every entry that it has committed early. A restarted
-    /// peer, however, has forgotten what it committed.
+    /// Whether the peer may have committed beyond the leader's commit index before a round began. Until it has
+    /// acknowledged in that round, it may have committed anything that was announced to it. That acknowledgement covers
+    /// all early commits of its current run, so only the announcements before its last restart remain in doubt.
     /// </summary>
     public bool MayHaveCommittedBeyond(long committed, long round) =>
         (_reportedRound >= round ? _announcedToEarlierRun : HighestAnnounced) > committed;
@@ -271,6 +271,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         }
         else if (IsQuiescent && LastSent + quietFor > LastContact)
         {
+            // A quiescent peer counts as in contact up to now, but not beyond the time when its next heartbeat is due.
             LastContact = time < LastSent + quietFor ? time : LastSent + quietFor;
         }
     }

@@ -357,6 +357,7 @@ internal sealed class RaftState
     /// </summary>
     public void DetectLostEntries(EntryId acknowledged)
     {
+        // There is no new loss if the entry is compacted, is already known to be lost, or is durable in the log.
         if (acknowledged.Index <= Log.Base.Index || acknowledged <= LostEntry
             || (acknowledged.Index <= Synced && Contains(acknowledged)))
         {
