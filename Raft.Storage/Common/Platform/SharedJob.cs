@@ -16,11 +16,11 @@ internal sealed class SharedJob : IDisposable
     private readonly Lock _running = new();
     private readonly SharedThreads _threads;
     private readonly SharedTimer _timer;
-    private readonly ITimer? _simulatedTimer;
+    private readonly ITimer? _simulatedTimer; // null in production
     private readonly Action _work;
     private readonly Action _run;
     private volatile bool _isStopped;
-    private bool _isRunning;
+    private bool _isRunning; // lets Join wait in a simulation, where it does not take the lock
     private int _state;
 
     public SharedJob(SharedThreads threads, Action work)

@@ -14,23 +14,23 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
 {
     private readonly TaskCompletionSource _startRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Task? _opening;
-    private bool _hasLifecycle;
+    private bool _hostCallsLifecycle;
     private RaftNode<TResult>? _node;
-    private bool _stopsHost;
+    private bool _stopsHostOnFailure;
 
     /// <summary>
     /// Creates the node. Not called if a test has registered its own <see cref="IRaftNode{TResult}"/>.
     /// </summary>
     public RaftNode<TResult> Create(RaftNodeOptions options, IStateMachine<TResult> stateMachine, bool stopsHost)
     {
-        _stopsHost = stopsHost;
+        _stopsHostOnFailure = stopsHost;
         _node = new RaftNode<TResult>(options, stateMachine);
         return _node;
     }
 
     public Task StartingAsync(CancellationToken cancellationToken)
     {
-        _hasLifecycle = true;
+        _hostCallsLifecycle = true;
         _opening ??= OpenAsync();
         return Task.CompletedTask;
     }
@@ -51,7 +51,7 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
     /// <see cref="IHostedLifecycleService"/> never calls that method, so in that case the node stops here.
     /// </summary>
     public Task StopAsync(CancellationToken cancellationToken) =>
-        _hasLifecycle ? Task.CompletedTask : StoppedAsync(cancellationToken);
+        _hostCallsLifecycle ? Task.CompletedTask : StoppedAsync(cancellationToken);
 
     public async Task StoppedAsync(CancellationToken cancellationToken)
     {
@@ -60,12 +60,13 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
 
         await HandOverAsync(_node, cancellationToken).ConfigureAwait(false);
         await _node.StopAsync(cancellationToken).ConfigureAwait(false);
-        if (_stopsHost && _opening is { IsCompletedSuccessfully: true })
+        if (_stopsHostOnFailure && _opening is { IsCompletedSuccessfully: true })
             await _node.Completion.ConfigureAwait(false); // rethrows a failure of the node to the host
     }
 
     public ValueTask DisposeAsync() => _node?.DisposeAsync() ?? default;
 
+    /// <summary>Waits for StartAsync or for the first call of the node, and then opens the node.</summary>
     private async Task OpenAsync()
     {
         if (_node is not { } node)
@@ -82,11 +83,11 @@ internal sealed class HostedNode<TResult>(IHostApplicationLifetime host) : IHost
             throw;
         }
 
-        if (_stopsHost)
-            _ = StopHostAsync(node.Completion);
+        if (_stopsHostOnFailure)
+            _ = StopHostIfFaultedAsync(node.Completion);
     }
 
-    private async Task StopHostAsync(Task completion)
+    private async Task StopHostIfFaultedAsync(Task completion)
     {
         await completion.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (completion.IsFaulted)

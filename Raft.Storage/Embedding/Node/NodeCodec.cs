@@ -240,7 +240,8 @@ internal static class NodeCodec
     {
         CheckMagic(reader.Long());
 
-        // A Question has one byte here: 1 for a join, 0 for a removal. A NamedJoin has none.
+        // A Question has one byte here: 1 for a join, 0 for a removal. The guard consumes it in both cases, and a join
+        // then takes the last arm. So does a NamedJoin, which has no such byte.
         (MembershipChange change, MemberRole role) = kind switch
         {
             PeerFrame.ChangeRequest => ((MembershipChange)reader.Byte(), (MemberRole)reader.Byte()),

@@ -448,10 +448,11 @@ internal sealed class NodeMember
             ProposeResult result = Append(server, ToEntry(payload), out EntryId id);
             if (result == ProposeResult.Accepted)
             {
-                request.TryBegin();
+                request.TryBegin(); // the entry is in the log, so the request can no longer be withdrawn
                 _driver.Await(id, request);
             }
 
+            // After any other result, even the leader's own proposal waits in the forwarder, which retries it.
             if (result is ProposeResult.Accepted or ProposeResult.NoRoom)
                 return result;
         }
@@ -527,6 +528,7 @@ internal sealed class NodeMember
     private void PublishView(RaftServer server) =>
         Events.Update(server.Role, server.Term, server.Leader, server.Configuration.Members);
 
+    /// <summary>Publishes the term in which this node leads; 0 if it does not lead, or still bootstraps.</summary>
     private void UpdateLeadership() =>
         Leadership.Update(State.Role == RaftRole.Leader && !IsBootstrapping ? State.Term : 0);
 }

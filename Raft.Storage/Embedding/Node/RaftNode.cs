@@ -143,6 +143,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _typed = _stateMachine as INodeBound<TResult>;
         _logger = options.LoggerFactory.CreateLogger("Raft.Storage.RaftNode");
         _loop = new StateMachineLoop<TResult>(_stateMachine, _watchers, options, _logger);
+
+        // The parts depend on each other, so some get callbacks that use _member or _failures. Those callbacks run only
+        // after the fields are assigned.
         StateMachineDigests<TResult> digests = new(
             _stateMachine, () => _loop.Snapshots.BlockedReason,
             () => _member!.Protocol.Required >= NodeCodec.DigestsVersion,

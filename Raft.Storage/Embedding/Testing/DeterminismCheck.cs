@@ -133,6 +133,7 @@ internal sealed class DeterminismCheck<TResult>
         if (_hasDeploy && failure is null)
             ReportGaps();
 
+        // A cluster may be disposed of twice. The second call then checks and reports nothing.
         _failure = null;
         _cannotReplay = true;
         _hasDeploy = false;
@@ -177,6 +178,7 @@ internal sealed class DeterminismCheck<TResult>
             machine.ActiveVersion = version;
     }
 
+    /// <summary>A digest that does not depend on the build from whose snapshot the state was restored.</summary>
     private static UInt128? DeployDigestOf(IStateMachine<TResult> machine, bool coversAllFields = false) =>
         (machine as INodeBound<TResult>)?.CaptureDeployDigest(coversAllFields) is { } write
             ? StateMachineDigests<TResult>.Hash(write) : DigestOf(machine);
@@ -268,6 +270,10 @@ internal sealed class DeterminismCheck<TResult>
         return restored is null ? null : Replay(states, newest, restored, after: start.Index);
     }
 
+    /// <summary>
+    /// Applies the entries after an index, and compares with each final state on the way. Then checks that a snapshot
+    /// restores the result. Returns the first difference, or null.
+    /// </summary>
     private string? Replay(List<FinalState> states, FinalState newest, IStateMachine<TResult> replayed, long after)
     {
         Queue<(LogEntry Entry, int ActiveVersion)> entries = new(_entries.Values.Where(one => one.Entry.Index > after));
@@ -291,6 +297,10 @@ internal sealed class DeterminismCheck<TResult>
         return DigestOf(restored) == DigestOf(replayed) ? null : "a restored state differs from the one that was saved";
     }
 
+    /// <summary>
+    /// Whether a node's final state is known to differ from the replay. If its own digest cannot settle that, the
+    /// newest build restores the state and digests it. What cannot be compared is recorded as a gap.
+    /// </summary>
     private bool Differs(FinalState state, FinalState newest, IStateMachine<TResult> replayed)
     {
         bool isComparable =

@@ -169,6 +169,7 @@ public static class LogTool
             if (text is null)
                 continue;
 
+            // A Start record shows the log's base in the column of the time.
             string time;
             if (record.IsEntry)
             {

@@ -59,6 +59,8 @@ internal sealed class CommandCodec<TCommand>(
     public byte[] Encode(TCommand command, NodeMember member)
     {
         ArgumentNullException.ThrowIfNull(command);
+
+        // Image is null for a custom serializer, whose commands always take the second path.
         return _codec.Image is not null && member.Upgrades.ExpectsImages
             ? _codec.Encode(command) : EncodeForUpgrade(command, member.Protocol.Required);
     }
@@ -84,6 +86,7 @@ internal sealed class CommandCodec<TCommand>(
     {
         try
         {
+            // EncodeImageTimer also serves a custom serializer, which has only one form.
             return _codec.Image is not null && TypedEntry.ProtocolOf(entry) < NodeCodec.ImagesVersion
                 ? EncodeLegacyTimer(name, command, TypedEntry.ProtocolOf(entry), protocol) : EncodeImageTimer(command);
         }
@@ -143,6 +146,7 @@ internal sealed class CommandCodec<TCommand>(
         using MemoryStream digest = new();
         try
         {
+            // A command that cannot be written for a digest counts as the constant 0.
             JsonDigest.Write(
                 DigestWriter.TryWrite(_codec.Image!, _codec.Decode(command)) is { } json ? json.Span : "0"u8, digest);
         }

@@ -46,6 +46,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public RaftDictionary(IRaftSerializer serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
+
+        // The last callback tells whether a member may run release 0.5.0, which reads only the first form of images.
         _values = new ValueCodec<TValue>(serializer, GetType(), () => _node?.Logger ?? NullLogger.Instance,
             () => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion);
     }

@@ -32,9 +32,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private readonly ReplicatedTimers _timers = new();
     private volatile RaftNode<TResult>? _node;
     private bool _areTimersRunning;
-    private LogEntry? _entry;
-    private FiredTimer? _fired;
-    private bool _isUsed;
+    private LogEntry? _entry; // null outside Apply
+    private FiredTimer? _fired; // the timer that the latest entry has fired, if any
+    private bool _hasLeftInitialState;
     private volatile int _activeVersion;
 
     // Why the latest digest was not taken, once that has been logged.
@@ -42,7 +42,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     // The highest protocol version of any applied entry or restored snapshot. It can show an upgrade before the node
     // learns of it.
-    private int _newestForm;
+    private int _newestSeenProtocol;
 
     // The latest failure to read a committed command. It is never a refusal, since another build has read the command.
     private Exception? _unreadable;
@@ -74,6 +74,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger, HasOlderImages);
         _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger, HasOlderImages);
 
+        // Whether a member may run release 0.5.0, which reads only the first form of images.
         bool HasOlderImages() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
     }
 
@@ -138,7 +139,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private ILogger Logger => _node?.Logger ?? NullLogger.Instance;
 
     /// <summary>The protocol version that every member can read.</summary>
-    private int Protocol => Math.Max(_newestForm, _node?.Member.Protocol.Required ?? NodeCodec.Version);
+    private int Protocol => Math.Max(_newestSeenProtocol, _node?.Member.Protocol.Required ?? NodeCodec.Version);
 
     private RaftNode<TResult> Node => _node ?? throw NodeBinding.Unbound(this);
 
@@ -281,14 +282,16 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     {
         NodeBinding.EnsureReleased(this, _node);
         _activeVersion = 0;
+
+        // The instance's first node saves the initial state. A later node returns to it, before it replays the log.
         if (_node is null)
         {
             _states.SaveInitial();
         }
-        else if (_isUsed)
+        else if (_hasLeftInitialState)
         {
             State = _states.ReadInitial();
-            _newestForm = 0;
+            _newestSeenProtocol = 0;
             _timers.Clear();
         }
     }
@@ -321,14 +324,14 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     TResult INodeBound<TResult>.Detach(TResult result) => IsStateImmutable ? result : _results.Detach(result);
 
-    string? INodeBound<TResult>.FindSnapshotLoss() => _isUsed ? _states.FindLoss(State) : null;
+    string? INodeBound<TResult>.FindSnapshotLoss() => _hasLeftInitialState ? _states.FindLoss(State) : null;
 
     TResult IStateMachine<TResult>.Apply(in LogEntry entry)
     {
         TCommand command = Decode(entry, out string? timer);
         _entry = entry;
-        _isUsed = true;
-        _newestForm = Math.Max(_newestForm, TypedEntry.ProtocolOf(entry.Payload.Span));
+        _hasLeftInitialState = true;
+        _newestSeenProtocol = Math.Max(_newestSeenProtocol, TypedEntry.ProtocolOf(entry.Payload.Span));
         try
         {
             TResult result = Apply(command);
@@ -375,9 +378,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     void IStateMachine<TResult>.Restore(Stream snapshot)
     {
-        _isUsed = true;
+        _hasLeftInitialState = true;
         State = _states.Read(snapshot, _timers, out bool isImage);
-        _newestForm = Math.Max(_newestForm, isImage ? NodeCodec.ImagesVersion : 0);
+        _newestSeenProtocol = Math.Max(_newestSeenProtocol, isImage ? NodeCodec.ImagesVersion : 0);
         RunTimers();
     }
 

@@ -29,7 +29,7 @@ internal sealed class StateCodec<TState>(
     private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
     private byte[]? _initial;
     private long _commands;
-    private bool _isLarge;
+    private bool _isLarge; // a trial has exceeded MaxTrialBytes, so OnApplied runs no more
     private volatile string? _loss;
 
     /// <summary>What the latest snapshot or trial would have lost; null if nothing. Read by any thread.</summary>
@@ -46,7 +46,8 @@ internal sealed class StateCodec<TState>(
             if (_json is null)
                 return 0;
 
-            // Release 0.6.0 digested the private fields of programs that were compiled for 0.5.0.
+            // Release 0.6.0 digested the private fields of programs that were compiled for 0.5.0. Later releases do
+            // not, so the digests of those programs date from the next protocol.
             var release = _json.CompiledFor(owner);
             bool digestedPrivateFields = release >= Releases.Images && release < Releases.Inference;
             return digestedPrivateFields ? NodeCodec.ApplicationVersionsVersion : NodeCodec.ContentVersion;
@@ -111,7 +112,7 @@ internal sealed class StateCodec<TState>(
             // The output of a custom serializer, or the JSON for an earlier release, is buffered and read back first.
             // Null means that the state is written as an image, straight to the snapshot.
             using ChunkStream? verified = Image is null ? WriteCustom(state)
-                : hasOlderReaders ? WriteForUpgrade(state, mayFail: isBackup)
+                : hasOlderReaders ? WriteForUpgrade(state, mayUseImage: isBackup)
                 : null;
             snapshot.WriteByte(verified is null ? ExactFormat : SerializerFormat);
             writeTimers(snapshot);
@@ -211,6 +212,9 @@ internal sealed class StateCodec<TState>(
         }
     }
 
+    /// <summary>
+    /// Runs a trial. Returns what a snapshot would lose, or null; that counts only if the state is within the limit.
+    /// </summary>
     private string? TryOut(TState state, long limit, out bool isLarge)
     {
         using ChunkStream written = new(limit);
@@ -256,8 +260,11 @@ internal sealed class StateCodec<TState>(
         return written;
     }
 
-    /// <summary>Writes the JSON of release 0.4.0, if that release's reader restores the state from it.</summary>
-    private ChunkStream? WriteForUpgrade(TState state, bool mayFail)
+    /// <summary>
+    /// Writes the JSON of release 0.4.0, if that release's reader restores the state from it. Otherwise returns null if
+    /// the caller may write an image instead, and throws if it may not.
+    /// </summary>
+    private ChunkStream? WriteForUpgrade(TState state, bool mayUseImage)
     {
         string loss;
         try
@@ -275,7 +282,7 @@ internal sealed class StateCodec<TState>(
             loss = exception.Message;
         }
 
-        return mayFail ? null : throw new SerializationException(
+        return mayUseImage ? null : throw new SerializationException(
             $"An earlier release would lose a part of it: {loss} Snapshots resume once all members are upgraded and "
             + $"{nameof(RaftNodeOptions.AllowDowngrade)} is off.");
     }

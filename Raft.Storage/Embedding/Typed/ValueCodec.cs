@@ -100,6 +100,8 @@ internal sealed class ValueCodec<T>(
     public void EnsureRead(T value, ReadOnlyMemory<byte> bytes, IRaftSerializer reader)
     {
         T copy = reader.FromBytes<T>(bytes);
+
+        // The first comparison includes types, comparers and identity. The second looks only at the content.
         if (Image!.FindDifference(value, copy, ImageDetail.State) is not { } changed)
             return;
 
@@ -118,6 +120,8 @@ internal sealed class ValueCodec<T>(
             return (T)Image!.Read(span[1..])!;
 
         T value = (isPlain ? Plain : Legacy ?? Plain).FromBytes<T>(bytes);
+
+        // Only a program that was compiled for release 0.5.0 or later gets this warning.
         if (!_hasWarned && Image is { Catalog.EarlierRelease: null })
             WarnOfUnknownMembers(bytes);
 

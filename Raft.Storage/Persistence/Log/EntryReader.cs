@@ -57,6 +57,8 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     public bool TryLoadInBackground(long index, long size, Action<Action> schedule, Action? onRead)
     {
         LogPosition position = entries.PositionAt(index);
+
+        // A running read of another entry must end first. A finished one is replaced, and its result is dropped.
         if (_background is null || (_background.IsDone && _background.Position != position))
         {
             BackgroundRead started = new(SegmentOf(position, index), position, size);
@@ -64,7 +66,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
             schedule(() => started.Run(onRead));
         }
 
-        if (!_background.TryJoin() || _background.Position != position)
+        if (!_background.IsDoneElseRequestCallback() || _background.Position != position)
             return false;
 
         _slice = _background.Entry is { } entry && entry.Id == entries.IdAt(index) ? [entry] : [];
@@ -167,7 +169,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         public LogEntry? Entry { get; private set; }
 
         /// <summary>Whether the read has ended. If not, this call makes Run invoke its callback at the end.</summary>
-        public bool TryJoin() => Interlocked.CompareExchange(ref _state, Awaited, Running) == Done;
+        public bool IsDoneElseRequestCallback() => Interlocked.CompareExchange(ref _state, Awaited, Running) == Done;
 
         public void Run(Action? onRead)
         {

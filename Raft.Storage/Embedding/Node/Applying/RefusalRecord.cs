@@ -25,7 +25,7 @@ internal sealed class RefusalRecord
     private const int AppendedSize = 2 * sizeof(long);
     private const int MinPruneCount = 1024;
 
-    private readonly HashSet<long> _refused = [];
+    private readonly HashSet<long> _refused = []; // also holds the negated indexes of skipped entries
     private readonly ReplicaFiles _files;
     private readonly ILogger _logger;
     private long _through; // up to this index, an entry that is not listed was applied
@@ -47,7 +47,7 @@ internal sealed class RefusalRecord
 
         // Take the appended refusals off the end: each is an index (8 bytes) and its check value (8).
         List<long> appended = [];
-        for (; bytes.Length >= HeaderSize + AppendedSize && LongAt(bytes[^8..]) == CheckOf(LongAt(bytes[^16..]));
+        for (; bytes.Length >= HeaderSize + AppendedSize && LongAt(bytes[^8..]) == CheckValueOf(LongAt(bytes[^16..]));
             bytes = bytes[..^AppendedSize])
         {
             appended.Add(LongAt(bytes[^16..]));
@@ -93,7 +93,8 @@ internal sealed class RefusalRecord
                 $"The entry was applied before the restart, but is now refused: {refusal.Message}", refusal);
         }
 
-        if (!_refused.Add(index) || !mayWrite)
+        bool isNew = _refused.Add(index);
+        if (!isNew || !mayWrite)
             return;
 
         if (_length == 0 || _refused.Count >= _pruneAt)
@@ -103,7 +104,7 @@ internal sealed class RefusalRecord
         }
 
         Span<byte> bytes = stackalloc byte[AppendedSize];
-        new ByteWriter(bytes).Put(index).Put(CheckOf(index)).End();
+        new ByteWriter(bytes).Put(index).Put(CheckValueOf(index)).End();
         Write(bytes, _length);
     }
 
@@ -136,7 +137,7 @@ internal sealed class RefusalRecord
     private static long LongAt(ReadOnlySpan<byte> bytes) => BinaryPrimitives.ReadInt64LittleEndian(bytes);
 
     /// <summary>The value that marks an appended index, and ties it to this directory.</summary>
-    private long CheckOf(long index) => ~(index ^ _files.Identity.StoreId) ^ 0x5246_5452_4546_5553;
+    private long CheckValueOf(long index) => ~(index ^ _files.Identity.StoreId) ^ 0x5246_5452_4546_5553;
 
     private bool WasApplied(long index) => index <= _through && !_refused.Contains(index) && !_refused.Contains(-index);
 

@@ -42,7 +42,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     private readonly bool _limitsReplayTime;
     private TimeSpan _stopTimeout;
     private RefusalRecord? _refusals;
-    // The latest read that ran on the thread pool, until its answer is processed.
+
+    // The latest read that ran on the thread pool, until its caller is continued. That thread continues the caller
+    // itself once it has left the loop. If another read comes first, the continuation is queued to the pool instead.
     private Request? _answered;
     private bool _areReadsScheduled;
     private volatile bool _isStopped;
@@ -147,6 +149,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
     }
 
+    /// <summary>Runs the queued reads inline, which here means on this thread of the pool.</summary>
     void IThreadPoolWorkItem.Execute()
     {
         Interlocked.Exchange(ref _areReadsScheduled, false);
@@ -176,11 +179,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             _durable?.Commit(LastApplied);
             action();
         }
-        else if (work.Entry.Index == 0 && IsDiverged)
+        else if (work.IsRead && IsDiverged)
         {
             work.Request!.Lose(); // this node's state differs from the majority's, so it serves no reads
         }
-        else if (work.Entry.Index == 0)
+        else if (work.IsRead)
         {
             _durable?.Commit(LastApplied);
             Watchdog.Enter(StateMachineActivity.Reading);
@@ -233,6 +236,9 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             _refusals?.Save(AppliedIndex);
     }
 
+    /// <summary>
+    /// If only reads are queued, leaves them to the thread pool instead of waking the loop's own thread.
+    /// </summary>
     private protected override bool TryDeferSignal()
     {
         // The reads of a database may wait for its disk.

@@ -96,7 +96,9 @@ internal abstract class Request : IThreadPoolWorkItem
     /// </summary>
     public bool TryBegin() => Interlocked.CompareExchange(ref _phase, Begun, Waiting) != Withdrawn;
 
-    /// <summary>Prevents the request from taking effect. False if it has already begun.</summary>
+    /// <summary>
+    /// Prevents the request from taking effect, but does not answer it. False if it has already begun.
+    /// </summary>
     public bool TryWithdraw() => Interlocked.CompareExchange(ref _phase, Withdrawn, Waiting) != Begun;
 
     /// <summary>
@@ -231,7 +233,7 @@ internal class Request<T> : Request
     protected virtual void SetException(Exception exception) => _source.SetException(exception);
 }
 
-/// <summary>A read that no caller awaits.</summary>
+/// <summary>A read of a function without an argument, for the node's own use. No caller awaits it.</summary>
 internal sealed class ReadRequest<T> : ReadRequest<Func<T>, T>
 {
     public ReadRequest(Func<T> read) => SetFunction(static function => function(), read);

@@ -210,6 +210,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             // A refused proposal is not retried, because later ones have overtaken it. A proposal whose result was lost
             // in a snapshot is retried if it has a token, because the retry then gets the stored result.
             bool mayRetry = isUnknown ? request.HasToken : request.IsRead;
+
+            // OnDeadline has taken an expired request out of the list, unless its timer is late.
             bool isExpired = request.DeadlineNode.List is null || request.Deadline <= _time.Elapsed();
             if (mayRetry && !isExpired && !IsStopped && !request.Cancellation.IsCancellationRequested)
             {
@@ -425,6 +427,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     {
         lock (_lock)
         {
+            // The caller's wait ends even if it is too late to withdraw the request.
             request.TryWithdraw();
             request.Abandon();
         }

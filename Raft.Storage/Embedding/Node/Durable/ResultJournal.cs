@@ -90,6 +90,10 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
 
     public void Dispose() => _file?.Dispose();
 
+    /// <summary>
+    /// Replaces the file by one with the results after the snapshot. Its whole content stays in the write buffer, and
+    /// the length is left at 0, because Sync then adds the buffer's size as it does after an append.
+    /// </summary>
     private void Rewrite(long snapshotIndex)
     {
         _unwritten.ResetWrittenCount();

@@ -56,7 +56,7 @@ internal sealed class MembershipCalls<TResult>(
             if (transfer.IsCompleted)
                 transfer = cluster.TransferLeadershipAsync(0);
         }
-        while (await MayRetryAsync(deadline).ConfigureAwait(false));
+        while (await WaitForRetryAsync(deadline).ConfigureAwait(false));
 
         throw failures.Unavailable("no other member took over",
             isTransient: node.Members.Any(other => other.Id != node.NodeId && other.Role == MemberRole.Voter));
@@ -112,7 +112,7 @@ internal sealed class MembershipCalls<TResult>(
                 return;
             }
         }
-        while (await MayRetryAsync(deadline).ConfigureAwait(false));
+        while (await WaitForRetryAsync(deadline).ConfigureAwait(false));
 
         throw isMember ? failures.OutcomeUnknown("The recovery") : failures.Unavailable("the recovery could not begin");
     }
@@ -125,7 +125,7 @@ internal sealed class MembershipCalls<TResult>(
         await node.ReadAsync(static () => true, cancellationToken).ConfigureAwait(false);
         VersionRetirement retirement = member.Upgrades.Retirement!;
         using Deadline deadline = new(options, cancellationToken);
-        (int Version, int Member) oldest = default;
+        (int Version, int Member) oldest = default; // Member stays 0 until the requested version is active
         do
         {
             if (node.ActiveVersion < version)
@@ -139,7 +139,7 @@ internal sealed class MembershipCalls<TResult>(
             if (oldest.Version >= version)
                 return;
         }
-        while (await MayRetryAsync(deadline).ConfigureAwait(false));
+        while (await WaitForRetryAsync(deadline).ConfigureAwait(false));
 
         if (node.Completion.IsCompleted)
             throw failures.Stopped();
@@ -164,6 +164,9 @@ internal sealed class MembershipCalls<TResult>(
     {
         using CallDrain.Scope call = drain.Enter();
         node.EnsureRunning();
+
+        // A leader waits for the program's leader work before it steps down. If that work makes this call, it must be
+        // exempt, or it would wait for itself.
         bool mayEndOwnLeadership = request.NodeId == node.NodeId
             ? request.TakesVote
             : request.Change == MembershipChange.TransferLeadership;
@@ -224,7 +227,7 @@ internal sealed class MembershipCalls<TResult>(
     }
 
     /// <summary>Waits before another attempt; false if the deadline has passed or the node has stopped.</summary>
-    private async Task<bool> MayRetryAsync(Deadline deadline) =>
+    private async Task<bool> WaitForRetryAsync(Deadline deadline) =>
         !node.Completion.IsCompleted && await deadline.DelayAsync(RetryPause).ConfigureAwait(false)
         && !node.Completion.IsCompleted;
 }

@@ -87,6 +87,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         }
         catch (StorageException failure)
         {
+            // A new member applies the cluster's data from the start, so it needs an untouched state machine.
             TimeSpan leaderTimeout = _options.Raft.ElectionTimeout + IdleHeartbeats.IntervalOf(_options);
             if (!isStateUntouched() || !Platform.Wait(Cluster.CanRejoinAsync(failure, leaderTimeout)))
                 throw;

@@ -101,7 +101,7 @@ internal static class NodeBackup
             files.RequireProtocol(NodeCodec.ApplicationVersionsVersion);
             VersionState.FileOf(files).Write(version);
         }
-        else if (RestoredTerms.FirstVersion(last.Term) > 0)
+        else if (RestoredTerms.FirstVersion(last.Term) > 0) // the term was derived from the time of a restore
         {
             files.RequireProtocol(NodeCodec.TypedVersion);
         }

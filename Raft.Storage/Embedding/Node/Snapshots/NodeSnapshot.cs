@@ -71,14 +71,14 @@ internal static class NodeSnapshot
         ulong magicDifference = BinaryPrimitives.ReadUInt64LittleEndian(head) - BaseMagic;
         content = (NodeSnapshotContent)(magicDifference >> DigitShift);
         bool isKnown = magicDifference == (ulong)content << DigitShift && Enum.IsDefined(content);
-        bool isWhole = MatchesChecksum(file, out byte[] stored);
-        if (!isKnown && isWhole)
+        bool hasValidChecksum = MatchesChecksum(file, out byte[] stored);
+        if (!isKnown && hasValidChecksum)
             throw new FilesRefusedException($"'{path}' has an unknown format. Start the newer version that wrote it.");
 
         if (!isKnown)
             throw new SnapshotDamagedException(path, "is not a snapshot of a RaftNode, or comes from a newer version");
 
-        if (!isWhole)
+        if (!hasValidChecksum)
             throw new SnapshotDamagedException(path, "does not have the content that was written");
 
         string found = Encoding.ASCII.GetString(head, 8, Metadata.MaxClusterIdLength).TrimEnd();

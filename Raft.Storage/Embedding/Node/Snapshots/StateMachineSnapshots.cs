@@ -52,13 +52,15 @@ internal sealed class StateMachineSnapshots<TResult>(
 
         // If the program has left Save empty, a snapshot would lose the state. So a snapshot that only shortens a
         // restart fails if nothing is written, and the log is kept.
-        bool needsBytes = !isBackup && replica().Snapshots.IsOnlyForReplay
+        bool rejectsEmptyState = !isBackup && replica().Snapshots.IsOnlyForReplay
             && machine is not (NoState or WitnessStateMachine<TResult>);
         return new SnapshotCapture(
             file => NodeSnapshot.Write(
                 file, Files.Identity.ClusterId, new(last, time, members, content, stream => Write(stream, file))),
             IsConcurrent: view is not null, Release: files is null ? null : files.Dispose);
 
+        // The stream hashes the content and passes it to the file. It has no position, so the file's is used. Each
+        // layout contains all parts of the lower ones.
         void Write(Stream stream, Stream file)
         {
             if (content == NodeSnapshotContent.VersionProposalsResultsAndState)
@@ -70,9 +72,9 @@ internal sealed class StateMachineSnapshots<TResult>(
             if (content != NodeSnapshotContent.State)
                 writeResults(stream);
 
-            long start = needsBytes ? file.Position : 0;
+            long start = rejectsEmptyState ? file.Position : 0;
             writeState(stream);
-            if (needsBytes && file.Position == start)
+            if (rejectsEmptyState && file.Position == start)
                 throw new StorageException("The state machine wrote nothing. If its state is empty, write one byte.");
         }
     }

@@ -32,10 +32,13 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     private ReplicaFiles? _files;
 
     // When IsUpgradeImminent began to count UpgradeDelay. It is never reset.
-    private long? _expectedSince;
+    private long? _upgradeAwaitedSince;
     private volatile int _required; // 0 until the cluster's first upgrade
 
-    /// <summary>The version that this node speaks, and the oldest that it accepts from a peer.</summary>
+    /// <summary>
+    /// The version that this node speaks, and the oldest that it accepts from a peer. Neither is below the cluster's
+    /// required version. Even before the first upgrade, a node that speaks entry headers requires them of its peers.
+    /// </summary>
     public ProtocolRange Range => new(
         Math.Max(_required, offered), Math.Max(_required, Math.Min(offered, NodeCodec.HeadersVersion)));
 
@@ -76,11 +79,12 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     {
         Member[] others = [.. server.Configuration.Members.Where(member => member.Id != server.NodeId)];
         if (offered < NodeCodec.ContentVersion
-            || others.Any(member => RefreshSpoken(member.Id) is > 0 and < NodeCodec.ContentVersion))
+            || others.Any(member => RefreshVersionOf(member.Id) is > 0 and < NodeCodec.ContentVersion))
         {
             return false;
         }
 
+        // No member is known to be too old. Only a leader can upgrade, and only after the bootstrap, so wait for that.
         if (server.Leader == 0 || isBootstrapping)
             return true;
 
@@ -92,8 +96,8 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
         if (_required > 0 && others.Any(member => network.ProtocolOf(member.Id) == 0))
             return false;
 
-        _expectedSince ??= Platform.Time.GetTimestamp();
-        return Platform.Time.GetElapsedTime(_expectedSince.Value) < UpgradeDelay;
+        _upgradeAwaitedSince ??= Platform.Time.GetTimestamp();
+        return Platform.Time.GetElapsedTime(_upgradeAwaitedSince.Value) < UpgradeDelay;
     }
 
     /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>
@@ -113,7 +117,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
         if (_required < offered)
         {
             foreach (Member member in server.Configuration.Members)
-                RefreshSpoken(member.Id);
+                RefreshVersionOf(member.Id);
         }
 
         if (_required < offered && server.Role == RaftRole.Leader && !isBootstrapping)
@@ -160,7 +164,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     }
 
     /// <summary>Records a connected member's version. Returns the last one recorded; 0 if there is none.</summary>
-    private int RefreshSpoken(int member)
+    private int RefreshVersionOf(int member)
     {
         int spoken = network.ProtocolOf(member);
         if (spoken > 0)
@@ -169,6 +173,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
         return _spoken.GetValueOrDefault(member);
     }
 
+    /// <summary>The newest version that all members speak; 0 if one of them is not connected.</summary>
     private int CommonVersion(RaftServer server) => server.Configuration.Members
         .Where(member => member.Id != server.NodeId).Select(member => network.ProtocolOf(member.Id))
         .Append(offered).Min();

@@ -108,7 +108,7 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
         if (versions.DefersCalls && server.Leader != 0 && server.Role != RaftRole.Leader)
             versions.ReleaseCalls();
 
-        // Report, once, that this build has replayed the log.
+        // Report, once, that this build has replayed the log. Replayed is 0 until then, and afterwards the offer.
         if (versions.Reports.Own.Replayed == 0 && member.CheckRecovery(server))
         {
             versions.Reports.Own = versions.Reports.Own with { Replayed = options.ApplicationVersion };

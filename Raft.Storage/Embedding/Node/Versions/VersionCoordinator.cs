@@ -28,7 +28,7 @@ internal sealed class VersionCoordinator(
     private (long Term, int Version) _proposed;
 
     // What was last logged as holding the version back. Member is 0 if the obstacle is the cluster's protocol.
-    private (int Member, int? Offer)? _obstacle;
+    private (int Member, int? Offer)? _loggedObstacle;
     private volatile string? _waitReason;
     private long? _awaitsReplaysSince;
     private bool _hasReleasedCalls;
@@ -101,12 +101,17 @@ internal sealed class VersionCoordinator(
     public void OnProposed(RaftServer server, int version)
     {
         _proposed = (server.Term, version);
-        _obstacle = null;
+        _loggedObstacle = null;
     }
 
+    /// <summary>The version that this node has appended as the leader of the current term; 0 if none.</summary>
     private int ProposedIn(RaftServer server) =>
         server.Role == RaftRole.Leader && server.Term == _proposed.Term ? _proposed.Version : 0;
 
+    /// <summary>
+    /// Whether all members with data have replayed their logs with a build that offers the version. An earlier release
+    /// sends no report, and is not awaited. If a peer lags, this logs it, and in time releases the deferred calls.
+    /// </summary>
     private bool HaveAllReplayed(RaftServer server, int version)
     {
         if (reports.Own.Replayed == 0)
@@ -126,7 +131,7 @@ internal sealed class VersionCoordinator(
             if (Platform.ElapsedSince(_awaitsReplaysSince.Value) > server.Options.ElectionTimeout)
                 ReleaseCalls();
 
-            if (_obstacle != (member.Id, version))
+            if (_loggedObstacle != (member.Id, version))
                 LogWait(member.Id, version, $"node {member.Id} has replayed its log");
 
             return false;
@@ -139,7 +144,7 @@ internal sealed class VersionCoordinator(
     private int WaitFor(int member, int? offer)
     {
         ReleaseCalls();
-        if (_obstacle != (member, offer))
+        if (_loggedObstacle != (member, offer))
         {
             string awaited;
             if (member == 0)
@@ -160,7 +165,7 @@ internal sealed class VersionCoordinator(
 
     private void LogWait(int member, int? offer, string reason)
     {
-        _obstacle = (member, offer);
+        _loggedObstacle = (member, offer);
         _waitReason = reason;
         logger.LogInformation("Application version {Version} waits until {Reason}", options.ApplicationVersion, reason);
     }

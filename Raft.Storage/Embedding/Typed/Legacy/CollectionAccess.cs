@@ -74,7 +74,11 @@ internal sealed class CollectionAccess
         value is IEnumerable && Of(value.GetType())._comparer?.GetValue(value) is { } comparer
             ? new CollectionKind(value.GetType(), comparer) : null;
 
-    /// <summary>Whether a collection compares like one that was created without a comparer.</summary>
+    /// <summary>
+    /// Whether a collection compares like one that was created without a comparer. The default comparers are the
+    /// classes of System.Collections.Generic, except those that wrap a delegate or compare references. For strings, the
+    /// default equality is ordinal, but the default order is not.
+    /// </summary>
     public static bool HasDefaultComparer(CollectionKind kind) =>
         (kind.Comparer == StringComparer.Ordinal && !Of(kind.Type).IsSorted)
         || (kind.Comparer.GetType() is var type && type.IsIn("System.Collections.Generic")
@@ -132,6 +136,7 @@ internal sealed class CollectionAccess
 
         try
         {
+            // An immutable collection of the same class can change its comparer. Any other is copied into a new one.
             object? converted = value.GetType() == kind.Type && Of(kind.Type)._withComparer is { } withComparer
                 ? withComparer.Invoke(value, [kind.Comparer])
                 : Create(kind) is { } empty && TryFill(empty, value) ? empty : null;

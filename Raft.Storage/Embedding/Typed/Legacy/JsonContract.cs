@@ -169,6 +169,7 @@ internal sealed class JsonContract
         if (members.Length == 0)
             return;
 
+        // While the object is read, these members' values are only collected in slots. Complete assigns them.
         foreach ((int index, MemberShape member) in members.Index().Where(one => one.Item.Kind != MemberKind.Stored))
         {
             JsonPropertyInfo property = member.Kind == MemberKind.Added
@@ -236,6 +237,10 @@ internal sealed class JsonContract
             ? own : _initialKinds.GetValueOrDefault((owner.GetType(), member.JsonName)) ?? own;
     }
 
+    /// <summary>
+    /// Finishes an object that has been read: corrects its stored collections, runs the program's callback, and then
+    /// restores the members whose values wait in the slots.
+    /// </summary>
     private void Complete(object owner, MemberShape[] members, Slot[] slots, Action<object>? callback)
     {
         for (int i = 0; i < members.Length; i++)
@@ -248,19 +253,19 @@ internal sealed class JsonContract
         }
 
         callback?.Invoke(owner);
-        bool missedData = false;
+        bool callbackMissedData = false;
         for (int i = 0; i < members.Length; i++)
         {
             if (slots[i].HasValue && !(members[i].Kind == MemberKind.View && HasField(members[i].Field))
                 && Restore(owner, members[i], Adjust(slots[i].Value, slots[i].Kind)))
             {
-                missedData |= !members[i].IsPrivate;
+                callbackMissedData |= !members[i].IsPrivate;
             }
         }
 
         // Run the callback again if public members were restored after it, so that the data it derives includes them.
         // If the JSON had private fields, they already hold that derived data.
-        if (missedData && !HasField(null))
+        if (callbackMissedData && !HasField(null))
             callback?.Invoke(owner);
 
         // Whether the JSON had the given private field. Null stands for any private field.
@@ -316,6 +321,7 @@ internal sealed class JsonContract
         && _prototypes.GetOrAdd(type, static (key, self) => self.Options.GetTypeInfo(key).CreateObject?.Invoke(), this)
             is { } prototype && Peek(member, prototype) == collection;
 
+    /// <summary>Whether the member already equals the value that was read, so that it need not be set.</summary>
     private bool IsRebuilt(MemberShape member, object? current, object? value)
     {
         // Skip the comparison for the most common cases. A default ImmutableArray could not even be enumerated.

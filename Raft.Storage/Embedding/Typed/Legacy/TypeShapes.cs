@@ -41,6 +41,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     public static bool MayBeRebuilt(MemberShape index, object? restored) =>
         restored is null ? index.IsAssignable : IsNamed(index, "cache", "memo", "scratch");
 
+    /// <summary>Whether a type is immutable in itself, whatever the types of its members and elements.</summary>
     private static bool IsFrozen(TypeShape shape) => shape.Type.IsScalar() || (shape.IsCollection
         ? shape.Type.IsIn("System.Collections.Immutable")
         : shape.Json?.Kind == JsonTypeInfoKind.Object && !shape.Type.IsAbstract && !shape.HasIgnoredMember
@@ -52,6 +53,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     private static bool IsNamed(MemberShape member, params string[] words) =>
         member.IsPrivate && words.Any(word => member.Name.Contains(word, StringComparison.OrdinalIgnoreCase));
 
+    // "buil" matches both "build" and "built".
     private static bool IsValidityFlag(MemberShape member) => member.Type == typeof(bool)
         && IsNamed(member, "dirty", "stale", "fresh", "valid", "buil", "cache", "index", "computed", "loaded");
 
@@ -326,6 +328,10 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         && Reach(member.Type, IsPublicData)
             .Any(part => part.Shape.Fault is not null || part.Shape.Type == typeof(object));
 
+    /// <summary>
+    /// Whether a type leads to a mutable class that the root's public data also leads to. A field of that type may
+    /// refer to the same objects, and JSON would restore them as copies.
+    /// </summary>
     private bool SharesObjects(Type type) => Reach(type, IsPublicData).Select(part => part.Shape.Type)
         .Concat(type.GenericTypeArguments)
         .Intersect(Reach(root, IsPublicData).Select(part => part.Shape.Type))

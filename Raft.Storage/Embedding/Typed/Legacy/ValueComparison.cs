@@ -18,7 +18,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
 {
     private const string Lost = " is not restored.";
 
-    // Below this depth every object is remembered, so that a cycle ends.
+    // Every object that is nested deeper than this is remembered, so that a cycle ends.
     private const int CycleDepth = 8;
 
     private Dictionary<object, object>? _copies;
