@@ -88,6 +88,9 @@ internal static class ScriptCommands
         bool isDeclaredReadOnly = isReadOnlyCall || (flags & ScriptFlags.NoWrites) != 0;
         bool isReadOnly = isDeclaredReadOnly || !context.Step.IsApplying;
         bool isOverMaxmemory = context.Request.ScriptLimits.IsOutOfMemory && (flags & ScriptFlags.AllowOom) == 0;
+
+        // A script without declared flags always starts, and its commands are checked against maxmemory when it calls
+        // them. A script with flags is checked once, below.
         if (!hasDeclaredFlags)
             return new ScriptRun(isReadOnly, IsOverMaxMemory: isOverMaxmemory);
         if (isReadOnlyCall && (flags & ScriptFlags.NoWrites) == 0)

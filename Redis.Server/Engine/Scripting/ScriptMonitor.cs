@@ -98,6 +98,8 @@ internal sealed class ScriptMonitor(CommandContext context)
         _startedAt = Milliseconds;
         _servedAt = _startedAt;
         _entryIndex = context.Step.Entry.Index;
+
+        // An entry may run several scripts, whose decisions are numbered in one sequence. Only a new entry resets it.
         if (_entriesBegun != context.Step.EntriesBegun)
         {
             _entriesBegun = context.Step.EntriesBegun;

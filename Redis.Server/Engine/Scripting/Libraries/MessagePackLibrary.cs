@@ -225,6 +225,8 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     {
         ReadOnlySpan<byte> data = LuaArguments.Text(lua, 1, function);
         lua.Top = 1;
+
+        // The message gives the input's length as the limit, as that of lua-cmsgpack does.
         if (offset < 0 || limit < 0)
             throw new LuaErrorException($"Invalid request to unpack with offset of {offset} and limit of {data.Length}.");
         if (offset > data.Length)

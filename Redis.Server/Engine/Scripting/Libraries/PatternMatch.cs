@@ -77,6 +77,9 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         return IsOpen(index) ? throw new LuaErrorException("unfinished capture") : _captures[index];
     }
 
+    /// <summary>
+    /// Matches one item. After a failure the state is invalid, until backtracking restores an earlier one.
+    /// </summary>
     private bool TryAdvance(in PatternItem item, scoped ref ChoiceStack choices)
     {
         ReadOnlySpan<byte> rest = _text[_state.Text..];
@@ -97,7 +100,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
                 Mark(item.Kind);
                 return true;
             case PatternItemKind.BackReference:
-                return TryConsume(RepeatedLength(rest, item.Operand[0] - '1'));
+                return TryConsume(BackReferenceLength(rest, item.Operand[0] - '1'));
             case PatternItemKind.Balanced:
                 return TryConsume(BalancedLength(rest, item.Operand[0], item.Operand[1]));
             case PatternItemKind.Frontier:
@@ -145,6 +148,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         return false;
     }
 
+    /// <summary>Opens or closes a capture, or captures the current position.</summary>
     private void Mark(PatternItemKind kind)
     {
         if (kind == PatternItemKind.Close)
@@ -214,7 +218,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
 
     private readonly byte ByteAt(int position) => (uint)position < _text.Length ? _text[position] : (byte)0;
 
-    private readonly int RepeatedLength(ReadOnlySpan<byte> rest, int capture)
+    private readonly int BackReferenceLength(ReadOnlySpan<byte> rest, int capture)
     {
         if ((uint)capture >= Count || IsOpen(capture))
             throw new LuaErrorException("invalid capture index");
@@ -270,6 +274,8 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     [InlineArray(MaxComplexity)]
     private struct ChoiceStack
     {
+        // The state after the repetition, the item's kind and position in the pattern, and the position in the text at
+        // which the last length to try ends.
         private (State After, PatternItemKind Kind, int Item, int Limit) _first;
     }
 }

@@ -73,7 +73,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return Fail(lua, problem, raises);
         CommandArgs args = new(_frame.Written, _ranges.AsSpan(0, lua.Top));
         _reply.Clear();
-        if (ValidateCall(args, out Command? command) is { } refusal)
+        if (AdmitCall(args, out Command? command) is { } refusal)
         {
             machine.Spend(CallCost);
             context.Observers.OnCallRejected(command, Encoding.Latin1.GetBytes(refusal));
@@ -184,7 +184,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// Looks up the command. Returns the error if the script may not call it, or null if it may. If the call is an
     /// allowed write, this also records that the script has written.
     /// </summary>
-    private string? ValidateCall(CommandArgs args, out Command? command)
+    private string? AdmitCall(CommandArgs args, out Command? command)
     {
         command = context.Table.Find(args[0]);
         if (command is { Subcommands.Count: > 0 } && args.Count > 1)
@@ -217,7 +217,10 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     private bool IsNodeLocal(Command command) =>
         context.Version >= GroupVersion.ScriptNodeQueries && Scripts.Of(context).NodeLocalHandlers(command) is not null;
 
-    /// <summary>Encodes the Lua arguments as a RESP request, as if a client had sent it.</summary>
+    /// <summary>
+    /// Encodes the Lua arguments as a RESP request, as if a client had sent it. This begins a call, so it also sets the
+    /// call's length limit.
+    /// </summary>
     private bool TryReadArguments(LuaThread lua, out string problem)
     {
         _maxLength = Math.Min(machine.MaxResultLength, context.Budget.MeasureBufferLimit());

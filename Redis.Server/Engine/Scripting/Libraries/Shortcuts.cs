@@ -90,7 +90,10 @@ internal sealed class Shortcuts(LuaMachine machine)
         return !isNegativeZero && !double.IsNaN(value);
     }
 
-    /// <summary>Whether the first argument is a table without a metatable, which excludes read-only tables.</summary>
+    /// <summary>
+    /// Whether the first argument is a table without a metatable, which excludes read-only tables. A metatable is left
+    /// on the stack, which is harmless because the caller then returns no results.
+    /// </summary>
     private static bool HasPlainTable(LuaThread lua) => lua.TypeOf(1) == LuaType.Table && !lua.TryPushMetatable(1);
 
     private static int Return(LuaThread lua, double value)
@@ -118,14 +121,14 @@ internal sealed class Shortcuts(LuaMachine machine)
 
     private static LuaFunction Fold(Func<int, int, int> function) => lua =>
     {
-        bool isUsual = TryBits(lua, 1, out int result);
-        for (int i = 2; isUsual && i <= lua.Top; i++)
+        bool areAllIntegers = TryBits(lua, 1, out int result);
+        for (int i = 2; areAllIntegers && i <= lua.Top; i++)
         {
-            isUsual = TryBits(lua, i, out int next);
+            areAllIntegers = TryBits(lua, i, out int next);
             result = function(result, next);
         }
 
-        return isUsual ? Return(lua, result) : 0;
+        return areAllIntegers ? Return(lua, result) : 0;
     };
 
     private static int Byte(LuaThread lua)
@@ -169,6 +172,9 @@ internal sealed class Shortcuts(LuaMachine machine)
         return 1;
     }
 
+    /// <summary>
+    /// Implements table.insert(t, value). The table is returned only to show that the call was handled.
+    /// </summary>
     private static int Append(LuaThread lua)
     {
         if (lua.Top != 2 || !HasPlainTable(lua))

@@ -85,6 +85,7 @@ internal sealed class StringLibrary(LuaMachine machine)
             return text.IndexOf(wanted);
         }
 
+        // Search only for a short prefix, so that each longer comparison can be charged.
         ReadOnlySpan<byte> prefix = wanted[..Math.Min(wanted.Length, MaxPrefix)];
         for (int at = 0; at <= text.Length - wanted.Length; at++)
         {
@@ -156,6 +157,7 @@ internal sealed class StringLibrary(LuaMachine machine)
                 Replace(match, text, replacement, start, end);
             }
 
+            // Continue after the match. If there is none, or it is empty, copy one byte to make progress.
             if (end > start)
                 start = end;
             else if (start < text.Length)

@@ -29,6 +29,8 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     private const int CachedNodes = 1 << 17;
     private const int CacheMiss = 8;
 
+    // The estimate in progress. The private methods retrace Lua's steps and add their cost here, so some are called for
+    // that alone. None of them changes a table.
     private long _cost;
 
     private enum Operation

@@ -84,7 +84,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     {
         public long Charged;
         public long Wanted;
-        public int IsGuarded;
+        public int MayRefuse;
         public Attempt Attempt;
         public nint Owner;
         public BlockCache Blocks;
@@ -115,8 +115,8 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// </summary>
     public bool CanRefuse
     {
-        get => _state->IsGuarded != 0;
-        set => _state->IsGuarded = value ? 1 : 0;
+        get => _state->MayRefuse != 0;
+        set => _state->MayRefuse = value ? 1 : 0;
     }
 
     /// <summary>
@@ -210,7 +210,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         bool isLongString = kind == String && size > MaxShortStringSize;
         if (state->Attempt == Attempt.First && (isLongString || kind is Table or Function or Thread))
             state->Charged += (long)size;
-        if (!isLongString || size < LargeString || state->IsGuarded == 0)
+        if (!isLongString || size < LargeString || state->MayRefuse == 0)
             return true;
         Attempt attempt = state->Attempt;
         state->Attempt = Attempt.First;
@@ -220,6 +220,8 @@ internal sealed unsafe class LuaHeap : IDisposable
         if (!heap.IsPauseDue())
             return true;
         state->Wanted = (long)size;
+
+        // A script that seems to be over its limit may only hold garbage, so Lua must collect before the verdict.
         bool isGranted = false;
         if (attempt == Attempt.First && heap.IsOverLimit())
             state->Attempt = Attempt.AfterCollection;

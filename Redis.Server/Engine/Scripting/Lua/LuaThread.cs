@@ -93,6 +93,7 @@ internal readonly unsafe struct LuaThread(nint handle)
         Pop();
     }
 
+    /// <summary>Ensures that the stack has this many free slots (lua_checkstack).</summary>
     public bool TryReserve(int count) => LuaApi.lua_checkstack(handle, count) != 0;
 
     public void NewTable(int elements = 0, int fields = 0) => LuaApi.lua_createtable(handle, elements, fields);

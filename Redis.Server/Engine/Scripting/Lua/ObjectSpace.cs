@@ -76,6 +76,8 @@ internal sealed unsafe partial class ObjectSpace : IDisposable
         Window window = _windows[_current];
         if (window.Next % ChunkSize + size > ChunkSize)
             window.Next = (window.Next + ChunkSize - 1) & ~(ChunkSize - 1);
+
+        // A script that has filled its window continues in an empty one.
         if (window.Next + size > WindowSize)
         {
             if (!TryBegin())

@@ -81,8 +81,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     private int _interval;
 
     // After an expensive sample: the shorter interval, and the number of instructions for which it holds.
-    private int _closeInterval;
-    private long _closeFor;
+    private int _shortInterval;
+    private long _shortIntervalLeft;
 
     // The script's blocks, including its garbage.
     private long _heldBytes;
@@ -163,6 +163,7 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     public void Start(long instructions, long memory)
     {
+        // Without a preceding Begin, this is setup code, whose blocks belong to the state.
         if (_owner != OfState)
             _owner = ++_scripts;
 
@@ -177,7 +178,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         _nextPause = _pauseInterval;
         _random = 0;
         _interval = SampleInterval;
-        _closeFor = 0;
+        _shortIntervalLeft = 0;
         IsStopping = false;
         IsOutOfMemory = false;
         IsCompiling = false;
@@ -262,13 +263,13 @@ internal sealed unsafe class WorkMeter : IDisposable
         if (!TrySpend(charged + HookCost + estimate))
             return false;
 
-        _closeFor -= executed;
+        _shortIntervalLeft -= executed;
         if (cost * _interval > MaxEstimate)
         {
             // The cap makes the estimate too low for so expensive an instruction, so sample more often for a while.
             int wanted = (int)Math.Max(MaxEstimate / cost, 1);
-            _closeInterval = _closeFor > 0 ? Math.Min(_closeInterval, wanted) : wanted;
-            _closeFor = Math.Max(_closeFor, Math.Max(cost / 2, 64 * wanted));
+            _shortInterval = _shortIntervalLeft > 0 ? Math.Min(_shortInterval, wanted) : wanted;
+            _shortIntervalLeft = Math.Max(_shortIntervalLeft, Math.Max(cost / 2, 64 * wanted));
         }
 
         thread->HookInterval = Draw(2 * CurrentInterval - 1); // CurrentInterval on average
@@ -291,7 +292,7 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     public void Dispose() => _self.Dispose();
 
-    private int CurrentInterval => _closeFor > 0 ? Math.Min(_closeInterval, _interval) : _interval;
+    private int CurrentInterval => _shortIntervalLeft > 0 ? Math.Min(_shortInterval, _interval) : _interval;
 
     /// <summary>A number from 1 to <paramref name="max"/>. Every script gets the same sequence.</summary>
     private int Draw(int max)
@@ -329,6 +330,10 @@ internal sealed unsafe class WorkMeter : IDisposable
         return continues;
     }
 
+    /// <summary>
+    /// Charges for the collection that has just run, and schedules the next. If the wanted bytes still do not fit,
+    /// stops the script and returns false.
+    /// </summary>
     private bool FitsAfterCollection(long wanted, nint movingStack = 0)
     {
         Used += CollectionCost + _heldBlocks * SurvivorCost;
@@ -362,6 +367,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         LuaStack* thread = _script;
         for (int depth = 0; thread != null && depth < MaxNestedCoroutines; depth++)
         {
+            // OnCount charges the interval, so reduce it to the instructions that will have run by then.
             thread->HookInterval -= thread->HookCountdown - 1;
             thread->HookCountdown = 1;
             thread = (nint)thread->Bottom == movingStack ? null : _internals.ResumedBy(thread);
