@@ -233,7 +233,10 @@ internal sealed class BlockedClients
     public BlockedClient? NextTimedOut(long now) =>
         EarliestDeadline <= now ? _byId[_byDeadline.Min.Id] : null;
 
-    /// <summary>Returns the waiters that may be able to claim an entry at <paramref name="now"/>.</summary>
+    /// <summary>
+    /// Returns the waiters that may be able to claim an entry now. It also records the time of this check, from which
+    /// the minimum interval to the next one counts.
+    /// </summary>
     public BlockedClient[] GetWaitersToWake(long now)
     {
         _lastWakeCheck = now;
@@ -350,6 +353,7 @@ internal sealed class BlockedClients
     /// </summary>
     public void Reactivate(IEnumerable<BlockedClient> clients)
     {
+        // Each key has one list of waiters, so the list's identity serves to queue the key only once.
         HashSet<List<BlockedClient>> queued = [];
         foreach (BlockedClient client in clients)
         {

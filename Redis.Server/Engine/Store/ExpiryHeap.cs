@@ -57,28 +57,28 @@ internal sealed class ExpiryHeap
     /// <summary>Sets or changes the expiry of the key at index <paramref name="entry"/>.</summary>
     public void Set(int entry, long at)
     {
-        int slot = _keys.EntryAt(entry).ExpirySlot - 1;
-        if (slot < 0)
+        int position = _keys.EntryAt(entry).ExpirySlot - 1;
+        if (position < 0)
         {
             if (Count == _capacity)
                 Resize(_capacity + Math.Clamp(_capacity, MinCapacity, ChunkSize));
-            slot = Count++;
+            position = Count++;
         }
 
-        Sift(slot, new Item { At = at, Entry = entry });
+        Sift(position, new Item { At = at, Entry = entry });
     }
 
     /// <summary>Removes the expiry of the key at index <paramref name="entry"/>; false if it had none.</summary>
     public bool Remove(int entry)
     {
         ref KeyEntry key = ref _keys.EntryAt(entry);
-        int slot = key.ExpirySlot - 1;
-        if (slot < 0)
+        int position = key.ExpirySlot - 1;
+        if (position < 0)
             return false;
         key.ExpirySlot = 0;
         Count--;
-        if (slot != Count)
-            Sift(slot, ItemAt(Count));
+        if (position != Count)
+            Sift(position, ItemAt(Count));
         // Shrink once three quarters of the capacity, or two whole chunks, are unused.
         int shrinkBelow = Math.Max(_capacity / 4, _capacity - (2 * ChunkSize));
         if (_capacity > MinCapacity && Count < shrinkBelow)
@@ -92,7 +92,7 @@ internal sealed class ExpiryHeap
     /// </summary>
     public void UpdateKeyIndex(int slot, int entry) => ItemAt(slot - 1).Entry = entry;
 
-    private ref Item ItemAt(int slot) => ref _chunks[slot >> ChunkBits][slot & (ChunkSize - 1)];
+    private ref Item ItemAt(int position) => ref _chunks[position >> ChunkBits][position & (ChunkSize - 1)];
 
     /// <summary>Resizes the only chunk, or adds or removes one.</summary>
     private void Resize(int capacity)
@@ -107,30 +107,30 @@ internal sealed class ExpiryHeap
     }
 
     /// <summary>Places an item at a zero-based heap position, and moves it up or down to restore the order.</summary>
-    private void Sift(int slot, Item item)
+    private void Sift(int position, Item item)
     {
-        int start = slot;
-        while (slot > 0 && ExpiresBefore(item, ItemAt((slot - 1) / Arity)))
+        int start = position;
+        while (position > 0 && ExpiresBefore(item, ItemAt((position - 1) / Arity)))
         {
-            Place(slot, ItemAt((slot - 1) / Arity));
-            slot = (slot - 1) / Arity;
+            Place(position, ItemAt((position - 1) / Arity));
+            position = (position - 1) / Arity;
         }
 
-        if (slot == start)
+        if (position == start)
         {
-            while (TrySmallestChild(slot, out int child) && ExpiresBefore(ItemAt(child), item))
+            while (TrySmallestChild(position, out int child) && ExpiresBefore(ItemAt(child), item))
             {
-                Place(slot, ItemAt(child));
-                slot = child;
+                Place(position, ItemAt(child));
+                position = child;
             }
         }
 
-        Place(slot, item);
+        Place(position, item);
     }
 
-    private bool TrySmallestChild(int slot, out int child)
+    private bool TrySmallestChild(int position, out int child)
     {
-        child = slot * Arity + 1;
+        child = position * Arity + 1;
         if (child >= Count)
             return false;
         int end = Math.Min(child + Arity, Count);
@@ -143,10 +143,10 @@ internal sealed class ExpiryHeap
         return true;
     }
 
-    private void Place(int slot, Item item)
+    private void Place(int position, Item item)
     {
-        ItemAt(slot) = item;
-        _keys.EntryAt(item.Entry).ExpirySlot = slot + 1;
+        ItemAt(position) = item;
+        _keys.EntryAt(item.Entry).ExpirySlot = position + 1;
     }
 
     private bool ExpiresBefore(Item left, Item right) =>

@@ -41,6 +41,9 @@ internal static class Glob
         return p == pattern.Length;
     }
 
+    /// <summary>
+    /// Matches one byte against the pattern's next element, and moves past that element even after a mismatch.
+    /// </summary>
     private static bool MatchesOne(ReadOnlySpan<byte> pattern, ref int p, byte c, bool ignoreCase)
     {
         switch (pattern[p])

@@ -43,7 +43,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     // Whether memory is given back (Databases.ShrinksValues).
     private bool _shrinks;
-    private int _countAtTrim;
+    private int _countAtLastRepack;
 
     public KeyTable()
         : this(new RecordArena())
@@ -240,10 +240,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public void RepackModified(bool shrinks = false)
     {
         _shrinks |= shrinks;
-        if (shrinks && Count < _countAtTrim)
+        if (shrinks && Count < _countAtLastRepack)
             TrimExcess();
 
-        _countAtTrim = Count;
+        _countAtLastRepack = Count;
         MeasureModified();
         foreach (int slot in _modified)
             Repack(slot, shrinks);
@@ -414,6 +414,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             return;
         }
 
+        // A string that is too long for a short record may fit a long one. It then also gets an out-of-line slot, which
+        // keeps the old nominal size until the log entry ends.
         long nominalBytes = NominalBytesOf(in entry);
         PackedValue text = PackedValue.FromLongText(packed.Bytes, packed.Length);
         if (!packed.FitsRecord && text.FitsRecord && TrySetRecord(ref entry, text))

@@ -769,7 +769,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
     private bool IsExpired(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
 
-    /// <summary>Whether the key appears absent: it has expired, or it is a hash whose fields all have.</summary>
+    /// <summary>
+    /// Whether the key appears absent: it has expired, or it is a hash whose fields all have. During a read, this may
+    /// also set Databases.SawExpiredKey.
+    /// </summary>
     private bool AppearsAbsent(in KeyEntry entry, int index) =>
         IsExpired(entry.ExpirySlot)
             || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value

@@ -46,8 +46,8 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
             int count = (int)Math.Min(candidates, Math.Clamp(wanted * samplesPerVictim, MinSamples, MaxSamples));
             Sample(count, candidates, scope, order);
             bool hasSeenAll = count == candidates;
-            long most = hasSeenAll ? MaxVictims : Math.Max(wanted, count / samplesPerVictim);
-            long freed = Take(count, most, bytes);
+            long victimLimit = hasSeenAll ? MaxVictims : Math.Max(wanted, count / samplesPerVictim);
+            long freed = Take(count, victimLimit, bytes);
             if (freed >= bytes / 2 || hasSeenAll || wanted == MaxVictims)
                 return _victims;
 
@@ -94,11 +94,11 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
     }
 
     /// <summary>Makes the samples of least worth the victims, and returns the bytes that they take.</summary>
-    private long Take(int samples, long most, long bytes)
+    private long Take(int samples, long victimLimit, long bytes)
     {
         _victims.Clear();
         long freed = 0, nameBytes = 0;
-        for (int i = 0; i < samples && _victims.Count < most && freed < bytes && nameBytes < MaxNameBytes; i++)
+        for (int i = 0; i < samples && _victims.Count < victimLimit && freed < bytes && nameBytes < MaxNameBytes; i++)
         {
             // A key's table entry holds the address of its name and value, so the entry is prefetched further ahead.
             if (Prefetch.IsSupported && i + PrefetchDistance < samples)

@@ -99,6 +99,7 @@ internal sealed class WatchTable(int database)
         }
     }
 
+    /// <summary>Whether the set is local and none of the others is. The list must not contain the set.</summary>
     private static bool IsOnlyLocalWatcher(WatchSet watches, List<WatchSet> others) =>
         watches.IsLocal && !others.Exists(static other => other.IsLocal);
 }

@@ -239,7 +239,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             _prefixes.Flush((session, keys) => Send(session, keys));
     }
 
-    /// <summary>Sends an invalidation to a REDIRECT target whose tracking client is at another node.</summary>
+    /// <summary>
+    /// Sends an invalidation to a REDIRECT target whose tracking client is at another node. Null keys invalidate
+    /// everything, and that null is written in the tracking client's RESP version.
+    /// </summary>
     public void SendRedirected(ISubscriber target, IReadOnlyList<byte[]>? keys, int versionOfNull) =>
         Send(target, isRedirected: true, keys, versionOfNull, beforeReply: false);
 

@@ -23,7 +23,7 @@ internal sealed class TrackingTable
 
     // The index of the next key to evict. A removal moves the last key, which is the newest, into the gap. A full table
     // thus works as a first-in, first-out ring.
-    private int _hand;
+    private int _nextToEvict;
 
     // The index of the last key that was swept. The sweep runs downwards, so that a removal cannot move an unswept key
     // into the part that is already swept.
@@ -73,9 +73,9 @@ internal sealed class TrackingTable
     /// <summary>Removes an old key, and passes each of its readers to a callback.</summary>
     public void Evict(Action<TrackingSession, byte[]> onRemoved)
     {
-        if (_hand >= _keys.Count - 1)
-            _hand = 0; // the last key is the newest
-        RemoveAt(_hand++, onRemoved);
+        if (_nextToEvict >= _keys.Count - 1)
+            _nextToEvict = 0; // the last key is the newest
+        RemoveAt(_nextToEvict++, onRemoved);
     }
 
     /// <summary>Makes a session's items stale. The table keeps no reference to the session.</summary>
@@ -122,7 +122,7 @@ internal sealed class TrackingTable
         ItemCount = 0;
         Bytes = 0;
         _staleItems = 0;
-        _hand = 0;
+        _nextToEvict = 0;
         _swept = 0;
     }
 

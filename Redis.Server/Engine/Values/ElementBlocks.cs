@@ -45,7 +45,11 @@ internal sealed class ElementBlocks
 
     private Block[] _blocks = [];
     private int _count;
+
+    // The index of the block to which short elements are appended.
     private int _current = None;
+
+    // The index after which BeginEvacuation continues its search.
     private int _lastEvacuated;
     private int _unusedCount;
 

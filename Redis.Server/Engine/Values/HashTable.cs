@@ -161,6 +161,7 @@ internal abstract class HashTable<TItem>
             Migrate(MaxBucketsPerTrim);
         }
 
+        // Let the size in MEMORY USAGE shrink too. All entries are in the first chunk here, so a second one is empty.
         if (Count < _nominalCapacity / 2)
         {
             _nominalCapacity = (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets));
