@@ -123,7 +123,7 @@ internal static class GeoCommands
         int updated = 0;
         for (int i = first; i < args.Count; i += 3)
         {
-            GeoArguments.TryParsePoint(context, args, i, out GeoPoint point);
+            GeoArguments.TryParsePoint(context, args, i, out GeoPoint point); // GeoAdd has validated it
             double score = GeoHash.Encode(point).FirstScore;
             bool exists = set.TryGetScore(args[i + 2], out double old);
             if (exists && (options.OnlyNew || old == score))

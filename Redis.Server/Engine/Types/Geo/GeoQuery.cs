@@ -261,6 +261,10 @@ internal ref struct GeoQuery
         return true;
     }
 
+    /// <summary>
+    /// Validates the combination of options, and sets the order that they imply. Returns false after replying with an
+    /// error.
+    /// </summary>
     private bool Check()
     {
         if (StoreKeyIndex != 0 && (WithDistance || WithHash || WithPoint))

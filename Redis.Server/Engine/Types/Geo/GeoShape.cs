@@ -157,6 +157,9 @@ internal readonly record struct GeoShape
     {
         double height = _isCircle ? _height : _height / 2;
         double width = _isCircle ? _width : _width / 2;
+
+        // The distances from the centre to the edges, in degrees. The width spans the most degrees at the edge that is
+        // nearer to the pole.
         double north = Degrees(height / EarthRadius);
         double nearerPole = Centre.Latitude < 0 ? Centre.Latitude - north : Centre.Latitude + north;
         double east = Degrees(width / EarthRadius / Trigonometry.Cos(Radians(nearerPole)));

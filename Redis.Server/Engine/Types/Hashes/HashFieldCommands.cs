@@ -113,6 +113,7 @@ internal static class HashFieldCommands
             return;
         }
 
+        // Create the hash only now that the condition holds. This cannot fail, because the type was checked above.
         HashAccess.TryWriteOrCreate(context, args, out HashValue hash);
         HashCommands.SetPairs(context, hash, args, options.First, options.KeepsExpiry);
         HashAccess.OnFieldsChanged(context, args[1], hash, "hset"u8);
@@ -180,7 +181,7 @@ internal static class HashFieldCommands
             if (args.Is(index, "fields"u8))
             {
                 options = options with { First = index + 2 };
-                return HasPairs(context, args, index + 1);
+                return TryCheckPairCount(context, args, index + 1);
             }
 
             bool isExpiry = IsExpiry(context, args, index, out long from, out long unit);
@@ -222,7 +223,7 @@ internal static class HashFieldCommands
     /// Checks that the numfields argument matches the number of field-value pairs after it. Returns false after
     /// replying with an error.
     /// </summary>
-    private static bool HasPairs(CommandContext context, CommandArgs args, int numFieldsIndex)
+    private static bool TryCheckPairCount(CommandContext context, CommandArgs args, int numFieldsIndex)
     {
         if (numFieldsIndex + 2 >= args.Count)
             return Fail(context, WrongArity);

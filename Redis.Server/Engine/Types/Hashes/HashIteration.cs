@@ -88,6 +88,8 @@ internal static class HashIteration
     private static void ReplyWithRepeats(CommandContext context, HashValue hash, long count, bool hasValues)
     {
         ReplyHeader(context.Reply, count, hasValues);
+
+        // Nodes that discard the reply skip the loop, so it must not draw from the replicated generator.
         DeterministicRandom random = context.Step.RandomForReply;
         int firstLive = 0;
         for (long left = count; left > 0 && !context.Reply.IsMuted; left--)

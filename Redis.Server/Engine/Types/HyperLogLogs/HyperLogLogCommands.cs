@@ -294,6 +294,7 @@ internal static class HyperLogLogCommands
         return true;
     }
 
+    /// <summary>Checks the format. Returns false after replying with an error.</summary>
     private static bool IsValid(CommandContext context, ReadOnlySpan<byte> bytes)
     {
         if (HyperLogLog.IsValid(bytes))
@@ -302,6 +303,10 @@ internal static class HyperLogLogCommands
         return false;
     }
 
+    /// <summary>
+    /// Stores a new key, or the buffer that the editor has switched to. Otherwise the editor has changed the stored
+    /// value in place.
+    /// </summary>
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, int entry, in HyperLogLogEditor editor)
     {
         byte[]? replaced = editor.Replacement;

@@ -71,6 +71,8 @@ internal readonly record struct ListSearch(long Rank, long? Count, long MaxLengt
         if (wanted == 0)
             wanted = long.MaxValue;
         bool isForward = Rank > 0;
+
+        // This only notes the position. Without COUNT, no array header is inserted there.
         int headerOffset = reply.BeginDeferred();
         int found = 0;
         QuickListCursor cursor = length == 0 ? default : list!.At(isForward ? ListEnd.Head : ListEnd.Tail);

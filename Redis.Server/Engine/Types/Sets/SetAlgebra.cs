@@ -227,6 +227,8 @@ internal static class SetAlgebra
                 if ((sets[index]?.Count ?? 0) < (sets[smallest]?.Count ?? 0))
                     smallest = index;
             }
+
+            // A missing set counts as the smallest. Nothing is enumerated then, so IsInAll never meets a null.
             (sets[0], sets[smallest]) = (sets[smallest], sets[0]);
             _count = sets[0]?.Count ?? 0;
         }

@@ -133,7 +133,7 @@ internal static class SetRandom
             context.Step.Effects?.OnMemberPopped(set[index]);
         }
 
-        context.Keyspace.FindForWrite(key, out int entry);
+        context.Keyspace.FindForWrite(key, out int entry); // only to get the key's index
         context.Keyspace.Store(entry, new RedisValue(rest!));
         context.Keyspace.SignalModified(key, EventClass.Set, "spop"u8);
     }

@@ -77,7 +77,7 @@ internal ref struct RangeQuery
         }
         if (query._kind == RangeKind.Unspecified)
             query._kind = RangeKind.Rank;
-        return query.IsConsistent(context) && query.TryBounds(context, args, key);
+        return query.TryValidateOptions(context) && query.TryBounds(context, args, key);
     }
 
     /// <summary>The ranks that the query selects, after LIMIT.</summary>
@@ -120,7 +120,7 @@ internal ref struct RangeQuery
         return true;
     }
 
-    private readonly bool IsConsistent(CommandContext context)
+    private readonly bool TryValidateOptions(CommandContext context)
     {
         if (_limit != -1 && _kind == RangeKind.Rank)
         {

@@ -87,6 +87,7 @@ internal static class SortedSetAdd
         }
     }
 
+    /// <summary>Adds or updates a member. With INCR, the score is the increment, and receives the sum.</summary>
     private static Outcome AddOne(CommandContext context, SortedSetValue set, ReadOnlySpan<byte> member,
         ref double score, Options options)
     {

@@ -114,6 +114,8 @@ internal static class SortedSetAlgebra
             context.Request.Work += WorkCost.Of(WorkCost.Lookup, member);
             if (!sources[index].TryGetScore(member, out double other))
                 return false;
+
+            // Unlike ApplyWeight, this product may be NaN, as in Redis. Combine never returns that NaN.
             score = Combine(score, other * sources[index].Weight, query.Aggregate);
         }
         return true;
@@ -210,8 +212,8 @@ internal static class SortedSetAlgebra
             // Adding +inf and -inf gives 0, as in Redis.
             return double.IsNaN(sum) ? 0 : sum;
         }
-        bool isOther = aggregate == Aggregate.Min ? other < score : other > score;
-        return isOther ? other : score;
+        bool takesOther = aggregate == Aggregate.Min ? other < score : other > score;
+        return takesOther ? other : score;
     }
 
     /// <summary>

@@ -84,6 +84,8 @@ internal static class StreamCommands
         Span<StreamId> ids = count <= 16 ? stackalloc StreamId[16] : new StreamId[count];
         if (!context.TryWrite(args[1], out StreamValue? stream))
             return;
+
+        // If the stream is absent, the reply is 0 even for invalid ids.
         if (stream is not null && !StreamArguments.TryIds(context, args, first, ids[..count]))
             return;
 
@@ -126,7 +128,7 @@ internal static class StreamCommands
     private static void XSetId(CommandContext context, CommandArgs args)
     {
         if (!StreamArguments.TryId(context, args[2], out StreamId last)
-            || !TrySetIdOptions(context, args, last, out long added, out StreamId maxDeleted)
+            || !TryParseSetIdOptions(context, args, last, out long added, out StreamId maxDeleted)
             || !context.TryWrite(args[1], out StreamValue? stream))
         {
             return;
@@ -164,7 +166,7 @@ internal static class StreamCommands
     /// Parses ENTRIESADDED (-1 if omitted) and MAXDELETEDID (0-0 if omitted). Returns false after replying with an
     /// error.
     /// </summary>
-    private static bool TrySetIdOptions(CommandContext context, CommandArgs args, StreamId last, out long added,
+    private static bool TryParseSetIdOptions(CommandContext context, CommandArgs args, StreamId last, out long added,
         out StreamId maxDeleted)
     {
         added = -1;

@@ -58,7 +58,7 @@ internal static class StreamConfigCommands
             return;
         }
 
-        long duration = 0, maxSize = 0;
+        long duration = 0, maxSize = 0; // 0 if the option is absent
         for (int i = 2; i < args.Count; i += 2)
         {
             bool isDuration = args.Is(i, "idmp-duration"u8);

@@ -60,6 +60,7 @@ internal static class StreamDeleteCommands
         context.Reply.ArrayHeader(count);
         for (int i = 0; i < count; i++)
         {
+            // XACKDEL acknowledges the entry first, and deletes it only if it was pending in the group.
             if (stream is null || (group is not null && !Acknowledge(context, args[1], group, ids[i])))
             {
                 context.Reply.Integer(NotFound);

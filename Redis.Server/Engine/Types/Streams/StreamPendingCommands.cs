@@ -141,7 +141,7 @@ internal static class StreamPendingCommands
         int count = 0;
         for (int i = 5; i < idsEnd; i++)
         {
-            StreamId.TryParse(args[i], 0, out StreamId id);
+            StreamId.TryParse(args[i], 0, out StreamId id); // StreamClaim.TryParse has validated it
             StreamCursor entry = stream!.Range(id, id);
             if (!entry.MoveNext())
             {
@@ -205,6 +205,8 @@ internal static class StreamPendingCommands
         }
 
         context.Reply.ArrayHeader(3);
+
+        // The id at which the next call continues, or 0-0 at the end of the pending list.
         context.Reply.StreamId(cursor.MoveNext() ? cursor.Current.Id : StreamId.Min);
         context.Reply.ArrayHeader(claimed.Count);
         foreach (StreamId id in claimed)

@@ -139,7 +139,8 @@ internal readonly struct StreamReadArguments
     public static bool ParseKeys(CommandArgs args, List<KeyPosition> keys)
     {
         int first = IndexOfOption(args, "streams"u8) + 1;
-        int count = first > 1 ? (args.Count - first) / 2 : 0;
+        bool hasStreams = first > 1;
+        int count = hasStreams ? (args.Count - first) / 2 : 0;
         for (int i = 0; i < count; i++)
             keys.Add(new KeyPosition(first + i, KeyFlags.ReadOnly | KeyFlags.Access));
         return count > 0;

@@ -31,6 +31,8 @@ internal static class StreamReadCommands
     {
         if (!StreamReadArguments.TryParse(context, args, isGroup: false, out StreamReadArguments read))
             return;
+
+        // Validate all keys and ids before the reply begins, so that the second loop cannot fail.
         Span<StreamId> after = read.KeyCount <= 16 ? stackalloc StreamId[16] : new StreamId[read.KeyCount];
         for (int i = 0; i < read.KeyCount; i++)
         {

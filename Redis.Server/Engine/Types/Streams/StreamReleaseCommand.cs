@@ -46,6 +46,7 @@ internal static class StreamReleaseCommand
         int released = 0;
         foreach (StreamId id in ids)
         {
+            // FORCE also releases an existing entry that is not pending. Its delivery count then starts from 0.
             bool isPending = group.TryFindPending(id, out PendingEntry pending);
             if (!isPending && !(options.AddsPending && stream.Contains(id)))
                 continue;

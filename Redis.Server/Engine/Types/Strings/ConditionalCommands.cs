@@ -55,7 +55,8 @@ internal static class ConditionalCommands
         for (int i = first; i < end; i += 2)
         {
             // NX or XX must hold for every key; otherwise nothing is set.
-            if (options.Allows(!context.Keyspace.FindForWrite(args[i]).IsNone))
+            bool exists = !context.Keyspace.FindForWrite(args[i]).IsNone;
+            if (options.Allows(exists))
                 continue;
             context.Reply.Integer(0);
             return;

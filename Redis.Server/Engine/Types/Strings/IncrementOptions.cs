@@ -70,7 +70,7 @@ internal ref struct IncrementOptions
             return false;
         if (_hasHighest && !context.TryInteger(_highest, long.MinValue, long.MaxValue, out highest, highestError))
             return false;
-        return AreInOrder(context, lowest <= highest);
+        return TryCheckOrder(context, lowest <= highest);
     }
 
     /// <summary>Parses LBOUND and UBOUND as floats. Returns false after replying with an error.</summary>
@@ -82,7 +82,7 @@ internal ref struct IncrementOptions
             return false;
         if (_hasHighest && !TryFloat(context, _highest, out highest, "ERR UBOUND is not a valid float"u8))
             return false;
-        return AreInOrder(context, lowest.CompareTo(highest) <= 0);
+        return TryCheckOrder(context, lowest.CompareTo(highest) <= 0);
     }
 
     /// <summary>Computes the absolute expiry, if one was given. Returns false after replying with an error.</summary>
@@ -96,7 +96,7 @@ internal ref struct IncrementOptions
         return !OnlyWithoutExpiry;
     }
 
-    private static bool AreInOrder(CommandContext context, bool isOrdered)
+    private static bool TryCheckOrder(CommandContext context, bool isOrdered)
     {
         if (!isOrdered)
             context.Reply.Error("ERR LBOUND can't be greater than UBOUND"u8);
