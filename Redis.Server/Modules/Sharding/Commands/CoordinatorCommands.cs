@@ -39,6 +39,7 @@ internal sealed class CoordinatorCommands(IGroupView group, IReadBarrier readBar
         if (target != table.Own && !digests.Any(digest => digest.Group == target.Id))
             return $"ERR shard group {target.Id} does not answer";
 
+        // The callback runs once the entry is applied, so the wait is for the position that includes the handover.
         Task<string?>? propagation = null;
         string? failure = await sharding.Proposals.RunAsync(new ShardWriter(ShardAction.HandOver).Text(target.Id),
             _ => propagation = sharding.Metadata.WaitForAllAsync(coordination.Position)).ConfigureAwait(false);

@@ -51,6 +51,7 @@ internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
         if (Parse(args, out List<byte[]> keys, out (string, string)? login) is { } error)
             return reply.Fail(error);
 
+        // A successful TryBegin needs an End. MigrateAsync calls it if there are keys to move.
         KeyMigration migration = sharding.Migration;
         if (!migration.TryBegin())
             return reply.Fail(KeyMigration.BusyError);

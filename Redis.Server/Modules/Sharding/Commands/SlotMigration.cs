@@ -42,6 +42,7 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
         return await tokens.RunAsync(target, ranges).ConfigureAwait(false);
     }
 
+    /// <summary>Moves the next keys, and always ends the migration that Run has begun.</summary>
     private async Task<Action<RespWriter>> RunAsync(List<SlotRange> ranges)
     {
         try

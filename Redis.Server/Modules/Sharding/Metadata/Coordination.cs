@@ -39,6 +39,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     private const string Field = "raft-coordination";
     private const string Outdated = "TRYAGAIN the shard group's metadata has changed meanwhile";
 
+    // This group's position, except that its Version is not kept current. Position supplies the version.
     private MetadataPosition _epoch = MetadataPosition.None;
 
     private Split _split;
@@ -86,6 +87,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// <summary>Applies an entry of this protocol. Returns an error reply, or an empty string.</summary>
     public string Apply(ShardAction action, ref ShardReader reader)
     {
+        // Every entry begins with a group's id. For Supersede, TakeOver and HandOver, it names the new coordinator. An
+        // entry whose precondition no longer holds matches no case, and is refused as outdated.
         string group = reader.Text();
         switch (action)
         {
@@ -269,8 +272,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         _split = Split.None;
     }
 
+    /// <summary>Names a lineage or branch after the entry that is being applied.</summary>
     private string EntryName(string ownId) => $"{ownId}:{context.Step.Entry.Index}";
 
+    /// <summary>Begins an epoch whose number exceeds both the current one and the given one.</summary>
     private void BeginEpoch(string ownId, long after)
     {
         // The first epoch has no coordinator until every group's items are merged. Otherwise a gossiped change and a

@@ -32,8 +32,14 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
     // The value of ShardState.Changes up to which all changes have been sent; -1 after a new digest has arrived.
     private long _sentChanges = -1;
+
+    // The number of the last pub/sub message that the group has acknowledged.
     private long _sentMessages;
+
+    // The metadata version up to which the group has all gossiped changes; -1 while that is unknown.
     private long _gossipedVersion = -1;
+
+    // The position of the joining group when its items were last merged into this group's.
     private MetadataPosition? _mergedPosition;
 
     public string Group => group;
@@ -88,6 +94,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
                     .ConfigureAwait(false);
                 using RespClient connection = client;
                 using CancellationTokenRegistration closing = _stop.Token.Register(client.Dispose);
+
+                // Each step starts on the apply thread, which returns a task for the rest of it. Hence the two awaits.
                 Task step = await apply.RunAsync(() => OnConnected(deliveredReply)).ConfigureAwait(false);
                 await step.ConfigureAwait(false);
                 while (!_stop.IsCancellationRequested)

@@ -20,7 +20,11 @@ internal sealed class MetadataService : IDisposable
     private readonly List<Waiter> _waiters = [];
     private volatile GroupMessenger[] _messengers = [];
     private volatile bool _isStopped;
+
+    // The last proposal of Reconcile, which has at most one in flight.
     private Task _proposal = Task.CompletedTask;
+
+    // This group's status at the last call of Reconcile.
     private (Fence, bool MayBeStale, bool IsCoordinator) _status;
 
     public MetadataService(ModuleContext node, ShardProposals proposals, GroupFinder finder, ILogger logger)
@@ -107,6 +111,9 @@ internal sealed class MetadataService : IDisposable
     public Task<string?> WaitForAllAsync(MetadataPosition position)
     {
         Affinity.Require(ThreadRole.Apply);
+
+        // Losing the leadership, or a split of the cluster, removes the messengers of groups that may still lack the
+        // change. The wait must not take that for success.
         bool neededBranch = Coordination.NeedsBranch;
         return WaitAsync(Timeout, () =>
         {
@@ -146,6 +153,10 @@ internal sealed class MetadataService : IDisposable
         Array.ForEach(_messengers, messenger => messenger.Dispose());
     }
 
+    /// <summary>
+    /// The first entry that is due, or null: this group's node list, the end of its catching up, or a change of the
+    /// coordinator.
+    /// </summary>
     private ShardWriter? NextEntry(ShardTable table)
     {
         // Other groups redirect clients to the first node of this list.

@@ -25,6 +25,8 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
 
     private readonly SortedDictionary<string, long> _delivered = new(StringComparer.Ordinal);
     private readonly List<PublishedMessage> _buffer = [];
+
+    // The elements of _buffer before this index are dropped messages, which Trim removes in bulk.
     private int _firstRetained;
     private long _bytes;
 
@@ -80,6 +82,7 @@ internal sealed class PublishedMessages(CommandContext context) : ISnapshotPart
             return "";
         }
 
+        // The number is that of the message before the batch. The first batch from a group is delivered whole.
         long delivered = DeliveredFrom(group) ?? number;
         for (int left = reader.Count(); left > 0; left--)
         {

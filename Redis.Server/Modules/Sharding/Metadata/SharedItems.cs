@@ -210,6 +210,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public string Sync(List<SharedItem> items, long version, bool isComplete, bool listsTombstones)
     {
         Latest = version;
+
+        // Select the records that are removed here unless the sender has listed them.
         IEnumerable<string> known;
         if (isComplete)
             known = AllKeys.Where(key => !IsScript(key));

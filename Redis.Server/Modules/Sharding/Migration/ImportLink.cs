@@ -56,6 +56,8 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
         bool isInDoubt = false;
         string reason = "ERR connection dropped importing keys into remote cluster, try again";
+
+        // The position of the current node. Each new connection goes to the next node.
         int nodeIndex = group.Nodes.TakeWhile(node => node.Address != _address).Count();
         while (true)
         {
@@ -99,6 +101,7 @@ internal sealed class ImportLink(NodeClient nodeClient, (string User, string Pas
         return new ImportOutcome(false, isInDoubt, reason) { HasTimedOut = true };
     }
 
+    /// <summary>Closes the connection. The link stays usable, and the next request connects again.</summary>
     public void Dispose()
     {
         _client?.Dispose();

@@ -113,7 +113,10 @@ internal sealed class Imports(CommandContext context, ShardState state)
         return _commands.TryRun(key, commands) ? "" : BadData;
     }
 
-    /// <summary>Whether the import has been applied already, and was resent because its reply was lost.</summary>
+    /// <summary>
+    /// Whether the import has been applied already, and was resent because its reply was lost. An operator's import
+    /// without an index (0) never counts as a duplicate.
+    /// </summary>
     private bool IsDuplicate(int[] slots, ImportNumber number) =>
         number.Lock.Index > 0 && Array.TrueForAll(slots, slot => _latest.GetValueOrDefault(slot) == number);
 

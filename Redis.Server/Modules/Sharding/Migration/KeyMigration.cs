@@ -164,6 +164,7 @@ internal sealed class KeyMigration(
                     : $"ERR failed to connect to cluster for migrate, please check logs: {failure}";
             }
 
+            // Try to copy a large value while it is unlocked. Without an outcome, move it like any other batch.
             ImportOutcome? outcome = null;
             for (int i = 0; batch.IsLarge && i < MaxCopies && outcome is null; i++)
                 outcome = await CopyAsync(link, target, batch.Keys[0]).ConfigureAwait(false);
@@ -195,6 +196,7 @@ internal sealed class KeyMigration(
             return ImportOutcome.Refused(refusal);
         }
 
+        // OnCopyBegun has run by now. It begins no copy if the value is absent or cannot be split.
         if (copy is null)
             return null;
 
@@ -302,6 +304,7 @@ internal sealed class KeyMigration(
             return ImportOutcome.Refused(refusal);
         }
 
+        // OnLocked has run by now. It has removed the keys that no longer exist, and built the request.
         if (keys.Count == 0)
             return ImportOutcome.Imported;
 

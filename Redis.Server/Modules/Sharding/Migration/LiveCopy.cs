@@ -114,6 +114,8 @@ internal sealed class LiveCopy : IDisposable
         if (!namesKey)
             return;
 
+        // The copy breaks if the value was replaced, if it now has fields that could expire at the target, or if too
+        // many commands are queued.
         RedisObject? value = _keyspace.Peek(_key).Object;
         IsBroken |= value != _value || value is HashValue { Expiry: not null } || _backlogBytes > MaxBacklogBytes;
         if (IsBroken)

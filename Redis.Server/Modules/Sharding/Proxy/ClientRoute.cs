@@ -10,7 +10,11 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 {
     private readonly PayloadCommands _commands = new(commands);
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
+
+    // The table by which the requests in flight were routed.
     private ShardTable? _table;
+
+    // The slot of the transaction's first WATCH.
     private int? _watchedSlot;
 
     /// <summary>The link that carries the requests; null while they go to this group.</summary>
@@ -20,8 +24,16 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     public bool MustDrainAfter { get; private set; }
 
+    /// <summary>
+    /// Whether the latest WATCH or EXEC goes to another group than the watched keys. It counts only while keys are
+    /// watched, and the first WATCH of a transaction resets it.
+    /// </summary>
     public bool IsCrossShard { get; private set; }
 
+    /// <summary>
+    /// Chooses the link for a request. Returns false if the earlier requests must be answered first. The caller then
+    /// passes the same request again, so whatever is recorded before that return must be safe to repeat.
+    /// </summary>
     public bool TryEnter(CommandArgs args, bool isIdle)
     {
         Affinity.Require(ThreadRole.Network);
@@ -56,6 +68,9 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         ShardGroup group = GroupOf(slot, table);
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
         ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);
+
+        // A transaction must run in the group that has its watched keys. Its first WATCH records the slot, and each
+        // later WATCH and the EXEC are checked against it.
         bool needsAsking = false;
         bool isWatch = command.Has(CommandTraits.Watches);
         client.Requests.Routing.IsFirstWatch = isWatch && client.Requests.Watches is null;
@@ -67,7 +82,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             if (isExec && client.Requests.Routing.WatchedAt is { } watchedAt)
             {
                 link = watchedAt; // EXEC must use the link to which the WATCH was redirected
-                needsAsking = isMoving;
+                needsAsking = isMoving; // an importing group serves the slot only after ASKING
             }
         }
         else if (isWatch)

@@ -22,7 +22,10 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     /// <summary>Whether requests are routed to the groups that own their keys.</summary>
     public bool IsEnabled => shards.Table is not null && options.Raft.FollowerProxy;
 
-    /// <summary>The link to a group's leader, or to the given address. Null if no node of the group is known.</summary>
+    /// <summary>
+    /// The link to a group's leader; null if no node of the group is known. If an address is given, the group's route
+    /// is first redirected there, which affects later requests too.
+    /// </summary>
     public ProxyLink? LinkTo(ShardGroup group, string? address = null)
     {
         lock (_lock)
@@ -140,7 +143,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         else if (refusal?.Address is { } address
             && shards.Table?.GroupAt(link.Address) is { } group && shards.Table.GroupAt(address) == group)
         {
-            _ = LinkTo(group, address);
+            _ = LinkTo(group, address); // redirects the group's route
         }
     }
 
@@ -168,6 +171,7 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
 
     private GroupRoute NewRoute(string groupId) => new(address => Open(groupId, address), options.Raft);
 
+    /// <summary>Called by a route from within LinkTo, which holds the lock.</summary>
     private ProxyLink Open(string groupId, string address)
     {
         ProxyLink link = new(address, DialAsync(groupId, address), applyLoop, counters, this, logger);

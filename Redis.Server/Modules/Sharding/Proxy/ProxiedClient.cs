@@ -47,7 +47,10 @@ internal sealed class ProxiedClient : IRequester
 
     public ISubscriber? Subscriber => null;
 
-    /// <summary>Called before a request is staged. False for a change of metadata from a removed group.</summary>
+    /// <summary>
+    /// Called before a request is staged. Returns false for a change of metadata from a removed group. It records the
+    /// number of any change of metadata, so that Respond can check the group again.
+    /// </summary>
     public bool TryAdmit(in ProxiedRequest request)
     {
         if ((request.Traits & ProxyTraits.Writes) == 0 || !_crossGroup.ChangesMetadata(request.Bytes.Span))

@@ -133,6 +133,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         if (kind == RequestKind.Reply)
             return;
 
+        // A relayed request has no parsed command, so derive its treatment in an outage from the payload.
         OutagePolicy ofCommands = kind == RequestKind.Read ? default : _commands.Aggregate<OutagePolicy>(payload.Span,
             static (most, command, args) => OutageRules.Max(most, OutageRules.PolicyOf(command, args)));
         bool isTransaction = new Envelope(payload.Span).Request is [EntryPayload.Transaction, ..];

@@ -23,7 +23,7 @@ internal sealed class ProxyLink : IPeerReceiver
     private readonly Dictionary<RequestQueue, ProxySession> _byClient = [];
     private readonly Dictionary<long, ProxySession> _byId = [];
     private bool _isBroken;
-    private long _closeAt = long.MaxValue;
+    private long _closeAt = long.MaxValue; // until Retire sets the tick count at which the grace period ends
     private long _receivedAt = long.MinValue; // the tick count of the last reply
 
     public ProxyLink(string address, Task<Transport> dialing, ServerApplyLoop applyLoop, ProxyCounters counters,
@@ -267,6 +267,8 @@ internal sealed class ProxyLink : IPeerReceiver
         lock (_lock)
         {
             _isBroken = true;
+
+            // TryAbandon succeeds only if nothing was ever sent, in which case no request can have run.
             Refusal refusal = _transport.TryAbandon() ? Refusal.NotRelayed : Refusal.NoReply;
             bool isInDoubt = !_transport.WasRefused && refusal == Refusal.NoReply;
             foreach (ProxySession session in _byId.Values)

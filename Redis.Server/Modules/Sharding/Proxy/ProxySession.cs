@@ -54,7 +54,10 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     /// </summary>
     public bool IsRefused { get; set; }
 
-    /// <summary>Whether the login or its permissions have changed since the previous call.</summary>
+    /// <summary>
+    /// Records the login as sent, and returns whether it or its permissions have changed since the previous call. If
+    /// so, the caller must send it.
+    /// </summary>
     public bool HasNewLogin(ClientLogin login)
     {
         (ClientLogin? Login, AclRights? Rights) now = (login, login.User.Rights);
@@ -86,8 +89,8 @@ internal sealed class ProxySession(long id, RequestQueue queue)
         return watched;
     }
 
-    public void AddCall(long streamNumber, bool mayWait) =>
-        Calls.Enqueue(new ProxiedCall(++_sent, streamNumber, Platform.TickCount, mayWait, Queue[streamNumber].Policy));
+    public void AddCall(long queueNumber, bool mayWait) =>
+        Calls.Enqueue(new ProxiedCall(++_sent, queueNumber, Platform.TickCount, mayWait, Queue[queueNumber].Policy));
 
     /// <summary>
     /// Disconnects the client, because the outcome of its requests is unknown. A client with subscriptions stays

@@ -28,6 +28,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             return false;
 
         RoutingState routing = queue.Routing;
+
+        // The state of this request's earlier attempts; null at its first refusal.
         RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;
         bool isForCoordinator = earlier?.IsForCoordinator ?? refusal == Refusal.NoCoordinator;
 
@@ -51,6 +53,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         if (hasExpired && (!isForCoordinator || refusal == Refusal.NoCoordinator))
             return false;
 
+        // Rebuild the payload without the last attempt's headers. It carries ASKING only if this refusal is an ASK.
         bool isAsk = refusal.Is(Refusal.Ask);
         ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(payload.Span);
         AskingPayload.Take(ref plain);

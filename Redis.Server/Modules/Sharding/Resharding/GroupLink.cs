@@ -77,6 +77,7 @@ internal sealed class GroupLink : IDisposable
                 Add(new GroupLink(access, new ShardGroup("", [], [new ShardNode("", address)]), mayBeGone: false));
         }
 
+        // The list grows during this loop, so the groups that it finds are searched too.
         for (int i = 0; i < found.Count; i++)
         {
             if (found[i].IsGone)
@@ -152,6 +153,7 @@ internal sealed class GroupLink : IDisposable
         long start = Platform.Timestamp;
         while (true)
         {
+            // Send no slot version to a group of release 0.1.0, which has none.
             string revision = HighestSlotVersion == 0 ? $"{_revision}" : $"{_revision}/{after}";
             RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", revision, .. groups]);
             if (reply.IsError && reply.Text != ShardState.OutdatedError)

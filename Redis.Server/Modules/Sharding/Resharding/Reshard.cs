@@ -22,6 +22,8 @@ internal sealed class Reshard
 
     // The migration session id, which is new for each batch. The target refuses imports that carry another id.
     private long _session = Platform.UnixMilliseconds;
+
+    // The next progress report is due this many ReportIntervals after the start.
     private long _nextReportInterval;
     private long _movedKeys;
     private int _movedSlots;

@@ -7,7 +7,10 @@ internal delegate void ShardReading(ref ShardReader reader);
 
 internal delegate T ShardReading<T>(ref ShardReader reader);
 
-/// <summary>Reads what <see cref="ShardWriter"/> has written.</summary>
+/// <summary>
+/// Reads what <see cref="ShardWriter"/> has written. Each call consumes its field, so calls in an argument list stand
+/// in the order of the encoding.
+/// </summary>
 internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 {
     private ByteReader _reader = new(bytes, 0);

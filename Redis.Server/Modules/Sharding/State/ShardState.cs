@@ -139,6 +139,7 @@ internal sealed class ShardState : ISnapshotPart
             ShardAction.Import => _imports.Apply(ref reader),
             _ when !Enum.IsDefined(action) =>
                 throw new UnknownEntryException($"the sharding action {(byte)action}"),
+            // The remaining actions need other groups, except Supersede, which precedes linking to a diverged one.
             not ShardAction.Supersede when !HasOthers => AloneError,
             ShardAction.Published => Messages.Apply(ref reader),
             _ => Coordination.Apply(action, ref reader),
@@ -326,6 +327,9 @@ internal sealed class ShardState : ISnapshotPart
             TableMerge.AssignSuccessorId(known, id, successor, resetsNodes: SupportsFences), isRemote: true);
     }
 
+    /// <summary>
+    /// Lifts the fence. A restored group with migrating slots keeps those fenced, unless an operator forces it.
+    /// </summary>
     private string Resume(bool isForced)
     {
         if (isForced && IsCatchingUp)

@@ -119,6 +119,8 @@ internal sealed class ShardTable : ITopology
     {
         if (Find(id) is not { } known)
             return this;
+
+        // A list without a version replaces only another list without one.
         bool isOutdated = version == EntryId.None ? known.Version != EntryId.None : version <= known.Version;
         if (isOutdated)
             return this;

@@ -20,7 +20,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private readonly List<KeyPosition> _keyPositions = [];
     private readonly List<byte[]> _declaredKeys = [];
 
-    // What Inspect has found in the commands of the current request.
+    // What Inspect has found in the commands of the current request since Reset. FindRefusal decides from it. Keys
+    // count as present, absent or locked only in a migrating slot.
     private int _slot;
     private bool _hasPresentKey;
     private bool _hasAbsentKey;
@@ -114,7 +115,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         return FindRefusal();
     }
 
-    /// <summary>Checks a command that a script calls, whose keys may be undeclared and in another group.</summary>
+    /// <summary>
+    /// Checks a command that a script calls, whose keys may be undeclared and in another group. It uses the ASKING flag
+    /// and the declared keys that were recorded when the script's request was admitted.
+    /// </summary>
     public string? RefusalInScript(Command command, CommandArgs args)
     {
         _keyPositions.Clear();
@@ -203,6 +207,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         return command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
     }
 
+    /// <summary>Decides on the inspected request. A refusal is written as its reply, and kept in LastRefusal.</summary>
     private bool IsAdmitted()
     {
         context.Keyspace.Slots?.Step();
