@@ -61,6 +61,7 @@ internal static class HexFloat
         return true;
     }
 
+    /// <summary>Parses a suffix such as "p-3", and adds its value to the exponent.</summary>
     private static bool TryParseExponent(ReadOnlySpan<byte> text, ref long exponent)
     {
         if ((text[0] | CaseBit) != 'p' || text.Length < 2)

@@ -159,6 +159,7 @@ internal readonly struct LongDouble
                 power -= radix == 16 ? 4 : 1;
         }
 
+        // The text has no digits if there is only the zero that was put in front.
         if (digitCount == 1)
             return false;
         NumberStyles style = radix == 16 ? NumberStyles.AllowHexSpecifier : NumberStyles.None;
@@ -166,6 +167,7 @@ internal readonly struct LongDouble
         return end == text.Length || TryScanExponent(text[end..], exponentMark, ref power);
     }
 
+    /// <summary>Parses a suffix such as "e-3", and adds its value to the power.</summary>
     private static bool TryScanExponent(ReadOnlySpan<byte> text, char mark, ref long power)
     {
         if ((text[0] | 0x20) != mark || text.Length < 2)

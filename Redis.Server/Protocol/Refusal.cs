@@ -66,7 +66,8 @@ internal sealed class Refusal
     public static readonly Refusal NoSharding = Final("ERR RedisRaft sharding not enabled");
     public static readonly Refusal TooLarge = Final("ERR Command is too large for a log entry");
 
-    // The first row that matches counts. A script can return an error that consists of a code alone.
+    // The first row that matches counts. Each of the codes at the end gets two rows, one for the code with a text and
+    // one for the code alone, which a script can return.
     private static readonly Refusal[] Table =
     [
         Moved, Ask, KeysMigrating, Transferring, Overloaded, NoLeader, NoCoordinator, SlotNotServed, NotRelayed,

@@ -181,7 +181,7 @@ internal sealed class RespWriter : IDisposable
         IsOutOfMemory = true;
     }
 
-    /// <summary>Returns the buffer to the pool. The writer may be used again.</summary>
+    /// <summary>Discards the output, and returns its buffers to the pool. The writer may be used again.</summary>
     public void Dispose()
     {
         if (_buffer.Length > 0)
@@ -526,6 +526,7 @@ internal sealed class RespWriter : IDisposable
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void Grow(int size)
     {
+        // Each of these checks may drop the reply. The write in progress still needs its space afterwards.
         if ((long)Length + size > DeferralThreshold && !IsDropped)
         {
             Drop();

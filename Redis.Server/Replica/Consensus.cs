@@ -27,6 +27,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     // 1 while an entry proposed by TickIfDue is in flight.
     private int _ticking;
 
+    // Whether a read index requested by ProbeInOutage is outstanding.
     private volatile bool _isProbing;
 
     // Whether the catch-up at startup failed. If so, it is repeated once a leader is known.
@@ -380,6 +381,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         return OutageRules.Waits(OutageEvent.Expiry, precedesPop ? OutagePolicy.Pop : waiter.Policy, mayCommit);
     }
 
+    // In these callbacks, a waiter with a Queue stands for requests of a client. One with a Done callback stands for a
+    // proposal or read of the server itself.
     void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
         ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,
             waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null, id,

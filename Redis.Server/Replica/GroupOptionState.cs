@@ -82,10 +82,11 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         OptionValues configuration = ReadValues(ref reader), added = ReadValues(ref reader);
 
         // A member may restart before it has announced the file with which it joined. Such a first announcement does
-        // not count as an edit. The next byte is the restart flag.
+        // not count as an edit.
         bool isNew = context.Version >= GroupVersion.StableOptions && ConfigurationOf(node) is null
             && ConfigurationOf(Initial) is not null;
-        if (reader.Byte() != 0 && !isNew)
+        bool isRestart = reader.Byte() != 0;
+        if (isRestart && !isNew)
         {
             // There may be no previous announcement: a node makes none while it has only defaults, while it is alone,
             // or while the group version is too old. Its values may then be older than the group's overrides, so they

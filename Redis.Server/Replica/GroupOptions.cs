@@ -96,6 +96,9 @@ internal sealed class GroupOptions
     {
         Affinity.Require(ThreadRole.Apply);
         OptionValues values = ValuesOf(changed.Where(option => option.Has(OptionFlags.Group)));
+
+        // After CONFIG REWRITE, take the rewritten file's values other than defaults. The option databases cannot
+        // change at run time, so it keeps its value from startup.
         OptionValues saved = _own.Saved;
         if (_options.Configured?.Rewritten is { } rewritten)
         {
@@ -148,6 +151,10 @@ internal sealed class GroupOptions
         new RecordedOptions(!_state.IsEmpty, _state.ConfigurationOf(GroupOptionState.Initial),
             _state.ConfigurationOf(_self.NodeId), GroupDatabases.Edited(_state, _table)), _context.Version);
 
+    /// <summary>
+    /// Stores this node's values, and recomputes the next announcement from them and the group's state. Passing the
+    /// unchanged values only recomputes it.
+    /// </summary>
     private void Update(OwnOptions own)
     {
         _own = own;
@@ -178,6 +185,7 @@ internal sealed class GroupOptions
 
     private bool Propose(Action<bool> done)
     {
+        // Values that were set before this node became a member are dropped if it has joined, or does not lead.
         bool keepsEarly = Leads && Origin != MemberOrigin.Joined;
         Update(keepsEarly ? _own : _own with { Pending = _own.Pending.RemoveRange(_early) });
         _early.Clear();

@@ -34,6 +34,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     {
         get
         {
+            // These values are available even while Raft is not running.
             ReplicaStatistics always = new(Replica.Counters, Replica.Clocks, Replica.Scrubber,
                 Replica.Files?.Log?.Statistics, Replica.Files?.Snapshots.ReceivedBytes ?? 0,
                 consensus.Backpressure.HoldCount)
@@ -120,6 +121,8 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
             return null;
 
         bool willForward = need == Need.LeaderOrProxy && options.FollowerProxy;
+
+        // The second argument is the result if Raft is not running.
         return Replica.Read(server => RefusalUnlessLeader(server, willForward && server.Leader != 0),
             RefusalUnlessLeader(server: null, willForward: false))?.Reply;
     }

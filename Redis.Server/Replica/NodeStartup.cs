@@ -145,6 +145,9 @@ internal sealed class NodeStartup(
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
             RaftSnapshot? snapshot =
                 hasData ? loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
+
+            // An older snapshot was copied back if it ends before the log begins, or if the node's record of its last
+            // snapshot says so.
             if (snapshot?.Id.Last.Index is { } covered && covered < log.Last.Index
                 && (covered < log.Base.Index || SnapshotStamp.IsCopiedBack(files, covered)))
             {

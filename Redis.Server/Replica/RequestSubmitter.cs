@@ -212,6 +212,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         forwards |= replica.IsForwarding;
 
         WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
+
+        // A leader also uses the forwarding queue for a write that must wait for eviction or a snapshot.
         forwards = forwards || capacity.Defers(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
         if (TryAnswerWithoutEntry(run, forwards))
             return;

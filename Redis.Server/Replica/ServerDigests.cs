@@ -18,6 +18,9 @@ internal sealed class ServerDigests(ServerApplyLoop applyLoop, CommandContext co
     // A point-in-time view of the state that is being hashed; null while no digest is in progress.
     private DigestView? _view;
     private TimeSpan _cost;
+
+    // Set from Abandon until the next slice reports that there is no result. No digest may begin in between, because
+    // that slice would work on its view.
     private bool _isAbandoned;
 
     public bool IsRunning => _view is not null;

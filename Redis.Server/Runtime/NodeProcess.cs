@@ -102,6 +102,8 @@ internal sealed class NodeProcess(
             }
 
             ServiceNotification.Stopping();
+
+            // Awaiting a node that has ended rethrows its failure, if any.
             if (node.Ended.IsCompleted)
             {
                 await node.Ended.ConfigureAwait(false);

@@ -31,6 +31,8 @@ internal sealed class RdbSnapshots(
 
     // The snapshot in progress. It keeps the keys alive, so nothing else may refer to it. Apply thread only.
     private SnapshotView? _view;
+
+    // The size of the last snapshot that was written or loaded.
     private long _latestBytes;
 
     // How much of the apply loop's AllocatedBytes the pacing has accounted for.

@@ -10,7 +10,7 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
     private RespClient? _connection;
-    private int _next;
+    private int _next; // the index in Addresses, modulo its length, of the next node to try
 
     public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(15);
 

@@ -110,6 +110,9 @@ internal sealed class NodeGroup(LocalClusterPlan plan, TextWriter progress, Canc
         }
     }
 
+    /// <summary>
+    /// Waits briefly between two attempts. Throws if a node has exited, or if the tool is being stopped.
+    /// </summary>
     private void Pause()
     {
         if (_nodes.Find(n => n.HasExited) is { } ended)

@@ -221,6 +221,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
         }
         catch (SnapshotDamagedException)
         {
+            // The snapshot is unusable, so try again with the log alone.
             File.Delete(Path.Combine(_scratch, _files.Snapshot));
             return await SalvageAsync(survivor).ConfigureAwait(false);
         }

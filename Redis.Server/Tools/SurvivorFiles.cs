@@ -19,6 +19,8 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         string directory, ServerOptions options, string[] arguments, string clusterId, out string doubt)
     {
         string[] logs = LogTool.LogsIn(directory);
+
+        // If the log is lost, use the name that the node has recorded for it.
         string? lostLog = logs.Length == 0 ? OwnerNote.Read(directory)?.LogName : null;
         string? log = Choose(LogOption, options.Raft.LogFileName, logs, usual: lostLog);
         Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);

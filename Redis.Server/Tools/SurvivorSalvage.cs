@@ -91,7 +91,7 @@ internal sealed class SurvivorSalvage(string directory, SurvivorFiles names, Met
     {
         try
         {
-            _ = new HoldFile(files);
+            _ = new HoldFile(files); // reads and verifies the file
         }
         catch (LogDamagedException)
         {

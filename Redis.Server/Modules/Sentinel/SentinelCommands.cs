@@ -40,7 +40,10 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
         Func<SentinelCommands, LocalReplyHandler> run) =>
         new(name, arity, Flags, AclCategories.None, run) { AllowsPipelining = true };
 
-    /// <summary>Wraps a handler whose argument is a master name, and rejects unknown names.</summary>
+    /// <summary>
+    /// Wraps a handler whose argument is a master name, and rejects unknown names. No name is accepted without a
+    /// master, so the handler can rely on there being one.
+    /// </summary>
     private LocalReplyHandler ForMaster(MasterHandler answer) => (client, args, reply) =>
     {
         string name = Encoding.UTF8.GetString(args[2]);

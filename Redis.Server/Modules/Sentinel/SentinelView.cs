@@ -20,9 +20,11 @@ internal sealed class SentinelView(
     // The last known leader's id. It is stored separately from _master, because a node that has just joined learns this
     // id before it learns the members.
     private int _lastLeader;
+
+    // Whether the master has been announced as down, and no leader has been announced since.
     private bool _isDown;
 
-    /// <summary>The pub/sub channels of sentinel-port.</summary>
+    /// <summary>The pub/sub channels of sentinel-port. The constructor gets those of the client ports.</summary>
     public Channels Channels { get; } = new();
 
     /// <summary>The master names under which the cluster is reported.</summary>

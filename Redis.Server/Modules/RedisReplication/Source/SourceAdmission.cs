@@ -88,7 +88,9 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
             : "its data does not fit on the nodes' disks, which need room for it in the log and in a snapshot";
     }
 
-    /// <summary>Why no more of an unfinished command or transaction can be buffered, or null.</summary>
+    /// <summary>
+    /// Why no more of an unfinished command or transaction can be buffered, or null. Short input is not checked.
+    /// </summary>
     public string? CheckInput(int length) => length > MaxPaddingPerEntry ? Check((long)CommandCopies * length) : null;
 
     /// <summary>Records a command for the next <see cref="AdmitAsync"/>.</summary>
@@ -105,6 +107,8 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
 
         long length = Math.Min(offset / unitsPerByte, int.MaxValue);
         ulong key = SipHash.Hash(args[1]);
+
+        // Count only the growth beyond the key's highest offset so far. Forgetting offsets merely overestimates it.
         long known = _lengths.GetValueOrDefault(key, MinTrackedLength);
         if (length <= known)
             return;

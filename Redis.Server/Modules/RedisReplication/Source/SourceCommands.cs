@@ -27,7 +27,7 @@ internal sealed class SourceCommands(CommandContext context)
 
         // Blocking commands must not block: they already completed on the source.
         context.Request = context.Request with { IsInTransaction = true };
-        context.Databases.SuspendExpiry();
+        context.Databases.SuspendExpiry(); // lasts until Databases.Now is next set
         DataReplacement.Of(context).IsApplyingUpstream = true;
         try
         {
@@ -101,6 +101,8 @@ internal sealed class SourceCommands(CommandContext context)
 
         Reply.Clear();
         context.Select(database);
+
+        // Skip a stream command on the key of this cluster's own stream of changes.
         if (!context.State.Changes.AdmitUpstream(command, args))
             return null;
 

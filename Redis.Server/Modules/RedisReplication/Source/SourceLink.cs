@@ -104,7 +104,7 @@ internal sealed class SourceLink : IDisposable
             // If the source reports this cluster's own replication id, then it replicates from this cluster: a loop.
             case ["+FULLRESYNC", var replicationId, _]
                 when DerivedReplicationId.AreSame(replicationId, ReplicaFeed.Of(_context).Backlog.ReplicationId):
-                await BreakLoopAsync("it is a replica of this cluster").ConfigureAwait(false);
+                await BreakLoopAndThrowAsync("it is a replica of this cluster").ConfigureAwait(false);
                 break;
             case ["+FULLRESYNC", var replicationId, var start]:
                 offset = long.Parse(start, CultureInfo.InvariantCulture);
@@ -158,7 +158,7 @@ internal sealed class SourceLink : IDisposable
             await RequestAsync(LoopDetection.Request(_clusterId, ReplicaFeed.Of(_context).Backlog.ReplicationId))
             .ConfigureAwait(false);
         if (LoopDetection.IsLoop(loop))
-            await BreakLoopAsync("it belongs to this cluster, or follows it").ConfigureAwait(false);
+            await BreakLoopAndThrowAsync("it belongs to this cluster, or follows it").ConfigureAwait(false);
     }
 
     private async Task<string> RequestAsync(params IReadOnlyList<string> words)
@@ -260,6 +260,7 @@ internal sealed class SourceLink : IDisposable
         }
     }
 
+    /// <summary>Refuses the full sync, and throws, if it cannot continue with a chunk of this length.</summary>
     private Task CheckCopyAsync(int length)
     {
         IncomingCopy? copy = DataReplacement.Of(_context).Copy;
@@ -299,6 +300,7 @@ internal sealed class SourceLink : IDisposable
                     complete = read;
             }
 
+            // If parsing stopped at a full entry, the buffer may hold further commands, so do not wait for input.
             bool needsMoreInput = HasRoomAfter(complete);
             if (needsMoreInput && _input.Unread.Length - read > MaxCommandLength)
                 refusal ??= $"the source ran a command of more than {MaxCommandLength >> 20} MB";
@@ -377,7 +379,7 @@ internal sealed class SourceLink : IDisposable
     }
 
     /// <summary>Ends a replication loop: the cluster keeps its data and becomes a master again.</summary>
-    private async Task BreakLoopAsync(string reason)
+    private async Task BreakLoopAndThrowAsync(string reason)
     {
         // Members of an older release do not know the LoopDetected step. While the group may have such members, stop
         // replicating without becoming a master.
