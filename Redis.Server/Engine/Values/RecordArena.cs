@@ -53,9 +53,9 @@ internal sealed class RecordArena
     // The addresses at which the unallocated rest of the current block begins and ends.
     private uint _next;
     private uint _end;
-    private uint _evacuationCursor;
-    private long _units;
-    private long _freeUnits;
+    private uint _evacuationCursor; // the offset, in units, within the first block of _evacuating
+    private long _units; // the size of all blocks
+    private long _freeUnits; // the size of all ranges in the free lists
 
     /// <summary>Creates an empty arena.</summary>
     /// <param name="maxBlocks">The maximum number of blocks. Addresses have 31 bits, which allows 16 GB.</param>
@@ -256,6 +256,10 @@ internal sealed class RecordArena
         return _blocks[address >> BlockBits]!;
     }
 
+    /// <summary>
+    /// Takes a free range of exactly this size, or else the next units of the current block or a new one. TryOpenBlock
+    /// may split a larger free range instead: it then sets the address although it returns false.
+    /// </summary>
     private uint Allocate(int units)
     {
         uint address = _freeLists[units];

@@ -98,6 +98,7 @@ internal readonly struct RedisValue
     /// <summary>Whether this is a string that lies in a record of kind <see cref="RecordKind.Text"/>.</summary>
     public bool IsInShortRecord => _data is byte[] && Offset > 0 && Length <= RecordHeader.MaxBytes;
 
+    // Whether this is a string that lies in a record of kind LongText, which may have spare capacity.
     private bool IsInLongRecord => _data is byte[] && Offset > 0 && Length > RecordHeader.MaxBytes;
 
     /// <summary>

@@ -18,6 +18,7 @@ internal sealed class HashValue : RedisObject
     private const int ObjectBytes = 56;
     private const int FlatHeaderBytes = RecordHeader.PrefixSize + ListPack.HeaderSize + 1;
 
+    // The fields are in _table if that is set, and otherwise in _pack. Only _shape tells a flat hash from a listpack.
     private ListPack _pack;
     private ElementTable<byte>? _table;
     private ExpiryTable? _expiry;
@@ -185,7 +186,7 @@ internal sealed class HashValue : RedisObject
         if (_table == null)
         {
             int position = Find(field);
-            _pack.RemoveRange(position, 2);
+            _pack.RemoveRange(position, 2); // does nothing if the field was not found
             return position != ListPack.None;
         }
         int index = _table.IndexOf(field);
@@ -448,7 +449,8 @@ internal sealed class HashValue : RedisObject
             return false;
         _elementBytes -= HeapSize.Array(field.Length) + HeapSize.Array(_pack[_pack.Next(position)].Text.Length);
         // As in a table, the last field fills the gap.
-        if (_pack.RemoveRange(position, 2) != ListPack.None)
+        int following = _pack.RemoveRange(position, 2);
+        if (following != ListPack.None)
             _pack.MoveTail(_pack.Previous(_pack.Last), position);
         _shape = _shape.AfterRemove(Count);
         return true;
@@ -464,6 +466,7 @@ internal sealed class HashValue : RedisObject
         Span<byte> field = stackalloc byte[Numbers.MaxIntegerLength];
         Span<byte> value = stackalloc byte[Numbers.MaxIntegerLength];
         HashCursor cursor = new(_pack, null, 0);
+        // The cursor keeps the old listpack, while this object becomes an empty flat hash and is filled again.
         long size = (long)_pack.Size + addedBytes + spareBytes;
         _pack = ListPack.Create((int)Math.Min(size, RecordHeader.MaxLongBytes));
         _shape = TableShape.Empty;

@@ -26,8 +26,8 @@ internal sealed class QuickList : RedisObject
     private int _count;
 
     // The total capacity of the nodes' listpacks, and the part of it that is in use.
-    private long _packBytes;
-    private long _packSizes;
+    private long _totalCapacity;
+    private long _totalSize;
 
     // A small list is stored together with its key in one "record", inside a large shared block (RecordArena). This
     // flag says whether a node's listpack may still point into that record instead of owning its memory.
@@ -47,9 +47,9 @@ internal sealed class QuickList : RedisObject
     public override int Count => _count;
 
     // 72 bytes for this object and 56 for each node object, plus the listpacks.
-    public override long MemoryBytes => 72 + 56L * NodeCount + _packBytes;
+    public override long MemoryBytes => 72 + 56L * NodeCount + _totalCapacity;
 
-    public override long CountedBytes => CountedSize.OfPack(_packSizes) + (NodeBytes * Math.Max(NodeCount - 1L, 0));
+    public override long CountedBytes => CountedSize.OfPack(_totalSize) + (NodeBytes * Math.Max(NodeCount - 1L, 0));
 
     public int NodeCount { get; private set; }
 
@@ -70,7 +70,7 @@ internal sealed class QuickList : RedisObject
 
     public override void TrimExcess()
     {
-        if (_packBytes - _packSizes <= CountedBytes / 5)
+        if (_totalCapacity - _totalSize <= CountedBytes / 5)
             return;
 
         for (QuickListNode? node = _head; node != null; node = node.Next)
@@ -387,17 +387,20 @@ internal sealed class QuickList : RedisObject
         else
             node.Next.Previous = node.Previous;
         NodeCount--;
-        _packBytes -= node.AccountedCapacity;
-        _packSizes -= node.AccountedSize;
+        _totalCapacity -= node.AccountedCapacity;
+        _totalSize -= node.AccountedSize;
     }
 
-    /// <summary>Updates a node's count and the memory total after a change.</summary>
+    /// <summary>
+    /// Adds to a node's element count, and updates the list's totals. The node's Accounted values are its share of
+    /// those totals as of the previous call.
+    /// </summary>
     private void OnNodeResized(QuickListNode node, int added)
     {
         node.Count += added;
-        _packBytes += node.Pack.Capacity - node.AccountedCapacity;
+        _totalCapacity += node.Pack.Capacity - node.AccountedCapacity;
         node.AccountedCapacity = node.Pack.Capacity;
-        _packSizes += node.Pack.Size - node.AccountedSize;
+        _totalSize += node.Pack.Size - node.AccountedSize;
         node.AccountedSize = node.Pack.Size;
     }
 }

@@ -52,7 +52,7 @@ internal sealed class SetValue : RedisObject
     public override ValueSerializer Serializer => SetSerializer.Instance;
 
     public override string Encoding =>
-        HasIntegers ? "intset"
+        IsIntSet ? "intset"
         : IsPacked ? "listpack"
         : "hashtable";
 
@@ -69,9 +69,9 @@ internal sealed class SetValue : RedisObject
     public override bool IsSparse => _table?.IsSparse == true;
 
     /// <summary>The intset, for writing RDB; null for any other encoding.</summary>
-    public IntSet? Integers => HasIntegers ? _integers : null;
+    public IntSet? Integers => IsIntSet ? _integers : null;
 
-    private bool HasIntegers => _table == null && !_isPacked;
+    private bool IsIntSet => _table == null && !_isPacked;
 
     // The allocated and the used bytes of the listpack or intset, while there is no table.
     private int CompactCapacity => _isPacked ? _members.Pack.Capacity : _integers.Capacity;
@@ -99,7 +99,7 @@ internal sealed class SetValue : RedisObject
     /// <summary>Whether the set contains an element, typically one taken from another set.</summary>
     public bool Contains(PackedElement member)
     {
-        if (HasIntegers && member.IsInteger)
+        if (IsIntSet && member.IsInteger)
             return _integers.Contains(member.Integer);
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         return Contains(member.AsText(scratch));
@@ -108,11 +108,11 @@ internal sealed class SetValue : RedisObject
     /// <summary>Adds a member. Returns false if it already exists.</summary>
     public bool Add(ReadOnlySpan<byte> member, DataOptions options)
     {
-        if (HasIntegers)
+        if (IsIntSet)
         {
             if (Numbers.TryParseInteger(member, out long integer))
                 return AddInteger(integer, options);
-            PackIntegers(options);
+            ConvertFromIntSet(options);
         }
 
         return _table == null ? AddToPack(member, options) : AddToTable(member);
@@ -151,7 +151,7 @@ internal sealed class SetValue : RedisObject
     /// <summary>Adds an element taken from another set.</summary>
     public bool Add(PackedElement member, DataOptions options)
     {
-        if (HasIntegers && member.IsInteger)
+        if (IsIntSet && member.IsInteger)
             return AddInteger(member.Integer, options);
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         return Add(member.AsText(scratch), options);
@@ -160,7 +160,7 @@ internal sealed class SetValue : RedisObject
     /// <summary>Removes a member. Returns false if it does not exist.</summary>
     public bool Remove(ReadOnlySpan<byte> member)
     {
-        if (HasIntegers)
+        if (IsIntSet)
             return Numbers.TryParseInteger(member, out long integer) && _integers.Remove(integer);
         if (_table == null)
             return _members.Remove(member);
@@ -174,7 +174,7 @@ internal sealed class SetValue : RedisObject
     /// <summary>Removes an element taken from another set.</summary>
     public bool Remove(PackedElement member)
     {
-        if (HasIntegers && member.IsInteger)
+        if (IsIntSet && member.IsInteger)
             return _integers.Remove(member.Integer);
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         return Remove(member.AsText(scratch));
@@ -210,7 +210,7 @@ internal sealed class SetValue : RedisObject
     /// </summary>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {
-        if (HasIntegers)
+        if (IsIntSet)
             return Scan(cursor, found);
         if (_table != null)
             return _table.ScanBuckets(cursor, found);
@@ -321,7 +321,7 @@ internal sealed class SetValue : RedisObject
     }
 
     /// <summary>Converts an intset to a listpack or hash table before the first non-integer is added.</summary>
-    private void PackIntegers(DataOptions options)
+    private void ConvertFromIntSet(DataOptions options)
     {
         int count = _integers.Count;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];

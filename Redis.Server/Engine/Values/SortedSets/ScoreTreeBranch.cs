@@ -16,7 +16,7 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
 
     public ScoreTreeBranch(ScoreTreeNode left, ScoreTreeNode right)
     {
-        InsertChild(0, left, default);
+        InsertChild(0, left, default); // a search never reads the first child's lower bound
         InsertChild(1, right, right.Lowest);
     }
 
@@ -174,7 +174,8 @@ internal sealed class ScoreTreeBranch : ScoreTreeNode
         int right = left + 1;
         // Pass the separator key down, because the right child needs it when its first child moves.
         _children[right].Lowest = _lowerBounds[right];
-        if (_children[left].Balance(_children[right]))
+        bool isMerged = _children[left].Balance(_children[right]);
+        if (isMerged)
         {
             _sizes[left] += _sizes[right];
             RemoveAt(_children, Count, right, 1);

@@ -110,6 +110,7 @@ internal sealed class ScoreTreeLeaf(ElementBlocks members) : ScoreTreeNode
         other.Fit(other.Count);
         if (other.Count > 0)
             return;
+        // The right sibling is now empty, so it leaves the chain of leaves.
         Next = other.Next;
         if (Next != null)
             Next.Previous = this;

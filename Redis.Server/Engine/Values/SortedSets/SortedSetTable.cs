@@ -93,6 +93,7 @@ internal sealed class SortedSetTable
 
     public void RemoveRange(RankRange range)
     {
+        // The bytes of removed members stay readable until Compact, so the tree can be updated after the table.
         ScoreTreeCursor cursor = _order.Seek(range.First);
         for (int left = range.Count; left > 0; left--)
         {

@@ -216,6 +216,7 @@ internal sealed class IdTable<T>
         Page right = new(PageSize) { CreatedInGeneration = Generation };
         left.MoveTo(right, count / 2);
         int rightPage = InsertPage(page + 1, right);
+        // InsertPage may have renumbered the pages, so the left half is found from the right one.
         return index > count / 2 ? (rightPage, index - count / 2) : (rightPage - 1, index);
     }
 

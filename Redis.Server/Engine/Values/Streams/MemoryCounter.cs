@@ -5,17 +5,19 @@ namespace Redis.Server.Engine.Values;
 /// </summary>
 internal sealed class MemoryCounter
 {
-    /// <inheritdoc cref="RedisObject.MemoryBytes"/>
+    /// <summary>The size that MEMORY USAGE reports.</summary>
     public long Bytes { get; set; }
 
-    /// <inheritdoc cref="RedisObject.CountedBytes"/>
+    /// <summary>The size that counts towards maxmemory.</summary>
     public long CountedBytes { get; set; }
 
     /// <summary>Adds a group or a consumer, or subtracts it if <paramref name="sign"/> is -1.</summary>
-    public void AddOwner(long nominalBytes, int sign = 1)
+    public void AddOwner(long ownerBytes, int sign = 1)
     {
-        const int tableBytes = 200; // its empty table of pending entries
-        Bytes += sign * nominalBytes;
-        CountedBytes += sign * (nominalBytes + tableBytes);
+        // Each owns a table of pending entries. Only maxmemory counts the empty table, because the result of
+        // MEMORY USAGE must stay the same for the scripts in old logs.
+        const int tableBytes = 200;
+        Bytes += sign * ownerBytes;
+        CountedBytes += sign * (ownerBytes + tableBytes);
     }
 }

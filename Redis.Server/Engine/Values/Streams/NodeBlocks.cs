@@ -32,6 +32,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
     // An emptied block that is kept for reuse.
     private byte[]? _spareBlock;
+
+    // With ReusesNodes, the array of the last removed node.
     private byte[]? _spareNode;
 
     /// <summary>
@@ -61,7 +63,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         }
 
         int factor = SavesMemory ? SavingFactor : 1;
-        long share = streamBytes / MinBlockCount / factor;
+        long share = streamBytes / MinBlockCount / factor; // the largest block that this stream may have
+        // A large entry or a small stream uses no block. Its node gets an array that grows, or one of the default size.
         if (entryBytes > DefaultNodeSize || (SavesMemory && streamBytes < MinBlockCount * DefaultNodeSize))
             return ListPack.Create();
         if (share < factor * MinBlockSize)
@@ -75,6 +78,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
             UnusedBytes += _block.Length;
         }
 
+        // SealNode advances _next, once the node's final size is known.
         return ListPack.CreateIn(_block, _next, NodeCapacity);
     }
 

@@ -70,7 +70,10 @@ internal ref struct StreamCursor
     /// <summary>The position of the current entry's node.</summary>
     public readonly IdPosition Node => _nodePosition;
 
-    /// <summary>The position of the current entry's first element, its flags, in the node's listpack.</summary>
+    /// <summary>
+    /// The position of the current entry's first element, its flags, in the node's listpack. It is ListPack.None until
+    /// an entry of the node has been read.
+    /// </summary>
     public int Position { get; private set; }
 
     /// <summary>
@@ -182,6 +185,7 @@ internal ref struct StreamCursor
             position = _pack.Next(position);
         _masterEnd = position;
         Position = ListPack.None;
+        // A bookmark points at the last element of an entry, so the cursor continues as if it had just read that entry.
         if (isFirst && _bookmarkOffset > 0)
             Position = _next = _masterEnd + _bookmarkOffset;
         else if (isFirst && !_isReverse && _nodeId < _from)

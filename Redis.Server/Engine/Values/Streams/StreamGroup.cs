@@ -52,7 +52,7 @@ internal sealed class StreamGroup : INamed
         EntriesRead = other.EntriesRead;
         ReleasedCount = other.ReleasedCount;
         _lastReleaseSequence = other._lastReleaseSequence;
-        CountPending(_pending.Count);
+        AddPendingMemory(_pending.Count);
         memory.AddOwner(MemoryBytes);
     }
 
@@ -161,7 +161,7 @@ internal sealed class StreamGroup : INamed
         _deliveryOrder?.Release();
         _pending.Release();
         _memory.AddOwner(MemoryBytes, -1);
-        CountPending(-_pending.Count);
+        AddPendingMemory(-_pending.Count);
     }
 
     public void TrimExcess()
@@ -270,6 +270,7 @@ internal sealed class StreamGroup : INamed
         found = delivery;
         if (before.Time != delivery.Time)
             _deliveryOrder?.Remove(before.Time, id);
+        // An entry that is released again is subtracted from ReleasedCount here, because ReleaseEntry adds it anew.
         if (before.Consumer != delivery.Consumer || before.Consumer == NoOwner)
             RemoveFromConsumer(before.Consumer, id);
         return before.Consumer;
@@ -288,17 +289,17 @@ internal sealed class StreamGroup : INamed
     {
         _deliveryOrder?.Remove(_pending.ValueAt(place).Time, _pending.IdAt(place));
         _pending.RemoveAt(place);
-        CountPending(-1);
+        AddPendingMemory(-1);
     }
 
     private bool TryAddPending(StreamId id, Delivery delivery)
     {
         bool isNew = _pending.TryAdd(id, delivery);
-        CountPending(isNew ? 1 : 0);
+        AddPendingMemory(isNew ? 1 : 0);
         return isNew;
     }
 
-    private void CountPending(long entries) => _memory.CountedBytes += entries * CountedSize.PendingEntry;
+    private void AddPendingMemory(long entries) => _memory.CountedBytes += entries * CountedSize.PendingEntry;
 
     private DeliveryOrder MakeOrder()
     {
@@ -352,6 +353,7 @@ internal sealed class StreamGroup : INamed
                 if (_consumer.Pending.IsNone(place) || _consumer.Pending.IdAt(place) > _to)
                     return false;
                 _next = _consumer.Pending.Next(place);
+                // A consumer's table holds only ids, so continue with the entry's position in the group's table.
                 _group._pending.TryFind(_consumer.Pending.IdAt(place), out place);
             }
 

@@ -103,6 +103,7 @@ internal struct StreamNode
         bool hasSameFields = HasFieldsOf(pairs);
         // In pairs, field names and values alternate. If the names equal the master's, only the values are stored.
         int elements = FixedElements + fields + (hasSameFields ? 0 : fields + 1);
+        // The flags take the same space whatever their value.
         int size = ListPack.SizeOf(SameFields) + ListPack.SizeOf(milliseconds) + ListPack.SizeOf(sequence)
             + ListPack.SizeOf(elements) + (hasSameFields ? 0 : ListPack.SizeOf(fields));
         for (int i = hasSameFields ? 1 : 0; i < pairs.Count; i += hasSameFields ? 2 : 1)
@@ -129,9 +130,9 @@ internal struct StreamNode
     /// <summary>Updates the master entry's counts for newly flagged entries.</summary>
     public void CountDeleted(int marked)
     {
-        int count = _pack.First;
-        _pack.Replace(count, new PackedElement(Entries - marked));
-        _pack.Replace(_pack.Next(count), new PackedElement(DeletedEntries + marked));
+        int liveCountAt = _pack.First;
+        _pack.Replace(liveCountAt, new PackedElement(Entries - marked));
+        _pack.Replace(_pack.Next(liveCountAt), new PackedElement(DeletedEntries + marked));
     }
 
     /// <summary>Returns the id of the last entry, deleted or not, given the node's id.</summary>

@@ -104,7 +104,7 @@ internal sealed class StreamProducers
         while (index >= 0 && Producers.ValueAt(index).Order.Count >= MaxSize)
         {
             _records.TryFind(Producers.ValueAt(index).Order.Peek(), out IdPosition oldest);
-            Evict(oldest);
+            Evict(oldest); // removes the producer too if this was its only id
             index = Producers.IndexOf(producer);
         }
 
@@ -201,6 +201,7 @@ internal sealed class StreamProducers
         AddMemory(-CostOf(evicted), -CostOf(evicted) - evicted.Producer.Length);
     }
 
+    /// <summary>Adds to the size that MEMORY USAGE reports, and to the size that counts towards maxmemory.</summary>
     private void AddMemory(long bytes, long countedBytes)
     {
         _countedBytes += countedBytes;

@@ -214,7 +214,8 @@ internal static class StreamRdb
         int owned = 0;
         for (ulong left = input.ReadLength(); left > 0; left--)
             owned += ReadConsumer(input, type, group);
-        for (ulong left = type >= RdbType.StreamListPacks5 ? input.ReadLength() : 0; left > 0; left--, owned++)
+        ulong releasedCount = type >= RdbType.StreamListPacks5 ? input.ReadLength() : 0;
+        for (ulong left = releasedCount; left > 0; left--, owned++)
         {
             if (!group.TryLoadReleased(ReadRaw(input)))
                 throw input.CorruptionError("An entry that was given back is not pending, or a consumer has it");

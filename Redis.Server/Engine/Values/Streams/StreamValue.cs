@@ -166,6 +166,7 @@ internal sealed class StreamValue : RedisObject
         return true;
     }
 
+    /// <summary>Removes an entry without raising MaxDeletedId, as trimming requires.</summary>
     private bool Remove(StreamId id)
     {
         StreamCursor cursor = Range(id, id);
@@ -526,6 +527,7 @@ internal sealed class StreamValue : RedisObject
     /// <summary>Trims with ACKED, skipping the entries that a group still needs.</summary>
     private void TrimAcknowledged(in StreamTrim rule, List<StreamId> removed)
     {
+        // Removing a node invalidates all positions, so each following node is found by its id.
         StreamId next = StreamId.Min;
         for (IdPosition node = _nodes.First; !_nodes.IsNone(node); node = _nodes.Seek(next))
         {
@@ -534,16 +536,16 @@ internal sealed class StreamValue : RedisObject
             if (rule.Limit > 0 && removed.Count + entries > rule.Limit)
                 break;
 
-            int done = removed.Count;
+            int firstOfNode = removed.Count;
             for (StreamCursor cursor = Range(id, StreamId.Max); cursor.MoveNext() && cursor.Node == node;)
             {
-                if (IsTrimmedEnough(rule, remaining: _count - (removed.Count - done), cursor.Id))
+                if (IsTrimmedEnough(rule, remaining: _count - (removed.Count - firstOfNode), cursor.Id))
                     break;
                 if (IsAcknowledged(cursor.Id))
                     removed.Add(cursor.Id);
             }
 
-            for (int i = done; i < removed.Count; i++)
+            for (int i = firstOfNode; i < removed.Count; i++)
                 Remove(removed[i]);
             if ((rule.MaxLength >= 0 && _count <= rule.MaxLength) || !id.TryNext(out next))
                 break;
