@@ -26,6 +26,8 @@ internal sealed class AccessComparison(
     private static readonly TimeSpan ShortInterval = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stop = new();
+
+    // By node id: the differences that the last poll found, and those among them that the poll before found too.
     private Dictionary<int, string> _lastDifferences = [];
     private Dictionary<int, string> _reportedDifferences = [];
     private int[] _missedLastPoll = [];

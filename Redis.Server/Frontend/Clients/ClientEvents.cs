@@ -123,7 +123,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         });
     }
 
-    /// <summary>Ends the connections that expect nothing more, so that their clients turn to another node.</summary>
+    /// <summary>
+    /// Ends the connections without a request in flight, so that their clients turn to another node. With onlyHeldBack,
+    /// it ends only those whose next request waits in the pause.
+    /// </summary>
     public void CloseIdle(bool onlyHeldBack)
     {
         foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
@@ -174,9 +177,9 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             if (!mayWait())
                 return false;
 
-            bool hasFailed = attempt.IsCompleted;
+            bool isAttemptOver = attempt.IsCompleted;
             await Platform.Delay(PollInterval).ConfigureAwait(false);
-            if (hasFailed)
+            if (isAttemptOver)
                 attempt = Post(check);
         }
 

@@ -17,9 +17,9 @@ internal sealed class ClientRegistry(string seed)
     private const long MinId = 10_000_000_000_000;
 
     // The size of the range above MinId from which a process picks its first id.
-    private const ulong FirstIds = 8 * MinId;
+    private const ulong FirstIdRange = 8 * MinId;
 
-    private readonly long _firstId = MinId + (long)(SipHash.Hash(Encoding.UTF8.GetBytes(seed)) % FirstIds);
+    private readonly long _firstId = MinId + (long)(SipHash.Hash(Encoding.UTF8.GetBytes(seed)) % FirstIdRange);
     private readonly ConcurrentDictionary<long, ClientConnection> _clients = new();
     private long _issuedIds;
     private int _encrypted;
@@ -37,7 +37,7 @@ internal sealed class ClientRegistry(string seed)
     // The queues of clients whose requests another shard group relays to this node. Each has a sequence number, so that
     // they are enumerated in a reproducible order.
     private readonly ConcurrentDictionary<RequestQueue, long> _relayed = [];
-    private long _relayedCount;
+    private long _lastRelayedNumber;
 
     public ClientPause Pause { get; } = new();
 
@@ -100,7 +100,7 @@ internal sealed class ClientRegistry(string seed)
     /// <summary>Whether the id is one that only another process can have issued.</summary>
     public bool IsForeign(long id) => id > MinId && (id <= _firstId || id > _firstId + Volatile.Read(ref _issuedIds));
 
-    public void AddRelayed(RequestQueue queue) => _relayed[queue] = Interlocked.Increment(ref _relayedCount);
+    public void AddRelayed(RequestQueue queue) => _relayed[queue] = Interlocked.Increment(ref _lastRelayedNumber);
 
     public void RemoveRelayed(RequestQueue queue) => _relayed.TryRemove(queue, out _);
 

@@ -115,6 +115,7 @@ internal sealed class ClientSocket : ISendTarget
     public async ValueTask<bool> ReadAheadUntilAsync(Task ended, int needed, long limit)
     {
         bool mayRead = !_hasInputEnded && Length < limit;
+        // A read that an earlier call began is still awaited, even at the limit.
         Task? reading = mayRead || _input.IsReadingAhead ? _input.ReadAhead(needed) : null;
         // The await below will release the thread, so restart the clock that YieldIfBusyAsync checks.
         if (!ended.IsCompleted && reading is not { IsCompleted: true })
@@ -182,6 +183,7 @@ internal sealed class ClientSocket : ISendTarget
 
     private static IOException NoMemory() => new("there is no memory left for the connection");
 
+    /// <summary>Calls MayGrow at the first long message in one direction. Returns false if it refuses.</summary>
     private bool TryGrow(int length, ref bool hasGrown)
     {
         if (length <= ShortMessageBytes || hasGrown || MayGrow is null)

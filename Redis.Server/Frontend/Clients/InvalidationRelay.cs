@@ -35,6 +35,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     private static long MaxQueuedBytes =>
         Math.Min(64 << 20, NodeHeap.OfProcess.Bytes / HeapBudget.RelayDivisor);
 
+    // The keys of _feeds are the receivers' node ids, and those of _sources are feed ids.
     private readonly Dictionary<int, Feed> _feeds = [];
     private readonly Dictionary<long, Source> _sources = [];
     private long _nextHeartbeat;
@@ -59,8 +60,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
         feed.Targets.Add(session.Redirect);
         session.Relay = keys => TryQueue(feed, session, keys);
-        feed.AwaitingNext.Add(_ => done());
-        TryQueue(feed, session, []);
+        feed.NextCallbacks.Add(_ => done());
+        TryQueue(feed, session, []); // announces the target
     }
 
     /// <summary>Handles another member's FLUSH. Replies 0 if the feed is not this node's, or has ended.</summary>
@@ -78,7 +79,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             invalidations.Broadcast(); // otherwise at the end of the batch
             if (isCaughtUp && _feeds.Values.FirstOrDefault(one => one.Id == id) is { } feed)
             {
-                feed.AwaitingNext.Add(Answer);
+                feed.NextCallbacks.Add(Answer);
                 SendSoon(feed);
             }
             else
@@ -261,8 +262,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         List<byte[]> words = [[.. "INVALIDATE"u8], GroupClients.Digits(feed.Id), isFirst, .. feed.Queued];
         feed.Queued = [];
         feed.QueuedBytes = 0;
-        feed.AwaitingSent = feed.AwaitingNext;
-        feed.AwaitingNext = [];
+        feed.InFlightCallbacks = feed.NextCallbacks;
+        feed.NextCallbacks = [];
         _ = CallAsync(feed, group.BuildRequest(feed.Member, words));
     }
 
@@ -297,7 +298,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     private void OnReply(Feed feed, RespReply? reply)
     {
         feed.IsSending = false;
-        feed.AwaitingSent.ForEach(done => done(reply is { IsError: false }));
+        feed.InFlightCallbacks.ForEach(done => done(reply is { IsError: false }));
         HashSet<long> gone = [];
         foreach (RespReply item in reply?.Items ?? [])
         {
@@ -310,7 +311,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
         if (reply is not { IsError: false } || feed.Targets.Count == 0)
             End(feed);
-        else if (feed.QueuedBytes > 0 || feed.AwaitingNext.Count > 0)
+        else if (feed.QueuedBytes > 0 || feed.NextCallbacks.Count > 0)
             SendSoon(feed);
     }
 
@@ -318,7 +319,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     {
         _feeds.Remove(feed.Member.Id);
         feed.Connection?.Dispose();
-        feed.AwaitingNext.ForEach(static done => done(false));
+        feed.NextCallbacks.ForEach(static done => done(false));
         foreach (ClientConnection client in ClientsRedirectedTo(feed.Targets))
         {
             invalidations.BreakRedirect(client.Requests.Tracking!);
@@ -347,10 +348,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         public bool IsSending { get; set; }
 
         /// <summary>Callbacks that receive whether the request in flight was delivered.</summary>
-        public List<Action<bool>> AwaitingSent { get; set; } = [];
+        public List<Action<bool>> InFlightCallbacks { get; set; } = [];
 
         /// <summary>Callbacks that receive whether the next request was delivered.</summary>
-        public List<Action<bool>> AwaitingNext { get; set; } = [];
+        public List<Action<bool>> NextCallbacks { get; set; } = [];
 
         public RespClient? Connection { get; set; }
     }

@@ -52,12 +52,13 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     private RequestQueue Requests => connection.Requests;
 
+    // Whether the client relies on this node to apply entries, which produce its messages or invalidations.
     private bool ObservesLog => Subscriptions.Total > 0 || Requests.Tracking is not null;
 
     // Whether the connection is closed after an error that an outage has caused. Among local commands, this applies
     // only to those that subscribe, because client libraries repeat a subscription only on a new connection. The other
     // local commands keep the connection, because operators must stay connected.
-    private bool IsSentAway => Requests.Head?.Command is LocalCommand local
+    private bool EndsOnError => Requests.Head?.Command is LocalCommand local
         ? local.Subscription is { Subscribes: true }
         : node.Group.Outage == OutageStage.Expired;
 
@@ -186,12 +187,12 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     {
         Affinity.Require(ThreadRole.Apply);
         if (!Requests.Lifecycle.SendsReplies)
-            return; // the script's own reply was begun before, so it is not muted
+            return; // a paused script may still finish its reply after OnScriptOverdue has abandoned the connection
 
         bool isError = reply.Head is [(byte)'-', ..];
         OutageAction? action = null;
         if (isError && Requests.Head?.Refusal is { } refusal)
-            action = OutageRules.Conclude(Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, IsSentAway);
+            action = OutageRules.Conclude(Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, EndsOnError);
 
         if (action == OutageAction.Close)
         {

@@ -88,7 +88,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
             purpose = args.Is(6, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
 
         refusal = PeerHandshake.VersionRefusal(version, PeerHandshake.RequiredOf((int)from, purpose, group.Version))
-            ?? FindRefusal(args, client, clusterId, (int)from, to) ?? "";
+            ?? FindRefusal(args, client, clusterId, (int)from, to) ?? ""; // empty if the peer is accepted
         if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
             membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
 
@@ -159,6 +159,10 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         }
     }
 
+    /// <summary>
+    /// The login that VerifyAsync must check again; null if users are not replicated, or if the peer gave no password
+    /// or the one that this node uses for its own links.
+    /// </summary>
     private ClientLogin? UnverifiedLoginOf(ClientConnection client)
     {
         if (!users.AreReplicated(nodeStatus) || client.Session.Login is not { Password.Length: > 0 } login)

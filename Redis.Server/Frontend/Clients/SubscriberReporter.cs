@@ -31,10 +31,14 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     // Both are maintained only while _isInSync is set.
     private readonly Dictionary<Topic, int> _proposed = [];
     private readonly HashSet<Topic> _changed = [];
+
+    // On the leader, the nodes for which a report of kind Dropped is in flight.
     private readonly HashSet<int> _beingDropped = [];
 
     // False if the next report must be a complete one.
     private bool _isInSync;
+
+    // The last report that this node has tried to propose, and the number of the last complete one.
     private ReportId _last;
     private long _lastComplete;
     private long _intentBytes;
@@ -131,6 +135,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
         byte[] payload =
             SubscribersPayload.Build(_isInSync ? ReportKind.Changes : ReportKind.Complete, id, TakeChanges());
+        // TakeChanges has already updated _proposed. If the proposal is refused, the next report must be complete.
         _isInSync = proposer.ProposeQueued(payload, fate =>
         {
             _inFlight--;

@@ -115,7 +115,8 @@ internal sealed class SubscriptionBarrier
     public void OnTick()
     {
         // The subscribers of a diverged node get no messages. Disconnecting them lets them try another node.
-        if (_divergedTimer.HasExpired(_nodeStatus.IsDiverged ? 1 : 0, _options.ProxyResponseTimeout))
+        long waitId = _nodeStatus.IsDiverged ? 1 : 0; // 0 stops the timer
+        if (_divergedTimer.HasExpired(waitId, _options.ProxyResponseTimeout))
             _applyLoop.Post(_channels.DisconnectAll);
 
         if (!_isTickPosted && (_isAnyPending || !Reporter.IsIdle))
@@ -169,7 +170,9 @@ internal sealed class SubscriptionBarrier
     {
         _isSubmitPosted = false;
         List<SubscriptionChange> batch = _waiting;
-        if (_hasFailed || !TrySubmit(batch))
+        if (_hasFailed)
+            return;
+        if (!TrySubmit(batch))
             return;
 
         // The batch is now in flight.
@@ -242,6 +245,7 @@ internal sealed class SubscriptionBarrier
         Reporter.RemoveIntents(change.Client.ApplySide, change.Intents);
         change.IsAbandoned = isAbandoned;
         _passing = change;
+        // This also runs the change's later requests, which learn from PassedFor that they need not wait again.
         _applyLoop.Responder.Complete(change.Client.Requests, change.Run);
         _passing = null;
     }

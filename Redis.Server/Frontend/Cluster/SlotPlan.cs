@@ -54,7 +54,7 @@ internal sealed class SlotPlan
                             + "a new group begins with raft.slot-config \"\"");
                     }
 
-                    int[] owners = range.Role switch
+                    int[] groupsInRole = range.Role switch
                     {
                         SlotRole.Stable => _owners,
                         SlotRole.Importing => importing,
@@ -64,7 +64,7 @@ internal sealed class SlotPlan
                     // first of them as the source.
                     if (range.Role == SlotRole.Importing && importing[slot] != NoGroup)
                         migrating[slot] = importing[slot];
-                    owners[slot] = group;
+                    groupsInRole[slot] = group;
                 }
             }
         }

@@ -178,6 +178,7 @@ internal sealed class AclCommands(CommandTable commands, UserDirectory users)
         string wanted = AclText.Decode(args[2]);
         AclCategories category = CommandInfo.Categories.FirstOrDefault(
             one => one.Name.Equals(wanted, StringComparison.OrdinalIgnoreCase)).Category;
+        // A category that has only unimplemented commands is no error, and gets an empty list.
         if (category == AclCategories.None && !UnimplementedCommands.AreNamedBy($"+@{wanted}"))
         {
             reply.Error("ERR Unknown category '"u8, args[2], "'"u8);

@@ -131,16 +131,16 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     }
 
     private static void SetNoEvict(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        client.Session.IsExemptFromEviction = ParseOnOff(args, reply, client.Session.IsExemptFromEviction);
+        client.Session.IsExemptFromEviction = ParseOnOffAndReply(args, reply, client.Session.IsExemptFromEviction);
 
     private static void SetNoTouch(ClientConnection client, CommandArgs args, RespWriter reply) =>
-        client.Requests.IsNoTouch = ParseOnOff(args, reply, client.Requests.IsNoTouch);
+        client.Requests.IsNoTouch = ParseOnOffAndReply(args, reply, client.Requests.IsNoTouch);
 
     /// <summary>
     /// Parses ON or OFF, writes the reply, and returns the new setting. After a syntax error it returns
     /// <paramref name="before"/>.
     /// </summary>
-    private static bool ParseOnOff(CommandArgs args, RespWriter reply, bool before)
+    private static bool ParseOnOffAndReply(CommandArgs args, RespWriter reply, bool before)
     {
         if (args.Is(2, "on"u8) || args.Is(2, "off"u8))
         {
@@ -256,6 +256,7 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         foreach (ClientConnection target in targets)
             Disconnect(client, target);
 
+        // With an ID filter, the id decides whether other members are asked. Otherwise raft.client-scope decides.
         if (call == ClientCall.Direct && (filter.Id is null ? groupClients.CoversGroup : isElsewhere))
         {
             return groupClients.AskForCount(client, GroupClients.WordsOf(args), namesOneClient: isElsewhere,

@@ -77,7 +77,7 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         if (refusal is not null)
             return reply.Fail(ByteText.Encode(refusal));
 
-        return Share(client, reply, [], mayWait);
+        return Share(client, reply, [], mayWait); // no option has changed, but the saved values are replicated too
     }
 
     /// <summary>Replies OK, if possible after the group has learned of the change.</summary>

@@ -149,6 +149,6 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         if (client.Session.ModulePort is { } port)
             port.WriteRole(reply);
         else
-            replicationInfo.WriteRole(reply, role.Report(client.Session, RoleQuery.Topology));
+            replicationInfo.WriteRole(reply, asFollower: role.Report(client.Session, RoleQuery.Topology));
     }
 }

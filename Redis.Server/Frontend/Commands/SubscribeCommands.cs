@@ -88,7 +88,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         if (passed is null && TryDefer(client, writer => Begin(client, names, writer, kind)))
             return LocalResult.Deferred;
 
-        if (passed is null)
+        if (passed is null) // TryDefer has refused the request
             reply.Error("OOM the names of this node's subscriptions would exceed 128 MB"u8);
         else if (passed.IsAbandoned)
             return LocalResult.Replied;
@@ -128,6 +128,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             change.Through = number;
         }
 
+        // Through is still 0 if not even the running request fits.
         if (change.Through > 0)
             barrier.Add(change);
 

@@ -47,6 +47,10 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         return client.Blocking.Wait?.TrySetResult(reason) == true;
     }
 
+    /// <summary>
+    /// Handles both commands. End may already have created the client's unblock signal (Blocking.Wait), so every way of
+    /// finishing clears it.
+    /// </summary>
     private LocalResult Wait(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (TryParse(args, reply, out WaitCondition wanted))
@@ -95,6 +99,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         // option, the WAIT replies with an error.
         bool wasUnblocked = !unblocked.TrySetCanceled();
         bool fails = wasUnblocked && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
+        // This is false only if the loop stopped because the client has gone.
         bool hasEnded = wanted.IsMetBy(has) || Platform.TickCount >= wanted.Deadline || !unblocked.Task.IsCanceled;
         client.Complete(reply =>
         {

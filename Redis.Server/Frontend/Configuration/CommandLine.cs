@@ -60,6 +60,7 @@ internal static class CommandLine
         directives.AddRange(reader.ReadText("standard input", input));
         directives.AddRange(ParseDirectives([.. arguments.Take(last).Skip(first)]).SelectMany(reader.Resolve));
         DirectiveLoader.Load(options, directives, errors);
+        // The configuration is parsed again on demand. Standard input can be read only once, so its text is kept.
         options.Configured = new ConfiguredValues(
             options.Table, () => Parse(modules, arguments, new StringReader(input), new ConfigurationErrors()).Table);
         return options;

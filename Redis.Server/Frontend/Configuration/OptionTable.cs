@@ -12,6 +12,8 @@ internal sealed class OptionTable
     private readonly Dictionary<string, Option> _byName = new(StringComparer.OrdinalIgnoreCase);
     private readonly List<(Predicate<Option> Concerns, Func<IReadOnlyList<Option>, string?> Apply)> _appliers = [];
     private readonly Lock _setLock = new();
+
+    // The section of the next option that is added, and its position in _options.
     private OptionSection _section;
     private int _position;
 

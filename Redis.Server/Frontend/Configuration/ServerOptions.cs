@@ -23,6 +23,7 @@ internal sealed class ServerOptions(OptionTable table)
             module.AddOptions(this);
 
         CompatibilityOptions.AddTo(Table);
+        // The modules have already added their constraints. The server's own are checked first.
         Table.Constraints = [.. OptionConstraints.Create(this), .. Table.Constraints];
         Table.Changed += option =>
         {

@@ -64,6 +64,8 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
         {
             address = $"{socket.RemoteEndPoint}";
             int pending = Interlocked.Increment(ref _pendingHandshakes);
+            // A few handshakes may exceed either limit, because only the first request shows whether another node has
+            // connected.
             bool hasMemory = memory?.MayShakeHands(pending) != false;
             bool isOverLimit = node.Clients.Count + pending > node.Options.MaxClients + OverflowConnections.MaxPending;
             if (isOverLimit || (!hasMemory && pending > OverflowConnections.MaxPending))

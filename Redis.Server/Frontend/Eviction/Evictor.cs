@@ -56,7 +56,7 @@ internal sealed class Evictor
     public long? OwnLimit =>
         _group.State.Role == RaftRole.Leader && _context.Budget.EvictsForWrites ? _context.Budget.MaxMemory : null;
 
-    private long LimitForConnections => _connections?.DataLimit ?? MemoryBudget.Unlimited;
+    private long TlsDataLimit => _connections?.DataLimit ?? MemoryBudget.Unlimited;
 
     // The size below maxmemory to which the data must shrink, or Unlimited. A large waiting write, the leader's full
     // heap or its TLS connections can require that.
@@ -66,7 +66,7 @@ internal sealed class Evictor
         {
             if (!_context.Budget.EvictsForWrites)
                 return MemoryBudget.Unlimited;
-            long target = Math.Min(Math.Min(_capacity.Deferred.Target, _capacity.Heap.DataLimit), LimitForConnections);
+            long target = Math.Min(Math.Min(_capacity.Deferred.Target, _capacity.Heap.DataLimit), TlsDataLimit);
             return target < _context.Budget.MaxMemory ? target : MemoryBudget.Unlimited;
         }
     }
@@ -102,7 +102,7 @@ internal sealed class Evictor
         long target = Target;
 
         // TLS connections cannot use the gaps that evicted records leave, so that spare memory is released.
-        long excess = mayPropose ? _context.Budget.UsedBytes - LimitForConnections : 0;
+        long excess = mayPropose ? _context.Budget.UsedBytes - TlsDataLimit : 0;
         if (excess > 0)
             _context.Databases.ReleaseSpare(excess);
 
@@ -115,6 +115,7 @@ internal sealed class Evictor
             victims = _sampler.Choose(bytes, _context.Options.Eviction, _options.Order, _options.Samples);
         }
 
+        // If the eviction is proposed, this class stays busy until OnResolved.
         _isBusy = victims.Count > 0
             && _proposer.Append(EvictionPayload.Build(victims, target), OnResolved) == ProposeResult.Accepted;
         _waitsForTick = !_isBusy && IsDue;

@@ -24,6 +24,8 @@ internal sealed class UsageExchange
     private readonly NodeClient _nodeClient;
     private readonly ServerOptions _options;
     private readonly Dictionary<int, Feed> _feeds = [];
+
+    // Whether the next tick must call Send, which sends the reports and ends the feeds that are no longer needed.
     private volatile bool _hasWork;
     private bool _isSendPosted;
 
@@ -75,7 +77,7 @@ internal sealed class UsageExchange
             usage.Reported = shares ? OnReported : null;
         }
 
-        _hasWork |= _feeds.Count > 0;
+        _hasWork |= _feeds.Count > 0; // the new policy may need no feeds
     }
 
     private void OnReported(int bytes)

@@ -30,6 +30,8 @@ internal sealed class ServerInfo
     private readonly CommandMeter _meter;
     private readonly string _runId =
         Convert.ToHexStringLower(System.Security.Cryptography.RandomNumberGenerator.GetBytes(20));
+
+    // The argument of the running Write call, for the replication section.
     private bool _asFollower;
 
     public ServerInfo(ServerOptions options, Databases databases, Invalidations invalidations, IGroupView group,
@@ -104,6 +106,7 @@ internal sealed class ServerInfo
         return text.ToString();
     }
 
+    /// <summary>A module's port gets its own server section, and chooses the sections that follow.</summary>
     private InfoSection[] SectionsOf(IModulePort port) =>
         [new("server", true, text => WriteServer(text, port.Mode, port.Number)), .. port.InfoSections(_sections[1..])];
 
@@ -212,6 +215,7 @@ internal sealed class ServerInfo
             ("current_fork_perc", "0.00"),
             ("current_save_keys_processed", 0),
             ("current_save_keys_total", 0),
+            // An entry counts once for each of its requests, and not at all if it is only bookkeeping.
             ("rdb_changes_since_last_save",
                 _applyLoop.AppliedIndex - _snapshots.Latest.Last.Index - _applyLoop.BookkeepingEntries
                     + _applyLoop.JoinedRequests),

@@ -69,8 +69,9 @@ internal sealed class HeapPressure
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
 
     /// <summary>
-    /// Registers a keeper, which is a holder of old values. A keeper grows with every write, by more than the write
-    /// announces, so it must release its memory before the collector is short of space.
+    /// Registers a keeper: a holder, such as a running snapshot or digest, that keeps the old values of changed keys.
+    /// It grows with every write, beyond the space that is made for that write. So it is asked as soon as a small heap
+    /// is full, even if the next allocation would fit.
     /// </summary>
     public void AddKeeper(Func<bool> isHolding, Action release)
     {
@@ -144,6 +145,7 @@ internal sealed class HeapPressure
             return;
 
         long minData = memory / LeastDataDivisor;
+        // "live" estimates the bytes of live objects. The value 0 skips the collections below, and leaves no limit.
         long live = data < minData ? 0 : ProcessUsage.ObjectBytes;
 
         // A blocking collection of a large heap is avoided unless the last full collection left it nearly full.
@@ -166,6 +168,7 @@ internal sealed class HeapPressure
             live = ProcessUsage.ObjectBytes;
         }
 
+        // Scale the data down by the factor by which the live objects must shrink.
         long dataLimit = MemoryBudget.Unlimited;
         if (live > full)
             dataLimit = Math.Max(minData, (long)((double)data * nearlyFull / live));

@@ -77,6 +77,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
 
             long resident = measure();
             _unchecked = 0;
+            // If the process has shrunk, the size for the next release falls with it.
             _next = Math.Min(_next, NextAfter(resident));
             _resident = resident;
             _floor = Math.Min(_floor, resident);
@@ -96,7 +97,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
             _next = NextAfter(resident);
             _resident = resident;
             _floor = resident;
-            return bytes <= _ceiling - resident || resident > container;
+            return bytes <= _ceiling - resident || resident > container; // see IsOutgrown
         }
     }
 

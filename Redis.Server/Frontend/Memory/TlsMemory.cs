@@ -52,7 +52,7 @@ internal sealed class TlsMemory(
     private readonly long _wantedFree = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
 
     private long _dataLimit = MemoryBudget.Unlimited;
-    private int _checks = MinChecks;
+    private int _checks = MinChecks; // the calls of Check since the last measurement
     private bool _hasWarned;
     private bool _areClientsExempt;
 
@@ -108,6 +108,7 @@ internal sealed class TlsMemory(
         bool mayClose = !_areClientsExempt || _checks >= ExemptChecks;
         if ((mayClose && MustClose(clients)) || IsWorthMeasuring(clients, isLimited, data, leastData))
         {
+            // Measuring releases all garbage and updates FreeBytes, so MustClose is evaluated again below.
             resident.ReleaseFor(0);
             long free = resident.FreeBytes;
             _checks = 0;
@@ -164,6 +165,7 @@ internal sealed class TlsMemory(
                 clients, ((long)clients * ConnectionBytes) >> 20, resident.Container >> 20);
         }
 
+        // Warn again only after a check at which no limit applied.
         _hasWarned = acts || (_hasWarned && wasLimited);
     }
 }

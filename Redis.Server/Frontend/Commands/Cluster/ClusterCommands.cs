@@ -51,6 +51,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private delegate void ClientIndependentHandler(GroupMembers members, CommandArgs args, RespWriter reply);
 
+    /// <summary>Handles ASKING.</summary>
     private void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (RefuseIfStandalone(client.Session, reply))
@@ -133,9 +134,9 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private LocalHandler WhenIndexed(LocalReplyHandler answer)
     {
-        return Ask;
+        return AnswerOrDefer;
 
-        LocalResult Ask(ClientConnection client, CommandArgs args, RespWriter reply)
+        LocalResult AnswerOrDefer(ClientConnection client, CommandArgs args, RespWriter reply)
         {
             if (RefuseIfStandalone(client.Session, reply))
                 return LocalResult.Replied;
@@ -147,7 +148,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             }
 
             byte[] frame = args.Frame.ToArray();
-            Extend(client, deferredReply =>
+            IndexNextSlice(client, deferredReply =>
             {
                 RequestParser parser = new();
                 parser.Parse(frame, out _);
@@ -158,14 +159,14 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
         // Post may run its action inline. Posting each slice from the thread pool keeps a network thread from running
         // all slices in a row.
-        void Extend(ClientConnection client, Action<RespWriter> answer) =>
+        void IndexNextSlice(ClientConnection client, Action<RespWriter> answer) =>
             Platform.Queue<object?>(_ =>
             {
                 applyLoop.Post(() =>
                 {
                     slotIndexer.Step();
                     if (slotIndexer.IsIndexing)
-                        Extend(client, answer);
+                        IndexNextSlice(client, answer);
                     else
                         client.Complete(answer);
                 });
@@ -251,6 +252,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private static void ShowNode(in NodeView node, ServerOptions options, RespWriter reply)
     {
+        // With both kinds of port, "port" is the plain one, and the other is reported as "tls-port".
         bool hasBoth = ClientPorts.HasPlainAndTls(options);
         (string host, int port) =
             ClientPorts.EndpointOf(node.Address, options, withTls: !hasBoth && options.PeersUseTls);

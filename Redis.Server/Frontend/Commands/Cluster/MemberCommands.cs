@@ -261,6 +261,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
                 ready.Add(member.Id);
         }
 
+        // If the other ready voters would form a majority, check that their disks can acknowledge writes too.
         bool isVoter = others.Length < voters.Count;
         int[] unable = [];
         if (isVoter && ready.Count >= Majority.Of(voters.Count))

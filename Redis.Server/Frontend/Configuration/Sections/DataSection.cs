@@ -9,6 +9,7 @@ internal sealed class DataSection(OptionTable table)
         "maxmemory",
         "Memory for data; beyond it writes are refused, or keys evicted. 0, or more than a majority of the voters can hold: what they can hold, a third to two thirds of a container."));
 
+    // The default of maxmemory for a group with members of releases up to 0.5.0.
     private long _earlierDefault;
 
     public long MaxMemory => _maxMemory.Bytes;
