@@ -46,7 +46,7 @@ public sealed class TransportReader
     private readonly EpollTransport? _epoll;
     private int _minCapacity = InitialCapacity;
     private int _maxReusedCapacity = 64 * 1024;
-    private bool _areLengthsExact; // whether _needed is a message's full length, not just a lower bound
+    private bool _readsPeerFrames; // if so, _needed is a message's full length, not just a lower bound
     private byte[] _buffer = [];
     private byte[]? _filled; // the buffer that a read has rented, until Accept
 
@@ -57,7 +57,7 @@ public sealed class TransportReader
     private int _end;
     private SequencePosition? _segmentEnd;
 
-    private ReadOnlySequence<byte> _received;
+    private ReadOnlySequence<byte> _received; // what a read from the pipe has returned, for Accept
     private int _needed; // the minimum length of the incomplete message
     private Task<int>? _readAhead;
     private bool _readsIntoBuffer; // whether the latest read receives directly into _buffer
@@ -110,7 +110,7 @@ public sealed class TransportReader
             return _slice.Track(StartRead(needed, isAhead: false));
 
         // The input that was waiting when the read began may have been consumed since.
-        if (_start == _end && !_readsIntoBuffer && !_areLengthsExact)
+        if (_start == _end && !_readsIntoBuffer && !_readsPeerFrames)
         {
             _start = _end = 0;
             ReplaceBuffer([]);
@@ -172,7 +172,7 @@ public sealed class TransportReader
     {
         _minCapacity = minCapacity;
         _maxReusedCapacity = maxReusedCapacity;
-        _areLengthsExact = true;
+        _readsPeerFrames = true;
     }
 
     /// <summary>
@@ -190,6 +190,10 @@ public sealed class TransportReader
         return true;
     }
 
+    /// <summary>
+    /// Releases the input memory that is no longer needed, and starts one of three reads: from the pipe, into a buffer
+    /// that is rented when bytes arrive, or into the current buffer. Accept has a branch for each.
+    /// </summary>
     private ValueTask<int> StartRead(int needed, bool isAhead)
     {
         _needed = needed;
@@ -212,7 +216,7 @@ public sealed class TransportReader
 
             // Between messages, a peer keeps its buffer, and a client only the smallest one.
             int capacity = _buffer.Length > _maxReusedCapacity ? _minCapacity : Math.Max(_buffer.Length, _minCapacity);
-            bool keepsBuffer = _areLengthsExact || (_epoll is not null && capacity == InitialCapacity);
+            bool keepsBuffer = _readsPeerFrames || (_epoll is not null && capacity == InitialCapacity);
             if (!keepsBuffer || _buffer.Length != capacity)
                 ReplaceBuffer([]);
 
@@ -224,7 +228,7 @@ public sealed class TransportReader
             return ReadPipeAsync();
 
         // A read ahead may still be pending when the connection becomes idle, so it must not pin a large buffer.
-        if (isAhead && !_areLengthsExact && _buffer.Length > InitialCapacity)
+        if (isAhead && !_readsPeerFrames && _buffer.Length > InitialCapacity)
             return RentAndReceiveAsync(_epoll, Math.Min(_buffer.Length, _maxReusedCapacity));
 
         Reserve(1);
@@ -326,7 +330,7 @@ public sealed class TransportReader
         Invariant.Check(_segmentEnd is null, "The unread bytes must be in the buffer.");
         long length = _end - _start;
         // Also reserve space for the missing part of the message, but only a bounded amount before it has arrived.
-        long speculative = _areLengthsExact ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, length);
+        long speculative = _readsPeerFrames ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, length);
         long wanted = Math.Max(count, Math.Min(_needed - length, speculative));
         if (wanted <= _buffer.Length - _end)
             return;
@@ -336,7 +340,7 @@ public sealed class TransportReader
         // instead.
         ReadOnlySpan<byte> unread = Unread.Span;
         if (length + wanted <= _buffer.Length && _buffer.Length >= _minCapacity
-            && (_areLengthsExact || length <= _buffer.Length / 2))
+            && (_readsPeerFrames || length <= _buffer.Length / 2))
         {
             unread.CopyTo(_buffer);
         }
@@ -357,7 +361,7 @@ public sealed class TransportReader
         // to avoid another copy.
         long message = _needed + (_epoll is null && _needed > MaxPipeRead ? MaxPipeRead : 0L);
         // At least double the unread length, unless the message's exact length is known.
-        long least = Math.Max(length + wanted, _areLengthsExact && _needed > length ? 0 : 2 * length);
+        long least = Math.Max(length + wanted, _readsPeerFrames && _needed > length ? 0 : 2 * length);
         // Grow towards the whole message, but to no more than about four times the bytes received.
         long capacity = Math.Max(least, Math.Min(message, (4 * length) + MaxSpeculativeBytes));
         return (int)Math.Clamp(capacity, _minCapacity, Array.MaxLength);

@@ -47,6 +47,7 @@ internal sealed partial class EpollTransport : SocketTransport
     /// <summary>Handles an event on the loop's thread. A pending read or send continues inline.</summary>
     public void OnEvent(in SocketEvent ready)
     {
+        // The first event of an accepted socket only announces the connection (see Epoll.AddAccepted).
         if (_onAccepted is { } onAccepted)
         {
             _onAccepted = null;
@@ -68,6 +69,7 @@ internal sealed partial class EpollTransport : SocketTransport
     {
         while (true)
         {
+            // With an empty buffer, the caller only waits until the socket is readable.
             if (!buffer.IsEmpty && TryReceive(buffer.Span, out int received))
                 return received;
 

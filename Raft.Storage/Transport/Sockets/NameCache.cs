@@ -67,6 +67,7 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
             cancellation.ThrowIfCancellationRequested();
         }
 
+        // A successful lookup has set Addresses. If it failed and nothing is known, the await throws its error.
         return name.Addresses ?? name.Hint ?? await lookup.ConfigureAwait(false);
     }
 
@@ -98,6 +99,7 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
             GetOrAddLocked(host).Hint = [address];
     }
 
+    /// <summary>Starts a lookup of the name, or joins the one that is running.</summary>
     private (Name Name, Task<IPAddress[]> Lookup, long StartedAt) Begin(string host)
     {
         lock (_lock)

@@ -241,6 +241,8 @@ public sealed class SocketLoop
     {
         _current = this;
         long startedAt = _batchStartedAt = Stopwatch.GetTimestamp();
+
+        // Finishing comes before waiting, because a thread that takes over starts in the middle of an iteration.
         while (TryFinishIteration())
         {
             Volatile.Write(ref _iterations, _iterations + 1);

@@ -60,6 +60,8 @@ internal class SocketTransport : Transport
         ValueTask<int> receiving = Network.ReadAsync(buffer, cancellation);
         bool waits = !receiving.IsCompleted;
         int received = await receiving.ConfigureAwait(false);
+
+        // Awaiting Completions moves the caller to the loop's thread.
         if (waits && _loop is not null)
             await _loop.Completions;
 

@@ -27,10 +27,10 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
     // one record at a time.
     private readonly int _maxWriteBytes = stream.IsServer ? RecordBytes : int.MaxValue;
     private bool _isSending;
-    private bool _isClosed;
+    private bool _isClosed; // for sending; set by Shutdown and ShutdownSend too
     private bool _isNotifying;
     private bool _closesAfterNotify;
-    private volatile bool _stopsReceiving;
+    private volatile bool _stopsReceiving; // Shutdown was called, so receiving ends after close_notify
 
     public override PipeReader Input { get; } = CreateInput(stream);
 
