@@ -105,9 +105,10 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
                 continue;
             }
 
+            bool isSingleWord = pending is null;
             pending = pending is null ? rule : $"{pending} {rule}";
             // A rule is complete at a selector's closing parenthesis, or at once if the word is outside any selector.
-            if (rule.EndsWith(')') || !pending.StartsWith('(') || ReferenceEquals(pending, rule))
+            if (rule.EndsWith(')') || !pending.StartsWith('(') || isSingleWord)
             {
                 merged.Add(pending);
                 pending = null;

@@ -27,7 +27,7 @@ internal static class CommandRules
         {
             used.Add(best);
             described.Change(table.Commands, best, adds);
-            remaining.Change(table.Commands, best, !adds);
+            remaining.Change(table.Commands, best, !adds); // they are no longer "wanted" in BestCategory
             rules.Add($"{(adds ? '+' : '-')}@{NameOf(best)}");
         }
 

@@ -97,6 +97,7 @@ internal sealed class SelectorRules(CommandTable table, int groupVersion)
             permissions |= permission;
         }
 
+        // After ~*, even a malformed key rule gets KeysAfterAll, here from AddKeys.
         if (permissions == KeyPermissions.None && !selector.AllKeys)
             return AclRuleError.Syntax;
 

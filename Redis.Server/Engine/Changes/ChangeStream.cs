@@ -48,8 +48,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     private ChangeStreamOptions? _options;
     private byte[] _key = [];
     private byte[][] _patterns = [];
-    private StreamId _last;
-    private bool _hasExpiry;
+    private StreamId _last; // the id of the last event that was appended
+    private bool _hasExpiry; // whether the stream's key has one
 
     // Whether something else may have changed the stream's key since events were last appended.
     private bool _isTouched;
@@ -79,6 +79,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         if (options is null && former is null)
             return;
 
+        // If the key changes, the old stream ends with "stop" and the new one begins with "start". Any other change
+        // except that of the maximum length is recorded as "selection".
         bool keepsKey = options?.Key == former?.Key;
         if (!keepsKey)
         {
@@ -203,7 +205,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         }
         else if ((kind & _options!.Events) != 0 && IsSelected(key))
         {
-            // Events that would be trimmed at once must not fill the heap first.
+            // Events that would be trimmed at once must not fill the heap first. In both conditions below, the first
+            // comparison only saves computing ByteLimit.
             if (_pending.Length > BatchBytes && _pending.Length > BatchBytes + ByteLimit)
             {
                 _pending.Clear();
@@ -321,7 +324,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         }
         else
         {
-            _ = keyspace.FindForWrite(_key);
+            _ = keyspace.FindForWrite(_key); // lets a running snapshot save the stream before it changes
         }
 
         if (!isIntact && !_pending.HasReset)

@@ -83,6 +83,8 @@ internal sealed class EngineStep(CommandContext context)
     {
         get
         {
+            // Fork advances the entry's generator once, however much the reply draws. The other cases keep the results
+            // of older logs.
             if (context.Version >= GroupVersion.MemoryBudget)
                 return Random.Fork();
             if (context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply))
@@ -144,6 +146,8 @@ internal sealed class EngineStep(CommandContext context)
             _databases.RemoveExpired(maxExpiries);
             _databases.StoredReplies.ExpireDue(context.Now);
             _state.Waiting.EndEntry(); // a blocked consumer's stream may have just expired, along with its group
+
+            // Appended events wake the readers of the stream of changes, and serving those may cause more events.
             while (_state.Changes.AppendPending())
                 _state.Waiting.EndEntry();
         }

@@ -29,7 +29,7 @@ internal sealed class OnceExecutor(CommandContext context)
     // A writer may reserve this much more than it writes.
     private const int SpareBytes = 64;
 
-    private RespWriter? _clientReply;
+    private RespWriter? _clientReply; // set from Begin to End, while CapturedReply takes its place
     private long _bufferLimit;
     private long _changedKeysAtBegin;
     private bool _hasScriptWritten;
@@ -166,6 +166,7 @@ internal sealed class OnceExecutor(CommandContext context)
         }
         else if (!context.State.Waiting.IsWaiting)
         {
+            // Reserved elements may still be put back, so their reply is stored only in OnClaimed.
             if (context.State.Waiting.Reserving is { Taken.Count: > 0 } reservation)
                 reservation.TokenReply = CapturedReply.Written.ToArray();
             else

@@ -97,6 +97,8 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
             Remove(index);
 
         _changed.Clear();
+
+        // _nextDeadline may belong to a watch that is gone, so each round first takes it from the oldest watch.
         while (_nextDeadline < context.Now)
         {
             (long index, (long deadline, _)) = _watches.FirstOrDefault();
@@ -142,6 +144,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         if (clause.CapacityBits is not { } bits)
             return clause.Index + 1 == index;
 
+        // The first transaction that asks for recent changes starts their recording, for the sake of later ones.
         RecentChanges changes = context.Databases.RecentChanges;
         changes.Start(bits, index, context.Now);
         return clause.Index + 1 == index || changes.ProvesUnchanged(clause.Keys.Span, clause.Index);

@@ -424,6 +424,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         HashValue? hash = Find<HashValue>(args[1]);
         _ = FieldBlock.TryFind(args, hasValues ? 2 : 1, out int fields, out int end);
         bool recordsAll = hasValues || _context.Version >= GroupVersion.ReplicatedFieldExpiries;
+
+        // The fields follow the word FIELDS and their number. If a field has lost its expiry, the HSET of RecordField
+        // clears it on the replica.
         for (int i = fields + 2; i < end; i += hasValues ? 2 : 1)
         {
             if (hash is null || !hash.Contains(args[i], _context.ExpiryCutoff))

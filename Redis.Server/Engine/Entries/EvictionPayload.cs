@@ -43,7 +43,7 @@ internal static class EvictionPayload
         if (!reader.IsAtEnd && reader.Int() == TargetMarker)
             target = reader.Long();
         else
-            reader = new ByteReader(payload, 1);
+            reader = new ByteReader(payload, 1); // there is no target, so go back to the first key
 
         for (int prefetched = 0; !reader.IsAtEnd && context.Budget.MeasureBytesToEvict(target) > 0; prefetched--)
         {
@@ -94,7 +94,10 @@ internal static class EvictionPayload
         return keyspace.FirstExpiring;
     }
 
-    /// <summary>Returns false if the key's slot is migrating, or the key is the stream of changes.</summary>
+    /// <summary>
+    /// Evicts a key if it still exists and the policy covers it. Returns false only if the key is protected: its slot
+    /// is migrating, or it is the stream of changes.
+    /// </summary>
     private static bool TryEvict(CommandContext context, Keyspace keyspace, ReadOnlySpan<byte> key)
     {
         if (context.State.Slots?.IsSettled(key) == false || context.State.Changes.IsPinned(keyspace, key))

@@ -175,11 +175,11 @@ internal sealed class CommandRunner
         Enter(request);
         _context.Step.BeginEntry(entry, time, ordinal);
 
-        // A transaction with watched keys evicts later, in AreWatchedKeysUnchanged, because it may evict one of them.
+        // A transaction with watched keys evicts later, in CheckWatchesAndEvict, because it may evict one of them.
         if (request.Watched.IsEmpty)
             EvictFor(request);
 
-        CompareMaxMemory();
+        UpdateIsFull();
         Run(request, client);
         if (_context.State.Waiting.IsWaiting && _context.Version >= GroupVersion.UsersOfWaiters)
             _context.Databases.Blocked.Find(entry)?.User = AclText.Decode(request.UserName);
@@ -228,9 +228,12 @@ internal sealed class CommandRunner
         _context.Request.SkipsWriteBack = skipsWriteBack;
         Databases databases = _context.Databases;
         _context.Step.BeginRead(at, clusterTime);
+
+        // Clock is the time that commands such as TTL see. LeaderClock only turns on the check for keys that have
+        // expired since cluster time, which a repeated read skips.
         databases.Clock = now;
         if (request.Command is null or ScriptCommand)
-            CompareMaxMemory(); // a script that does not declare its flags is refused even if it only reads
+            UpdateIsFull(); // a script that does not declare its flags is refused even if it only reads
 
         databases.LeaderClock = isByClusterTime ? 0 : now;
         databases.SawExpiredKey = false;
@@ -349,11 +352,13 @@ internal sealed class CommandRunner
             _context.State.Slots?.BeginRequest();
             switch (payload[0])
             {
+                // A request passes these checks in order: its command, its permissions, its watched keys, its token,
+                // and then slot and memory. The first check that ends the request also writes the reply.
                 case EntryPayload.Command when request.Command is null:
                     break; // Decode has written the error
                 case EntryPayload.Command or EntryPayload.Transaction
                     when request.User is { } user && !_rights.Allows(payload, user):
-                case EntryPayload.Transaction when !request.Watched.IsEmpty && !AreWatchedKeysUnchanged(request):
+                case EntryPayload.Transaction when !request.Watched.IsEmpty && !CheckWatchesAndEvict(request):
                     break; // the check that failed has written the reply, or set IsUndecided
                 case EntryPayload.Command or EntryPayload.Transaction when request.HasToken && _context.Step.IsApplying:
                     RunOnce(request, client);
@@ -436,9 +441,10 @@ internal sealed class CommandRunner
     }
 
     /// <summary>
-    /// Whether the transaction runs. Writes the null reply if a watched key is known to have changed.
+    /// Returns whether a transaction with watched keys runs. If they are unchanged, it first evicts keys for the
+    /// transaction, which may change them after all. On false, it has written the null reply or set IsUndecided.
     /// </summary>
-    private bool AreWatchedKeysUnchanged(in PreparedRequest request)
+    private bool CheckWatchesAndEvict(in PreparedRequest request)
     {
         WatchClause clause = WatchedPayload.Read(request.Watched);
         WatchVerdict verdict = _context.State.ReplicatedWatches.Decide(clause);
@@ -467,7 +473,8 @@ internal sealed class CommandRunner
         }
 
         // These checks follow the duplicate check, so that a request that has already run gets its stored reply even if
-        // the cluster has since become read-only or run out of memory.
+        // the cluster has since become read-only or run out of memory. For the same reason, a full node marks such a
+        // request instead of refusing it on arrival. IsOutOfMemory covers both that mark and _isFull.
         if (_context.State.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
         {
             _context.Reply.Error(Errors.ReadOnly);
@@ -521,7 +528,7 @@ internal sealed class CommandRunner
     /// Notes whether the data exceeds maxmemory. As in Redis, this is checked once for each request, so a transaction
     /// or script that has begun may exceed the limit.
     /// </summary>
-    private void CompareMaxMemory()
+    private void UpdateIsFull()
     {
         _isFull = _context.Budget.IsFull;
         if (_isFull)
@@ -535,6 +542,8 @@ internal sealed class CommandRunner
     {
         ReadOnlySpan<byte> prefix = request.Command is null ? TransactionRunner.AbortPrefix : [];
         _context.Reply.Error([.. prefix, .. OutOfMemoryError]);
+
+        // Nothing has blocked here. With isRefused, this callback just counts the command as rejected.
         if (client is not null && request.Command is { } command)
             Observers.OnBlockedCommandFailed(command, isRefused: true);
     }

@@ -13,7 +13,7 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
 {
     private readonly SubscriberCounts _counts = SubscriberCounts.Of(context);
     private long _scriptCallStart;
-    private long _sourceCallStart;
+    private long _sourceCallStart; // of a command from an upstream Redis
 
     public Channels Channels { get; } = new();
 

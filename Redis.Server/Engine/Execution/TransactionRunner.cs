@@ -57,8 +57,8 @@ internal sealed class TransactionRunner(
     }
 
     /// <summary>
-    /// An EXEC with conditions is stored as the first frame, before the queued commands. If that frame exists, this
-    /// method skips it and returns whether the conditions hold. Otherwise it returns true.
+    /// An EXEC with conditions is stored as the first frame, before the queued commands. Consumes that frame, if it
+    /// exists. Returns false, after writing the reply, if a condition fails.
     /// </summary>
     private bool AreConditionsMet(ref ReadOnlySpan<byte> frames)
     {

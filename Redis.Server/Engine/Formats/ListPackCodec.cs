@@ -53,6 +53,7 @@ internal static class ListPackCodec
     public static int BackLengthSize(int size) => size switch
     {
         <= 127 => 1,
+        // These limits are one lower than 7 bits per byte would allow, as in Redis's format.
         < 16383 => 2,
         < 2097151 => 3,
         < 268435455 => 4,

@@ -42,6 +42,7 @@ internal sealed class Lzf
             _consumed = 0;
         }
 
+        // 'origin' is where this input begins in the positions of _lastSeen; 'encoded' counts its finished bytes.
         int origin = _consumed, encoded = 0;
         _consumed += input.Length;
         Span<byte> free = output;

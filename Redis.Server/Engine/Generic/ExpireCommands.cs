@@ -58,6 +58,7 @@ internal static class ExpireCommands
 
     public static void Persist(CommandContext context, CommandArgs args)
     {
+        // Elements that are reserved for blocked clients lose their expiry too, even if the key is now absent.
         ReservedKeys.Of(context)?.OnExpirySet(args[1], at: -1);
         bool persisted = !context.Keyspace.FindForWrite(args[1]).IsNone && context.Keyspace.ClearExpiry(args[1]);
         if (persisted)

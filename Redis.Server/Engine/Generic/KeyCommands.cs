@@ -43,6 +43,7 @@ internal static class KeyCommands
         int removed = 0;
         for (int i = 1; i < args.Count; i++)
         {
+            // Even an absent key may have elements that are reserved for blocked clients.
             ReservedKeys.Of(context)?.OnDeleted(context.Keyspace.Number, args[i]);
             if (!context.Keyspace.Remove(args[i], isLazy))
                 continue;

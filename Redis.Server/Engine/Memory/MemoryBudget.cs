@@ -43,7 +43,7 @@ internal sealed class MemoryBudget(CommandContext context)
     // What the running command may still allocate, and how much of that may remain as data.
     private long _heapLeft = Unlimited;
     private long _dataLeft = Unlimited;
-    private long _resultBytes;
+    private long _resultBytes; // what ChargeResult has charged the running command
     private long _unreportedBytes;
 
     public GroupMemory Members { get; } = new(context);
@@ -167,13 +167,14 @@ internal sealed class MemoryBudget(CommandContext context)
         if (worstCase <= data)
             return true;
 
-        // The entry stays in memory beside the data that it adds. Other copies last for one command.
+        // The worst case does not fit, so measure the actual arguments.
         (admittedBytes, long largest, long tables) = MeasureArguments(payload, commands);
         if (admittedBytes == 0)
             return true;
         if (data < 0 || largest > heap)
             return false;
 
+        // The entry stays in memory beside the data that it adds. Other copies last for one command.
         long neededBytes = 2 * admittedBytes;
         if (neededBytes > Math.Max(heap, FreeHeap(UsedBytes)))
             return false;
@@ -252,6 +253,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>Notes that the running command's result will replace this key, so only the excess is new.</summary>
     public void OnReplacing(Keyspace keyspace, ReadOnlySpan<byte> key)
     {
+        // The credit matters only if the allowance for data is the tighter one.
         if (_dataLeft < _heapLeft && keyspace.Peek(key) is { IsNone: false } value)
             _dataLeft += value.CountedBytes;
     }

@@ -122,6 +122,8 @@ internal class MemoryRules
     public long MaxUsedFor(RequestSize request, long heap, long maxMemory)
     {
         long hardLimit = HardLimit(heap);
+
+        // 'usual' leaves the reserve for short requests, and 'fitting' leaves the space for this request.
         long usual = Math.Max(LeastUsedInCache(maxMemory),
             hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
 
@@ -159,6 +161,8 @@ internal class MemoryRules
 
         public override (long Heap, long Data) Space(long heap, long used, long limit, long captured)
         {
+            // A command may allocate what is left below the limit or, if that is more, the free heap up to the size of
+            // the limit. Only what is left below the limit may remain as data.
             long free = Math.Max(limit - used, Math.Min(FreeHeap(heap, used), limit)) - (BufferCopies * captured);
             return (free, Math.Min(free, limit - used - captured));
         }

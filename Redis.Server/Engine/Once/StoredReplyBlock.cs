@@ -110,6 +110,7 @@ internal sealed class StoredReplyBlock
     /// </summary>
     public bool AddToFilter(ref int slot, int count, TokenFilter filter)
     {
+        // A slot serves as its token's hash, because the filter ignores the lower 16 bits.
         Span<ulong> slots = _slots.AsSpan(slot, Math.Min(count, _slots.Length - slot));
         foreach (ulong hash in slots)
             filter.Prefetch(hash);

@@ -203,7 +203,10 @@ internal sealed class Channels
         return subscribers.Count;
     }
 
-    /// <summary>Encodes a message once for all subscribers with the same protocol version.</summary>
+    /// <summary>
+    /// Encodes a message once for all subscribers with the same protocol version. Call ClearWriters before the next
+    /// message.
+    /// </summary>
     private ReadOnlySpan<byte> Encode(int version, ReadOnlySpan<byte> messageType, ReadOnlySpan<byte> channel,
         ReadOnlySpan<byte> message)
     {

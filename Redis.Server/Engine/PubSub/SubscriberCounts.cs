@@ -72,6 +72,9 @@ internal sealed class SubscriberCounts : ISnapshotPart
         ByteReader reader = new(payload, 1);
         (ReportKind kind, ReportId id) = SubscribersPayload.ReadHeader(ref reader);
         ReportId? last = LastOf(id.Node);
+
+        // A complete report must be newer or from another session, and changes must directly follow the last report. A
+        // drop must name the last report, so that it cannot remove newer counts.
         bool isInOrder = kind switch
         {
             ReportKind.Complete => last is not { } known || known.Session != id.Session || known.Number < id.Number,

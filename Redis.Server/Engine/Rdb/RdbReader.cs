@@ -321,6 +321,8 @@ internal sealed class RdbReader
         {
             if (value.AsSpan().SequenceEqual(RdbFile.OldVersionRejectionMarker))
                 return;
+
+            // Only Load has a target. The other ways of reading ignore the order.
             for (ReadOnlySpan<byte> pairs = _target is null ? default : value; pairs.Length >= 8; pairs = pairs[8..])
             {
                 SelectedDatabase().RecordOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),

@@ -42,7 +42,7 @@ internal sealed class SnapshotView : IDisposable
     private readonly RdbOutput _earlyOutput;
     private readonly RdbValueWriter _walkWriter;
     private readonly RdbValueWriter _earlyWriter;
-    private readonly HashFieldExpiries? _fieldExpiries;
+    private readonly HashFieldExpiries? _fieldExpiries; // null if the file is for old nodes
     private readonly Queue<FrozenKey> _frozen = new();
     private readonly FrozenStrings _strings = new();
 
@@ -154,6 +154,7 @@ internal sealed class SnapshotView : IDisposable
             }
             else
             {
+                // A skipped key writes nothing, so its cost lowers the limit instead.
                 limit -= SaveNextKey(_sections[_sectionIndex]);
             }
         }
@@ -319,6 +320,7 @@ internal sealed class SnapshotView : IDisposable
             ConsumerActiveTimes.Write(stream, output);
         }
 
+        // A file for old nodes, which has no _fieldExpiries, omits this field too.
         if (_fieldExpiries is not null && value.Object is SetValue set)
             SetEncodingField.Write(set, output);
         if (value.Object is QuickList list && list.Fill != _defaultListFill)

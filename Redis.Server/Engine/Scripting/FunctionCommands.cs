@@ -78,7 +78,7 @@ internal static class FunctionCommands
 
         ChargeCompilation(context, args[args.Count - 1].Length);
         byte[] code = args[args.Count - 1].ToArray();
-        if (!replaces && FindPropagatedLibrary(context, code) is { } same)
+        if (!replaces && ConsumeRepeatedLoad(context, code) is { } same)
         {
             context.Reply.BulkString(Encoding.Latin1.GetBytes(same.Name));
         }
@@ -98,7 +98,7 @@ internal static class FunctionCommands
     /// others. Cluster clients also load it into every shard themselves, and those loads must not fail with "already
     /// exists". Returns the library if this load is such a repeat, otherwise null.
     /// </summary>
-    private static FunctionLibrary? FindPropagatedLibrary(CommandContext context, byte[] code)
+    private static FunctionLibrary? ConsumeRepeatedLoad(CommandContext context, byte[] code)
     {
         if (Scripts.Of(context).Libraries.Find(code) is not { } same)
             return null;
@@ -184,7 +184,7 @@ internal static class FunctionCommands
 
         ChargeCompilation(context, codes.Sum(code => (long)code.Length));
         if (!flushes && !replaces)
-            codes.RemoveAll(code => FindPropagatedLibrary(context, code) is not null);
+            codes.RemoveAll(code => ConsumeRepeatedLoad(context, code) is not null);
 
         if (!Scripts.Of(context).Libraries.TryRestore(codes, flushes, replaces, out error))
         {

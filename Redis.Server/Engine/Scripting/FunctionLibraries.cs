@@ -96,6 +96,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     /// <summary>Returns the Lua registry reference of the whole library.</summary>
     public int Whole(FunctionLibrary library)
     {
+        // Get the engine first: that may replace the Lua state, and so clear Compiled.
         ScriptEngine engine = scripts.Engine;
         return library.Compiled ??= engine.CompileLibrary(library.Code.AsSpan(library.CodeStart), out string error)
             ?? throw new NodeFaultException($"The library {library.Name} compiles no more: {error}");

@@ -144,6 +144,8 @@ internal sealed class BlockingCommands
     {
         if (!_clients.HasReady)
             return;
+
+        // Serving a waiter overwrites these three, which belong to the entry's own request.
         bool isWaiting = IsWaiting;
         int database = _context.Keyspace.Number;
         RespWriter reply = _context.Reply;
@@ -335,7 +337,7 @@ internal sealed class BlockingCommands
         RespWriter reply = Replies!.Begin(client.Id);
         _context.Reply = reply;
         _servedKey = key;
-        IsWaiting = false;
+        IsWaiting = false; // TryWait sets it again if the command still finds no data
         Reservation? reservation = MayReserve(client, key) ? new Reservation(client) : null;
         Reserving = reservation;
         _context.State.Once.Serve(client, _context.Table.Find(args[0])!, args);

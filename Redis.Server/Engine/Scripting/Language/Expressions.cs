@@ -79,7 +79,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         if (tokens.Current.Kind == TokenKind.Name)
         {
             bool isFunction = Scope.IsFunction(tokens.Current.Text);
-            operand = new LuaOperand(OperandKind.Name, start, NameOperand(), isFunction);
+            operand = new LuaOperand(OperandKind.Name, start, CopyVariable(), isFunction);
         }
         else if (tokens.Current.Is("("))
         {
@@ -146,7 +146,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     /// <summary>
     /// Copies a variable's name, and returns its description for error messages, such as "local 'x'".
     /// </summary>
-    private string NameOperand()
+    private string CopyVariable()
     {
         string name = tokens.Current.Text;
         string kind = Scope.Describe(name);

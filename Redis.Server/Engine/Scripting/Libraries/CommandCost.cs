@@ -32,6 +32,7 @@ internal sealed class CommandCost(CommandContext context)
         else
             _fixedCost = null;
 
+        // The handler adds the work that it reports to this initial charge, and End reads the sum.
         context.Request.Work = command.Name switch
         {
             "bitop" or "digest" => OfStrings(command, args) * 2,

@@ -63,6 +63,8 @@ internal static class FloatFormat
         // The number is a 53-bit integer divided by 2^shift, so its product with 10^decimals is exact in 128 bits.
         int shift = 52 - Math.ILogB(magnitude);
         UInt128 scaled = Math.BigMul((ulong)Math.ScaleB(magnitude, shift), (ulong)Numbers.PowersOfTen[decimals]);
+
+        // Keep one bit of the fraction to round half up. A tie has that bit set, and no lower one.
         long rounded = ((long)(scaled >> (shift - 1)) + 1) >> 1;
         bool isTie = (int)UInt128.TrailingZeroCount(scaled) == shift - 1;
         if (isTie || rounded == Numbers.PowersOfTen[digits])

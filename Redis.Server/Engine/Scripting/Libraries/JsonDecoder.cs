@@ -269,6 +269,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
             NumberStyles.AllowLeadingSign;
         if (Numbers.TryParseShortDecimal(text, out value))
             return true;
+
+        // This is the result for "nan". Any other text that parses overwrites it.
         value = double.NaN;
         ReadOnlySpan<byte> digits = text[0] is (byte)'-' or (byte)'+' ? text[1..] : text;
         if (digits.Length > 0 && (char.IsAsciiDigit((char)digits[0]) || digits[0] == '.')
