@@ -186,6 +186,7 @@ internal sealed class LogRecovery
                 break;
         }
 
+        // Every entry before the first segment must have been compacted, according to the replayed records.
         if (_entries.Base != _base || (!_hasStart && _segments[0].Sequence > 1))
         {
             throw new LogDamagedException(
@@ -194,9 +195,9 @@ internal sealed class LogRecovery
     }
 
     /// <summary>
-    /// Decides whether the log ends at the first unreadable position, or continues in the next segment.
+    /// Returns true if the log ends at the first unreadable position, and false if it continues in the next segment.
+    /// Records a warning for a torn tail, and throws for corruption.
     /// </summary>
-    /// <returns>True if the log ends there.</returns>
     private bool IsTail(int at, RecordReader reader, LogPosition stop)
     {
         bool hasTornTail = false;

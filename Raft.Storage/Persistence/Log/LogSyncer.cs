@@ -345,7 +345,7 @@ internal sealed class LogSyncer : IDisposable
             _segment!.File.Sync();
 
         _unsynced = 0;
-        Statistics.Begin();
+        Statistics.Begin(); // restarts the time by which a stall is detected
     }
 
     private void SwitchSegment(LogPosition position)
@@ -373,6 +373,7 @@ internal sealed class LogSyncer : IDisposable
         if (_batch.ChangesLog)
             _changed = _written;
 
+        // The observer gets the end of the synced changes, without the marks that follow them.
         _observer?.OnWritten(_synced < _changed ? _synced : _changed, _written.Segment, isIdle: !_batch.ChangesLog);
         Volatile.Write(ref _durable, _written.Packed);
     }
@@ -447,6 +448,7 @@ internal sealed class LogSyncer : IDisposable
         }
     }
 
+    /// <summary>Fills the next segment up to the length <c>part</c>, or completes it if that is null.</summary>
     private void Prepare(uint next, bool preallocate, long? part) => InBackground(() =>
     {
         try

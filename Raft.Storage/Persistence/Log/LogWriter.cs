@@ -158,7 +158,7 @@ internal sealed class LogWriter
     {
         lock (_gate)
         {
-            Put(RecordKind.Mark, _last, 0, default);
+            Put(RecordKind.Mark, _last, 0, default); // the syncer would not take an empty batch
             Free(firstLive);
             UpdateLiveBytes();
         }
@@ -230,6 +230,7 @@ internal sealed class LogWriter
 
     private LogPosition Encode(RecordKind kind, EntryId id, long time, ReadOnlyMemory<byte> payload)
     {
+        // The syncer fills in the durable position when it writes the record.
         LogRecord record = new(_next, default, id, time, kind, payload.Length);
         _next = record.End;
         if (!_isOpen)

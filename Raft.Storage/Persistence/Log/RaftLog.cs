@@ -383,6 +383,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
             return 0;
 
         LogPosition? end = last < Last.Index ? _entries.PositionAt(last + 1) : null;
+        // Binary search: `fitting` entries are known to fit, and more than `most` do not.
         long fitting = 0;
         long most = last - Base.Index;
         while (fitting < most)

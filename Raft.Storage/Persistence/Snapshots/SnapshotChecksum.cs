@@ -100,6 +100,7 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
             yield return offset - start;
         }
 
+        // Advances `offset` and `actualCrc` over one slice. Returns a description of the damage, or null.
         string? CheckSlice(IDiskFile file)
         {
             if (file.Length != length)

@@ -260,7 +260,7 @@ public sealed class SnapshotStore : IDisposable
     /// <exception cref="InvalidOperationException">The snapshot was not received completely.</exception>
     public Stream OpenReceived(SnapshotId snapshot)
     {
-        SnapshotStream content = GetReceived(snapshot);
+        SnapshotStream content = DetachReceived(snapshot);
         content.Seal();
         return new DiskFileStream(_directory.Disk.Open(content.Path, DiskOpen.Read));
     }
@@ -271,7 +271,7 @@ public sealed class SnapshotStore : IDisposable
     /// <exception cref="StorageException">The disk failed.</exception>
     public bool Install(SnapshotId snapshot)
     {
-        SnapshotStream content = GetReceived(snapshot);
+        SnapshotStream content = DetachReceived(snapshot);
         Invariant.Check(content.Length == snapshot.Size, "Only a complete snapshot may be installed.");
         bool isLatest = content.Commit(snapshot.Checksum) is not null;
         DropReceived();
@@ -439,7 +439,7 @@ public sealed class SnapshotStore : IDisposable
     }
 
     /// <summary>Returns a completely received snapshot, detached so that further chunks cannot modify it.</summary>
-    private SnapshotStream GetReceived(SnapshotId snapshot)
+    private SnapshotStream DetachReceived(SnapshotId snapshot)
     {
         lock (_receptionLock)
         {

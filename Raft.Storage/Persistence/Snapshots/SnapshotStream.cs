@@ -171,7 +171,8 @@ public sealed class SnapshotStream : Stream
     {
         if (disposing && _file is not null)
         {
-            // The consensus thread discards a partly received file, and must not wait until gigabytes are freed.
+            // A stream that is not throttled holds a received snapshot. The consensus thread may discard it, and must
+            // not wait until gigabytes are freed.
             GradualRemoval? removal = !IsThrottled && PosixDisk.IsRealFile(_file)
                 ? GradualRemoval.Begin(_temporary, _temporary + SnapshotStore.FormerSuffix) : null;
             CloseFile();
