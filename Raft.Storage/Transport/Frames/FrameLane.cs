@@ -50,6 +50,7 @@ internal sealed class FrameLane : IFrameLane
     {
         while (true)
         {
+            // Publish the signal before the checks, so that a Wake after them is not lost.
             Completion wakeUp = new();
             Interlocked.Exchange(ref _wakeUp, wakeUp);
             if (_stop.IsCancellationRequested)

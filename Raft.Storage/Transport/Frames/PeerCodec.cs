@@ -298,6 +298,7 @@ internal static class PeerCodec
     {
         long term = reader.Long();
         byte flags = reader.Byte();
+        // Bit 1 (IsQuiet) is only ever set together with bit 0 (Success), so any flag means success.
         return new AppendReply(term, flags != 0, reader.Long(), reader.Id(), reader.Long(), reader.Long())
         {
             IsQuiet = (flags & 2) != 0,

@@ -32,9 +32,11 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     private IFrameLane? _lane;
     private bool _wasLastLaneRefused;
 
-    // _largeAppend has no entries. It holds the term of those frames, and an entry before them, which heartbeats name
-    // as their previous one. _largeAppendEnd is the last large entry, or None if all are answered.
-    private AppendRequest _largeAppend;
+    // Only Term and Previous are used: the term of those frames, and the entry that heartbeats on the main connection
+    // name as their previous one. Previous advances to each large entry that the follower acknowledges.
+    private AppendRequest _heartbeatBase;
+
+    // The last large entry that was sent, or None if all are answered.
     private EntryId _largeAppendEnd;
 
     // The term in which the peer was told to campaign after the large appends; 0 if it never was.
@@ -52,13 +54,14 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </param>
     public AppendRequest Route(in AppendRequest message, long snapshotPermit)
     {
-        if (IsInFlight && message.Term == _largeAppend.Term && message.Previous.Index >= _largeAppend.Previous.Index)
+        if (IsInFlight && message.Term == _heartbeatBase.Term
+            && message.Previous.Index >= _heartbeatBase.Previous.Index)
         {
             // The large append must not be sent twice. So the lane carries this message only if all its entries come
             // after the large append. Otherwise the lane carries a heartbeat.
             bool hasLaterEntries = message.Previous.Index >= _largeAppendEnd.Index && !message.Entries.IsEmpty;
             Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _largeAppendEnd), snapshotPermit);
-            return HeartbeatFor(message, _largeAppend.Previous);
+            return HeartbeatFor(message, _heartbeatBase.Previous);
         }
 
         if (IndexOfLarge(message.Entries.Span) < 0)
@@ -78,23 +81,24 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))
             return message;
 
-        _largeAppend = message with { Entries = default };
+        _heartbeatBase = message with { Entries = default };
         _unanswered.Clear();
         Send(_lane, message, snapshotPermit);
-        return HeartbeatFor(message, _largeAppend.Previous);
+        return HeartbeatFor(message, _heartbeatBase.Previous);
     }
 
     /// <summary>Returns to the main connection once a reply shows that the large append has been processed.</summary>
     public void OnReply(in AppendReply reply)
     {
-        if (_largeAppendEnd == EntryId.None || reply.Term < _largeAppend.Term)
+        if (_largeAppendEnd == EntryId.None || reply.Term < _heartbeatBase.Term)
             return;
 
         while (reply.Success && _unanswered.TryPeek(out (long, EntryId Last) next) && next.Last.Index <= reply.Match)
-            _largeAppend = _largeAppend with { Previous = _unanswered.Dequeue().Last };
+            _heartbeatBase = _heartbeatBase with { Previous = _unanswered.Dequeue().Last };
 
-        // The follower has either stored the last large append, or rejected one, and with it all that follow.
-        if (reply.Match >= _largeAppendEnd.Index || (!reply.Success && IsBeforeUnanswered(reply.Match)))
+        // The follower has either stored the last large append, or rejected one, and with it all that follow. In a
+        // rejection, Match is the previous index of the rejected frame.
+        if (reply.Match >= _largeAppendEnd.Index || (!reply.Success && IsPreviousOfUnanswered(reply.Match)))
             _largeAppendEnd = EntryId.None;
     }
 
@@ -104,7 +108,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </summary>
     public bool TryFollow(in TimeoutNow message)
     {
-        if (!IsInFlight || message.Term != _largeAppend.Term)
+        if (!IsInFlight || message.Term != _heartbeatBase.Term)
             return false;
 
         byte[] frame = new byte[PeerCodec.TimeoutNowSize];
@@ -117,7 +121,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// <summary>This member no longer leads: stops the large appends in flight, except to its successor.</summary>
     public void Abandon()
     {
-        if (IsInFlight && _handedOverIn != _largeAppend.Term)
+        if (IsInFlight && _handedOverIn != _heartbeatBase.Term)
         {
             _lane!.Dispose();
             _lane = null;
@@ -126,7 +130,10 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
 
     public void Dispose() => _lane?.Dispose();
 
-    /// <summary>Only the last payload of a frame is sent without a copy, so each large entry ends a frame.</summary>
+    /// <summary>
+    /// Sends an append over the lane, and records its large entries as in flight. Only the last payload of a frame is
+    /// sent without a copy, so each large entry ends a frame.
+    /// </summary>
     private void Send(IFrameLane lane, AppendRequest rest, long snapshotPermit)
     {
         do
@@ -160,7 +167,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         return -1;
     }
 
-    private bool IsBeforeUnanswered(long index) => _unanswered.Any(frame => frame.Previous == index);
+    private bool IsPreviousOfUnanswered(long index) => _unanswered.Any(frame => frame.Previous == index);
 
     private static AppendRequest HeartbeatFor(in AppendRequest message, EntryId previous) => message with
     {

@@ -209,6 +209,10 @@ public sealed class PeerLink : IPeerLink, IDisposable
     private async Task<Transport> ConnectLaneAsync(CancellationToken cancellation) => (await _host.ConnectAsync(
         NodeId, Address, PeerLane.Long, cancellation).ConfigureAwait(false)).Transport;
 
+    /// <summary>
+    /// Serves a connection until it ends, which is reported by an exception. Returns normally only if a reconnect was
+    /// requested during the handshake. The receiver is null for a one-way connection.
+    /// </summary>
     private async Task UseConnectionAsync(Transport transport, IPeerReceiver? receiver)
     {
         using CancellationTokenRegistration closing = _stop.Token.Register(transport.Close);

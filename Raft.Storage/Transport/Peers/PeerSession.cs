@@ -80,6 +80,7 @@ public static class PeerSession
                 await input.YieldIfBusyAsync().ConfigureAwait(false);
                 int unread = input.Length;
                 needed = DispatchFrames(input, from, receiver, scratch);
+                // No frame was completed, so the new bytes belong to one that is still arriving.
                 if (needed > 0 && input.Length == unread)
                     receiver.Receiving(from, input.Unread);
 
