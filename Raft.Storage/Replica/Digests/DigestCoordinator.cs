@@ -194,6 +194,7 @@ internal sealed class DigestCoordinator(
             DigestCodec.WriteVerdict(links.LinkTo(member.Id)?.Queue, VerdictFor(member.Id));
 
         digests.OnVerdict(server, VerdictFor(server.NodeId));
+        // A leader that differs hands over to a member that agrees and can direct the reloads.
         if (!isQuorum && differing.Contains(server.NodeId))
             _ = agreeing.Any(server.TransferLeadership); // stops at the first transfer that begins
 

@@ -55,6 +55,8 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
         {
             int[] agreeing = MembersComparedTo(candidate, isEqual: true);
             int[] differing = MembersComparedTo(candidate, isEqual: false);
+            // A binding digest decides the round. So does an undisputed quorum, but its digest is left out of the
+            // verdict unless it is binding too.
             bool isBinding = IsBinding(agreeing, differing, diverged);
             if (isBinding || (differing.Length == 0 && IsQuorum(agreeing)))
             {

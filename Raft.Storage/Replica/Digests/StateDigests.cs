@@ -253,6 +253,7 @@ public sealed class StateDigests
             OpenDifference = comparison.Differing.Count > 0 ? comparison : null;
         }
 
+        // A verdict can only clear this flag. CompareOwn sets it, once this member's digest has matched.
         AgreesWithMajority &= comparison.Differing.Count == 0 || comparison.Agreeing.Contains(server.NodeId);
         _confirmation.OnVerdict(server, verdict);
         _coordinator?.OnVerdict(verdict);
@@ -398,6 +399,7 @@ public sealed class StateDigests
 
         if (_calls.Exists(static call => call.Index == 0) || WantsConfirmation(server))
         {
+            // A follower sends the frame. A leader has no queue to itself, and its own coordinator takes the request.
             DigestCodec.WriteEmpty(leader, PeerFrame.DigestWanted);
             _coordinator!.OnComparisonRequested(server);
         }

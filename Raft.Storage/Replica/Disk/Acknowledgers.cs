@@ -76,7 +76,10 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
             voter => answering.Contains(voter.Id) && StateOf(server, voter.Id) != DiskState.Stalled);
     }
 
-    /// <summary>On the leader: the ids of the voters that could take over, the best one first.</summary>
+    /// <summary>
+    /// On the leader: the ids of the voters that could take over, the best one first. In order of importance, a
+    /// successor should keep its vote, not be held, have disk space, and have the longest log.
+    /// </summary>
     public IEnumerable<int> Successors(RaftServer server) => AnsweringPeers(server)
         .Where(peer => server.Configuration.Find(peer.Id)!.CanLead() && StateOf(server, peer.Id) != DiskState.Stalled)
         .OrderBy(peer => server.Configuration.Find(peer.Id)!.Vote == MemberVote.Outgoing)
@@ -164,7 +167,7 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
         public long Term;
         public long Synced;
         public TimeSpan? LaggedAt; // the time of the last report, if it showed no progress although some was due
-        public TimeSpan Waited;
+        public TimeSpan Waited; // for how long its reports have shown no progress although some was due
         public TimeSpan? HeldReportedAt;
         public DiskState LeadersVerdict;
     }

@@ -48,7 +48,7 @@ public sealed class DiskBudget
     private bool _lacksMajority;
 
     // Whether the last attempt to take a snapshot succeeded. If not, twice the space is kept for the next one.
-    private bool _canSave = true;
+    private bool _hasLastSnapshotSucceeded = true;
 
     // When writes began to be refused, in monotonic milliseconds; 0 while they are accepted.
     private long _refusingSince;
@@ -190,7 +190,7 @@ public sealed class DiskBudget
     /// <param name="canSave">Whether the last attempt to take a snapshot succeeded.</param>
     internal void Check(RaftServer server, Acknowledgers acknowledgers, bool canSave)
     {
-        _canSave = canSave;
+        _hasLastSnapshotSucceeded = canSave;
         Measure();
         long size = Log.FileSize;
         long limit = LogLimit;
@@ -250,15 +250,16 @@ public sealed class DiskBudget
         server.SnapshotTaken(id);
         server.Options = options;
         Log.LookForRoom();
-        _canSave = true;
+        _hasLastSnapshotSucceeded = true;
         Measure();
     }
 
+    /// <summary>Estimates the size of the next snapshot anew, and with it the required free space.</summary>
     private void Measure()
     {
         long log = Log.FileSize;
         long next = Math.Min(_files!.Snapshots.Size + log, _maxSnapshotBytes());
-        Volatile.Write(ref _requiredMinusLogSize, Reserve + (_canSave ? next : 2 * next) - log);
+        Volatile.Write(ref _requiredMinusLogSize, Reserve + (_hasLastSnapshotSucceeded ? next : 2 * next) - log);
     }
 
     /// <summary>Transfers leadership to a member with disk space, if such members form a majority.</summary>

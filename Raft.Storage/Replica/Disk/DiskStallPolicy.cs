@@ -52,7 +52,8 @@ internal sealed class DiskStallPolicy
 
         LogCursors own = server.Cursors;
         long others = SyncedByOthers(server);
-        TimeSpan clearlySlower = 2 * Measure(server, others);
+        TimeSpan othersTime = Measure(server, others);
+        TimeSpan clearlySlower = 2 * othersTime;
         bool isBacklogLasting = backlogTime > BacklogTimeouts * server.Options.ElectionTimeout;
         if (isBacklogLasting && others >= own.Committed && backlogTime > clearlySlower)
         {
@@ -89,6 +90,7 @@ internal sealed class DiskStallPolicy
             return TimeSpan.Zero;
         }
 
+        // Subtracting WaitingBytes leaves out the entries that are yet to be committed and passed to the state machine.
         _timedBacklog ??= (written + log.UnwrittenBytes - server.WaitingBytes, Platform.Timestamp);
         return Platform.ElapsedSince(_timedBacklog.Value.Since);
     }

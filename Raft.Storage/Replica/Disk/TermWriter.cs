@@ -35,7 +35,7 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     private int _receiver;
     private bool _awaitsThread;
     private long _runningSince; // a timestamp; 0 while the thread does not wait for the disk
-    private (long From, TimeSpan Length) _silence;
+    private (long From, TimeSpan Length) _preVotePause;
 
     /// <summary>Whether Raft's term or vote is not durable yet.</summary>
     public bool IsSaving => _saved != _requested;
@@ -96,9 +96,9 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     /// new term would discard the votes that they are saving.
     /// </summary>
     public bool MayRequestPreVotes(RaftOptions options) =>
-        MayAnswerPreVotes(options) && Platform.ElapsedSince(_silence.From) >= _silence.Length;
+        MayAnswerPreVotes(options) && Platform.ElapsedSince(_preVotePause.From) >= _preVotePause.Length;
 
-    public void OnLeaderKnown() => _silence = default;
+    public void OnLeaderKnown() => _preVotePause = default;
 
     /// <summary>Called at the end of each step, before the log's thread is woken.</summary>
     public void CheckInvariants(RaftServer server, RaftLog log) => Invariant.Check(
@@ -159,7 +159,7 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
         {
             long maxTicks = MaxSilentTimeouts * server.Options.ElectionTimeout.Ticks;
             double ticks = Math.Min(SilenceFactor * took.Ticks, maxTicks);
-            _silence = (Platform.Timestamp, new TimeSpan((long)ticks));
+            _preVotePause = (Platform.Timestamp, new TimeSpan((long)ticks));
         }
 
         _awaitsThread = false;

@@ -141,8 +141,8 @@ internal sealed class FrameDispatcher<TWaiter>(
         driver.Counters.SnapshotPartsReceived++;
         SnapshotRequest request = PeerCodec.ReadSnapshotRequest(ref reader);
 
-        // An installed snapshot acknowledges the entries that still wait for the disk, so the leader would send more.
-        // It repeats a dropped chunk as it does a lost one.
+        // Drop the chunk while too many entries wait for this member's disk. An installed snapshot would acknowledge
+        // them, and the leader would send still more. The leader repeats a dropped chunk as it does a lost one.
         if (driver.Steps.Backlog.IsFull)
             request = request with { Chunk = default };
 

@@ -409,6 +409,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         ReadOnlyMemory<byte> payload = entry.Payload;
         // Strip the proposal id header. The id's session is 0 if the entry has no header.
         ProposalId id = entry.Type == EntryType.Application ? _header.Remove(ref payload) : default;
+        // Besides its own waiter, an entry can resolve waiters whose entries were lost.
         while (_pending.TryResolve(entry.Id, out TWaiter pending, out ProposalFate fate))
         {
             _resolved++;
@@ -548,6 +549,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         }
 
         Reads.RetryWithNewLeader(server);
+        // If replication is deferred, the step in RunDeferred forwards the proposals of all connections together.
         if (!_isReplicationDeferred)
             Forwarding.Forward(server, Steps.Log!, _pending);
 
@@ -616,6 +618,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Fails the oldest appended proposals, except those whose outcome the host awaits.</summary>
     private void AbandonPending(int count)
     {
+        // Waiters leave the queue only at its front, so empty it and add back those that stay, in the same order.
         List<(EntryId Id, TWaiter Waiter)> all = [];
         while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
             all.Add((id, waiter));

@@ -419,7 +419,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         return _options.ConfigureLog?.Invoke(forDisk) ?? forDisk;
     }
 
-    /// <summary>The host's tick interval, or a longer sleep while the cluster is quiescent.</summary>
+    /// <summary>
+    /// The host's tick interval, or a longer sleep while the cluster is quiescent. In that case the clock is also
+    /// marked as asleep, so that a step wakes it when needed.
+    /// </summary>
     private TimeSpan TickInterval()
     {
         using (Steps.Lock())

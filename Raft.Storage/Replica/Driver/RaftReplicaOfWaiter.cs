@@ -255,7 +255,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
     /// <param name="waiter">Identifies the proposal.</param>
     public void Forward(Memory<byte> payload, in TWaiter waiter)
     {
-        ServerOfStep();
+        ServerOfStep(); // throws if the replica is not running
         Driver.Counters.Proposals++;
         Driver.Forwarding.Add(payload, waiter);
     }

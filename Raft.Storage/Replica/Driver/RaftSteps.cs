@@ -73,8 +73,9 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     public static bool IsQuiescent(RaftServer server) => server.UntilDue > server.Options.HeartbeatInterval / 4;
 
     /// <summary>
-    /// Whether the clock may skip its ticks for <see cref="RaftServer.UntilDue"/>. If so, each step advances the time
-    /// itself, and the step that ends the quiescence wakes the clock. Under the lock.
+    /// Marks the clock as asleep if it may skip its ticks for <see cref="RaftServer.UntilDue"/>, and returns whether it
+    /// may. While it sleeps, each step advances the time itself, and the step that ends the quiescence wakes the clock.
+    /// Under the lock.
     /// </summary>
     public bool TrySleep(RaftServer server)
     {
@@ -191,7 +192,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
             WakeClock!();
 
         // A leader syncs entries when it sends them, not when it appends them, so that one sync covers a whole batch.
-        // Its SyncTarget is the last index that it has sent.
+        // Its SyncTarget is the last index that it has sent. Its sync is only marked as due here, and OnSent starts it.
         if (server.Role != RaftRole.Leader)
             Log!.StartSync();
         else if (server.SyncTarget > _syncStartedThrough)

@@ -93,7 +93,9 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
         return voter is not null;
     }
 
-    /// <summary>The voters that confirmed the last round may be no majority of the new members.</summary>
+    /// <summary>
+    /// Lets the next round go to all voters, because those that confirmed the last one may no longer be a majority.
+    /// </summary>
     public void OnMembersChanged(ClusterConfiguration members)
     {
         _voters.RemoveAll(voter => members.HasRemoved(voter.Id));
@@ -119,6 +121,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
         return false;
     }
 
+    /// <summary>Returns the record of a voter, and adds it on first use.</summary>
     private Voter Find(int id)
     {
         foreach (Voter voter in _voters)

@@ -26,6 +26,8 @@ internal sealed class OutstandingProposals<T>
     // The leader's reasons for refusals, ordered by sequence number. Refusals can arrive out of order: if one is lost,
     // the leader may send later refusals before it repeats the lost one.
     private readonly PriorityQueue<byte, long> _refusals = new();
+
+    // The proposals in order: first those in flight, then those that wait to be sent or resent.
     private Queue<OutstandingProposal<T>> _sent = new();
     private Queue<OutstandingProposal<T>> _waiting = new();
     private long _lastSequence;
@@ -92,7 +94,7 @@ internal sealed class OutstandingProposals<T>
 
     /// <summary>
     /// The next proposal for the leader of a term. False if there is none, or while the outcome of the proposals sent
-    /// to an earlier leader is unknown.
+    /// to an earlier leader is unknown. Once those can no longer commit, this call first marks them as unsent.
     /// </summary>
     public bool TryPeek(long term, out OutstandingProposal<T> next)
     {

@@ -232,6 +232,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
     {
         Affinity.Require(ThreadRole.Consensus);
+        // Proposals are numbered from 1 in the order of queueing, and `expired` is the last one that has timed out.
+        // Overdue ones count as completed for the timer, so that they do not time out again.
         long completed = _proposals.Completed + _proposals.Overdue;
         long expired = _stall.Sample(completed, _proposals.Completed + _proposals.Count, timeout, isPaused,
             uncommittedBytes + _proposals.OldestLength);
@@ -330,7 +332,10 @@ internal sealed class ProposalForwarder<TWaiter>(
         return ProposalRefusal.None;
     }
 
-    /// <summary>Decides what may be resent. False during the pause after a deferral.</summary>
+    /// <summary>
+    /// Rewinds the queue if frames may have been lost, and renews the resend budget. Returns false during the pause
+    /// after a deferral.
+    /// </summary>
     private bool TryPrepareSending(IFrameQueue queue, long term)
     {
         bool isLargeProposalLost = _isLargeInFlight && (_lane!.HasEnded || term != _term);
@@ -352,6 +357,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             _resendBudget = _resendWindow = Math.Min(2 * _resendWindow, MaxResendWindow);
         }
 
+        // If no proposal is in flight, the large one has been resolved or abandoned.
         _isLargeInFlight &= _proposals.AnySent;
         return true;
     }

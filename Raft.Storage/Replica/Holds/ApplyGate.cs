@@ -69,7 +69,10 @@ internal sealed class ApplyGate
         }
     }
 
-    /// <summary>Confirms no further command of an entry. The index 0 withdraws the promise.</summary>
+    /// <summary>
+    /// Makes Confirm block for the commands of this entry that are not confirmed yet. The index 0 withdraws the
+    /// promise.
+    /// </summary>
     public void Promise(long index)
     {
         lock (_lock)

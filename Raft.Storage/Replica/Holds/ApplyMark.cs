@@ -48,8 +48,11 @@ internal sealed class ApplyMark
     private static readonly TimeSpan SaveTimeout = TimeSpan.FromMilliseconds(200);
 
     private readonly Lock _saving = new();
+
+    // Null in a simulation, and in a mark that was not opened.
     private SafeFileHandle? _file;
-    private bool _isStored;
+
+    private bool _isSavingEnabled;
     private Page _page;
     private Page _saved;
     private volatile Task _backgroundSave = Task.CompletedTask;
@@ -59,7 +62,7 @@ internal sealed class ApplyMark
 
     // The command that ran at the last tick, and the last one that has lasted from one tick to the next.
     private long _runningAtTick;
-    private long _lasting;
+    private long _longRunning;
     private long _nextTickAt;
 
     /// <summary>The command that is being applied, or 0.</summary>
@@ -98,7 +101,7 @@ internal sealed class ApplyMark
             mark._page.MayHavePassed = mark._recovered;
 
         mark._page.IsOpen = 1;
-        mark._isStored = true;
+        mark._isSavingEnabled = true;
         return mark;
     }
 
@@ -135,6 +138,7 @@ internal sealed class ApplyMark
     public void Begin(long position)
     {
         Volatile.Write(ref _page.Running, position);
+        // The last run may have died in this command without a trace, so record it before it runs.
         if (position <= _recovered && position > _page.Passed)
             Save();
     }
@@ -150,8 +154,8 @@ internal sealed class ApplyMark
         Volatile.Write(ref _page.Running, 0);
         if (isNew && position <= _recovered)
             Save();
-        else if (isNew && position == Volatile.Read(ref _lasting))
-            SaveInBackground().Wait(SaveTimeout); // or a kill right after the reply would count against the command
+        else if (isNew && position == Volatile.Read(ref _longRunning))
+            SaveInBackground().Wait(SaveTimeout); // the file may name it as running, so a kill would blame it
     }
 
     public void OnTick(long now)
@@ -162,7 +166,7 @@ internal sealed class ApplyMark
         _nextTickAt = now + MinTickMilliseconds;
         long position = Running;
         if (position == _runningAtTick && position != 0)
-            Volatile.Write(ref _lasting, position);
+            Volatile.Write(ref _longRunning, position);
 
         _runningAtTick = position;
         if (_backgroundSave.IsCompleted && Capture() != _saved)
@@ -172,10 +176,10 @@ internal sealed class ApplyMark
     /// <summary>Leaves the mark for the next run. A stop that abandons a command counts as a death.</summary>
     public void Close()
     {
-        Volatile.Write(ref _lasting, Running);
+        Volatile.Write(ref _longRunning, Running);
         _page.IsOpen = 0;
         SaveInBackground().Wait(SaveTimeout);
-        _isStored = false;
+        _isSavingEnabled = false;
         _file?.Dispose();
     }
 
@@ -220,7 +224,7 @@ internal sealed class ApplyMark
     private Page Capture()
     {
         long position = Running;
-        bool isRecorded = position <= _recovered || position == _lasting || position == _page.FailedAt;
+        bool isRecorded = position <= _recovered || position == _longRunning || position == _page.FailedAt;
         return _page with { Running = isRecorded ? position : 0 };
     }
 
@@ -247,7 +251,7 @@ internal sealed class ApplyMark
     {
         lock (_saving)
         {
-            if (!_isStored)
+            if (!_isSavingEnabled)
                 return;
 
             _saved = Capture();

@@ -100,6 +100,7 @@ public sealed class EntryHolds
 
     private long Applied => _replica.Loop.AppliedIndex;
 
+    /// <summary>The position of the last command that the state includes, whether applied or loaded.</summary>
     private long Reached => Math.Max(_gate.Reached, EntryPart.PositionOf(Applied, EntryPart.Whole));
 
     private bool HasLeaderAppliedHeldEntry => _held is { } held && _leaderApplied >= held.Index;
@@ -448,7 +449,9 @@ public sealed class EntryHolds
         if (_call?.Request.Index == part.Index)
             _call.IsSkipped = true;
 
-        // A member that was not asked has made no promise, and its apply loop may be anywhere.
+        // A member that was not polled has made no promise, and its apply loop may be anywhere. A temporary promise
+        // keeps the loop from passing the entry while Reached is examined. The end of this method restores the recorded
+        // promise, unless the loop is stuck in the skipped command.
         _gate.Promise(part.Index);
         if (Reached >= part.Start)
         {

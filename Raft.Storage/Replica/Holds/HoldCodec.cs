@@ -37,6 +37,7 @@ internal readonly record struct HoldReport
 
     public required bool IsHeld { get; init; }
 
+    /// <summary>Whether it is held, keeps a promise, or awaits the answer to its request.</summary>
     public required bool WantsPolls { get; init; }
 
     public required bool WantsSnapshot { get; init; }

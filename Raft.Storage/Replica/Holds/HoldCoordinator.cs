@@ -88,7 +88,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         _answers.Clear();
     }
 
-    /// <summary>Whether this leader knows all skips of earlier terms.</summary>
+    /// <summary>
+    /// Catches up on the skips of earlier terms, and returns whether all are known. The first call after this leader
+    /// has committed in its term sets _decidedThrough, and each call reads ahead in the log towards it.
+    /// </summary>
     private bool IsReady(RaftServer server)
     {
         long committed = server.Cursors.Committed;
@@ -140,6 +143,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         own.OnPoll(server, poll);
     }
 
+    /// <summary>
+    /// Once the reports allow a verdict, proposes the skip or answers the requester. After a proposal, the attempt
+    /// stays open until OnSkipCommitted.
+    /// </summary>
     private void Decide(RaftServer server)
     {
         if (_attempt is not { ProposedAt: 0 } attempt || Judge(server, attempt) is not var (outcome, member))
@@ -167,7 +174,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         Poll(server);
     }
 
-    /// <summary>The outcome, and the member that causes a refusal; null while reports are awaited.</summary>
+    /// <summary>
+    /// The outcome, and the member that causes a refusal; null while reports are awaited. Skipped means that the
+    /// command may be skipped, or already is.
+    /// </summary>
     private (SkipOutcome Outcome, int Member)? Judge(RaftServer server, Attempt attempt)
     {
         bool isForced = attempt.Request.IsForced;
@@ -204,6 +214,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
             return (SkipOutcome.MemberUnreachable, unreachable);
         return (SkipOutcome.Skipped, 0);
 
+        // The id of the first member whose report meets the condition, or 0.
         int FirstWith(Func<HoldReport, bool> condition) =>
             attempt.Reports.FirstOrDefault(report => condition(report.Value)).Key;
     }
@@ -217,6 +228,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
             HoldCodec.Write(links.LinkTo(member)?.Queue, answer);
     }
 
+    /// <summary>
+    /// Sends a snapshot that includes the member's held entry, if it asks for one. Otherwise, if this leader is held,
+    /// hands over to that member unless it is held at the same or an earlier entry.
+    /// </summary>
     private void Help(RaftServer server, int member, in HoldReport report)
     {
         long index = EntryPart.IndexOf(report.Current);
@@ -247,6 +262,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         /// <summary>The reports of the members that have promised.</summary>
         public SortedDictionary<int, HoldReport> Reports { get; } = [];
 
+        /// <summary>The index of the entry that records the skip; 0 until it is proposed.</summary>
         public long ProposedAt { get; set; }
 
         /// <summary>
@@ -255,10 +271,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         /// command is chosen, because the earlier ones can be applied.
         /// </summary>
         public EntryPart? Part => Reports
-            .Select(report => (Counts: report.Key == requester || report.Value.IsHeld,
+            .Select(report => (IsPreferred: report.Key == requester || report.Value.IsHeld,
                 Part: EntryPart.At(report.Value.Current)))
             .Where(stuck => stuck.Part?.Index == request.Index)
-            .OrderBy(stuck => (stuck.Part!.Ordinal != EntryPart.Whole, stuck.Counts, stuck.Part.Ordinal))
+            .OrderBy(stuck => (stuck.Part!.Ordinal != EntryPart.Whole, stuck.IsPreferred, stuck.Part.Ordinal))
             .LastOrDefault().Part;
     }
 }

@@ -86,8 +86,9 @@ internal sealed class AddressVerifier(MembershipContext context)
     }
 
     /// <summary>
-    /// Makes a call within the connection timeout. If a slow name server has used that time up, repeats the call after
-    /// the lookup, because the refusal of an address is final.
+    /// Makes a call within the connection timeout. If it fails while the host name's first lookup is still running,
+    /// calls once more when the lookup succeeds. A refused address ends the request, so a slow name server must not
+    /// cause a refusal.
     /// </summary>
     private async Task<T> CallAsync<T>(string address, Func<string, CancellationToken, Task<T>> call)
     {

@@ -45,12 +45,16 @@ internal sealed class LeaderWork(TimeSpan limit, ILogger logger)
         {
             Remove(job);
 
-            // The caller disposes of the source, which would drop the callbacks that have not run yet.
+            // Wait for the cancellation callbacks. The caller disposes of `stop` next, which would drop those that have
+            // not run yet.
             await job.Cancelling.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    /// <summary>Exempts the calling work from pauses. Work that ends the leadership would wait for itself.</summary>
+    /// <summary>
+    /// Exempts the calling work from pauses. Otherwise work that asks this leader to step down would wait for its own
+    /// end.
+    /// </summary>
     public void ExemptCaller()
     {
         if (_current.Value is { } job)

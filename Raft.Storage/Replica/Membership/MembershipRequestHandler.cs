@@ -40,6 +40,7 @@ internal sealed class MembershipRequestHandler(
             case MembershipChange.Register:
                 Change(NoObjection, (server, out entry) =>
                 {
+                    // Change reads `id` again after the commit, so the reply carries the id that is chosen here.
                     id = IdFor(server, request);
                     return server.AddMember(id, request.Address, request.Role, out entry);
                 });

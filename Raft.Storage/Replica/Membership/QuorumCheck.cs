@@ -55,6 +55,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
 
     private (bool IsSettled, string? Objection) Evaluate(RaftServer server)
     {
+        // The check applies only while this node leads and all the members that are to lose a vote have one.
         if (server.Role != RaftRole.Leader || !losing.All(id => server.Configuration.Find(id) is { IsVoter: true }))
             return (IsSettled: true, Objection: null);
 

@@ -143,6 +143,7 @@ public sealed class SnapshotManager
         if (IsInProgress)
             return;
 
+        // TryAcquire requests this member's turn. An immediate snapshot requests it too, but does not wait for it.
         SnapshotUrgency urgency = _schedule.GetUrgency();
         if (urgency == SnapshotUrgency.None || GetBlockedReason() is not null)
             _replica.Rotation.Withdraw();
@@ -226,6 +227,7 @@ public sealed class SnapshotManager
         }
 
         InProgress = last;
+        // The installer sets this flag if the leader's snapshot replaces a diverged state while this one is written.
         Store.IsLocalSnapshotObsolete = false;
         _capturedTime = _loop.ClusterTime;
         _receivedBeforeCapture = ReceivedCount;
@@ -288,6 +290,10 @@ public sealed class SnapshotManager
         End(done, failure);
     }
 
+    /// <summary>
+    /// Writes the file and, unless it is an export, lets Raft compact the log. Returns the reason for a failure, or
+    /// null.
+    /// </summary>
     private string? Write(SnapshotCapture capture, EntryId last, bool keepsTail)
     {
         try

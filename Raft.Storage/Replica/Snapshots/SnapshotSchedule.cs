@@ -33,11 +33,11 @@ internal sealed class SnapshotSchedule(
     private int _optionalFailures;
     private long _optionalRetryAt = long.MinValue;
     private long _retryAt = long.MinValue;
-    private long _sizeAtFailure;
+    private long _stateSizeAtFailure;
 
     // The size of the log at the latest capture, and at the one before it.
-    private long _logSizeBefore;
-    private long _formerLogSizeBefore;
+    private long _logSizeAtCapture;
+    private long _logSizeAtPreviousCapture;
 
     // Cached from the SnapshotStore, whose lock is held while it reads a chunk from disk. The apply loop must not wait
     // for that lock.
@@ -52,8 +52,8 @@ internal sealed class SnapshotSchedule(
     /// <summary>Called on the apply loop before the state is captured.</summary>
     public void OnCapturing()
     {
-        _formerLogSizeBefore = _logSizeBefore;
-        _logSizeBefore = replica.Files!.Log!.FileSize;
+        _logSizeAtPreviousCapture = _logSizeAtCapture;
+        _logSizeAtCapture = replica.Files!.Log!.FileSize;
         _replayCost.OnCapturing();
     }
 
@@ -80,7 +80,7 @@ internal sealed class SnapshotSchedule(
     public void OnFailed(long milliseconds)
     {
         Volatile.Write(ref _retryAt, Now + RetryMilliseconds + (RetryFactor * milliseconds));
-        _sizeAtFailure = format.MaxSnapshotBytes;
+        _stateSizeAtFailure = format.MaxSnapshotBytes;
         ConsecutiveFailures++;
     }
 
@@ -89,7 +89,7 @@ internal sealed class SnapshotSchedule(
     {
         // Measure the log's growth from the previous capture again. Otherwise each attempt would postpone the regular
         // snapshot, and the log would grow without a limit.
-        _logSizeBefore = _formerLogSizeBefore;
+        _logSizeAtCapture = _logSizeAtPreviousCapture;
         long pause = (long)RetryMilliseconds << _optionalFailures;
         _optionalFailures = Math.Min(_optionalFailures + 1, MaxRetryDoublings);
         Volatile.Write(ref _optionalRetryAt, Now + pause + (RetryFactor * milliseconds));
@@ -100,7 +100,7 @@ internal sealed class SnapshotSchedule(
     /// shrunk by a sixteenth, because the snapshot may now fit on the disk.
     /// </summary>
     public bool MayRetry() => ConsecutiveFailures == 0 || Now > Volatile.Read(ref _retryAt)
-        || format.MaxSnapshotBytes < _sizeAtFailure / 16 * 15;
+        || format.MaxSnapshotBytes < _stateSizeAtFailure / 16 * 15;
 
     public SnapshotUrgency GetUrgency()
     {
@@ -126,11 +126,12 @@ internal sealed class SnapshotSchedule(
         return urgency;
     }
 
-    /// <summary>Whether a snapshot is due, for members that have a snapshot interval.</summary>
+    /// <summary>Whether a snapshot is due, for members that take one per interval of log bytes.</summary>
     private SnapshotUrgency UrgencyByGrowth(long interval, long size)
     {
-        _logSizeBefore = Math.Min(_logSizeBefore, size);
-        long growth = size - _logSizeBefore;
+        // Compaction shrinks the log after a capture, so growth counts from the smallest size since then.
+        _logSizeAtCapture = Math.Min(_logSizeAtCapture, size);
+        long growth = size - _logSizeAtCapture;
         if ((growth < interval && !replica.Disk.IsLimitedByDisk) || !MayRetry())
             return SnapshotUrgency.None;
 

@@ -178,6 +178,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         string name = context.Options.ClusterName;
         SeedReply[] members = [.. replies.Where(
             reply => reply.State is { Phase: BootstrapState.Member } state && state.ClusterName == name)];
+        // Only the replies that include a cluster id can be compared.
         SeedReply[] identified = [.. members.Where(member => member.State!.ClusterId.Length > 0)];
         if (identified.DistinctBy(member => member.State!.ClusterId).Count() > 1)
         {

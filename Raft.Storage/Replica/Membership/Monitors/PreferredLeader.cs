@@ -95,6 +95,7 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         }
         else if (_lastLimp?.Node != _preferredId)
         {
+            // The first time is only remembered. The cooldown applies from the second time on.
             _lastLimp = (_preferredId, MayReturnAt: now);
         }
         else

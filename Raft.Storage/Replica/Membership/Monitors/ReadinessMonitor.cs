@@ -152,7 +152,7 @@ internal sealed class ReadinessMonitor
         ApplyLoop loop = _context.Replica.Loop;
         long applied = loop.AppliedIndex;
         long parts = loop.AppliedParts; // progress within an entry moves both positions
-        long itemStall = _items.Sample(loop.RunningItem + parts);
+        long itemStall = _items.Sample(loop.RunningItem + parts); // the sum is null while the loop is idle
         bool hasBacklog = applied < server.Cursors.Committed;
         long entryStall = _entries.Sample(hasBacklog ? applied + parts : null);
         long stalledFor = Math.Max(itemStall, entryStall);
