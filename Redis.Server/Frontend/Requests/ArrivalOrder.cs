@@ -29,7 +29,11 @@ internal sealed class ArrivalOrder
 
     private readonly Lock _lock = new();
     private readonly LinkedList<Ticket> _queue = [];
+
+    // The connections with a pending change, such as SUBSCRIBE, for which writes wait.
     private readonly HashSet<Place> _changing = [];
+
+    // How many connections have a ticket, and how many of those are parked, which means waiting for a pause.
     private int _places;
     private int _parked;
     private bool _isResuming;
@@ -241,6 +245,7 @@ internal sealed class ArrivalOrder
         ResumeSoon();
     }
 
+    /// <summary>Updates IsBusy after a change, and schedules the next connection if it may continue.</summary>
     private void ResumeSoon()
     {
         _isBusy = _queue.Count + _changing.Count > 0;
@@ -305,6 +310,9 @@ internal sealed class ArrivalOrder
 
         public Ordering Ordering { get; set; }
 
+        /// <summary>
+        /// Set while the connection waits to be first in the queue. Completing it resumes the connection.
+        /// </summary>
         public TaskCompletionSource? Turn { get; set; }
 
         /// <summary>The number of the last request for which writes wait; 0 if there is none.</summary>

@@ -179,8 +179,8 @@ internal sealed class ClientRequest
     public void KeepArguments(in CommandArgs args) => _parsed.Set(args);
 
     /// <summary>
-    /// Assigns the outage policy. A request with an idempotency token is Plain unless it may block, because its client
-    /// can retry it.
+    /// Assigns the outage policy, once HasToken and MayBlock are set. A request with an idempotency token is Plain
+    /// unless it may block, because its client can retry it.
     /// </summary>
     /// <param name="ofCommands">The highest policy of its commands. It is ignored unless the request writes.</param>
     /// <param name="getsNoError">True for a transaction, a subscription and WAIT.</param>
@@ -336,9 +336,22 @@ internal sealed class ClientRequest
     private void Keep(byte[]? header, int database, ReadOnlySpan<byte> bytes)
     {
         int length = LengthOf(header, database, bytes.Length);
-        byte[] buffer = length <= _buffer.Length ? _buffer
-            : length <= MaxKeptBuffer ? _buffer = new byte[length <= MinBuffer ? MinBuffer : MaxKeptBuffer]
-            : _rented = BufferPool.Rent(length);
+        byte[] buffer;
+        if (length <= _buffer.Length)
+        {
+            buffer = _buffer;
+        }
+        else if (length <= MaxKeptBuffer)
+        {
+            buffer = new byte[length <= MinBuffer ? MinBuffer : MaxKeptBuffer];
+            _buffer = buffer;
+        }
+        else
+        {
+            buffer = BufferPool.Rent(length);
+            _rented = buffer;
+        }
+
         Write(buffer, header, database, bytes);
         Payload = new ReadOnlyMemory<byte>(buffer, 0, length);
     }

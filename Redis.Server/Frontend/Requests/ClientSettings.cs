@@ -91,6 +91,7 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
         if (ProtocolVersion == 2 || groupVersion < GroupVersion.PopReplies)
             return userHeader;
 
+        // The header is the user's header and one more byte. Reuse the last one while the user's part is the same.
         byte[] last = _resp3Header;
         if (last.AsSpan() is [.. var user, _] && user.SequenceEqual(userHeader))
             return last;

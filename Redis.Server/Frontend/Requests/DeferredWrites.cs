@@ -29,7 +29,7 @@ internal sealed class DeferredWrites(CommandContext context)
     private readonly List<DeferredWrite> _deferred = [];
     private long _unappliedBytes;
     private (long Index, long Bytes) _last;
-    private long _evictedKeys;
+    private long _evictedKeysLastSeen;
     private long? _stalledSince;
     private long _target = MemoryBudget.Unlimited;
     private volatile bool _isDeferring;
@@ -63,7 +63,9 @@ internal sealed class DeferredWrites(CommandContext context)
             UpdateTarget();
     }
 
-    /// <summary>Whether a write may enter the log now.</summary>
+    /// <summary>
+    /// Returns whether a write may enter the log now. If so, its size counts as used until it is applied.
+    /// </summary>
     /// <param name="size">Its size.</param>
     /// <param name="maxUsed">The largest size of the data at which the write still fits.</param>
     /// <param name="index">The index that its entry would get.</param>
@@ -79,10 +81,10 @@ internal sealed class DeferredWrites(CommandContext context)
 
         _last = default;
         bool fits = context.Budget.UsedBytes + _unappliedBytes <= maxUsed;
-        if (fits || _evictedKeys != context.Databases.EvictedKeys)
+        if (fits || _evictedKeysLastSeen != context.Databases.EvictedKeys)
         {
             _stalledSince = null;
-            _evictedKeys = context.Databases.EvictedKeys;
+            _evictedKeysLastSeen = context.Databases.EvictedKeys;
         }
 
         if ((!fits || isPaced || _deferred.Count > 0) && MustWait(fits, isPaced, maxUsed, queued))

@@ -247,13 +247,17 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         bool isPublic = client.Session.ModulePort?.IsPublic(command.FullName) == true;
         bool needsAuth = !isPublic && NeedsAuth(command);
         AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
+
+        // If stale state could change the answer, wait for the barrier first. A request that is aimed at another client
+        // may wait for that client instead, which Barrier.Awaits then records.
         bool needsCurrentState =
             NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status);
         if (!needsCurrentState && !needsAuth)
             needsCurrentState = MayLackMemory(command) || ShowsReplicatedState(command, args);
         needsCurrentState |= !needsAuth && (MayMissAcknowledgedWrite(command, args) || SeemsReadOnly(command));
-        bool fetches = command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
-        bool awaitsState = needsCurrentState && (fetches ? Barrier.IsDueWithoutLeader : Barrier.IsDue);
+        bool fetchesInvalidations =
+            command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
+        bool awaitsState = needsCurrentState && (fetchesInvalidations ? Barrier.IsDueWithoutLeader : Barrier.IsDue);
         bool isAllowed = !needsAuth && !denial.IsDenied;
         if (awaitsState || (isAllowed && AwaitedClient(command, args) is { } other && Barrier.Awaits(other)))
         {

@@ -89,9 +89,12 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         return Math.Max(limit - used, Math.Clamp(shareOfHeap, limit / LeastQueueDivisor, limit));
     }
 
-    /// <summary>Whether a client's next write may be refused without entering the log. Network thread only.</summary>
+    /// <summary>
+    /// Whether a client's next write may be refused without entering the log. Memory is read twice, because the
+    /// client's last write may have freed some just after the first reading. Network thread only.
+    /// </summary>
     public bool IsOutOfMemoryFor(RequestQueue client) =>
-        IsOutOfMemory && MayJudgeOnArrival(client) && IsOutOfMemory; // the client's last write may just have ended
+        IsOutOfMemory && MayJudgeOnArrival(client) && IsOutOfMemory;
 
     /// <summary>
     /// Whether the present data may decide on a client's next write. It may not while an earlier write of that client,

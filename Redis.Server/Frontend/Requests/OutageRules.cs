@@ -128,6 +128,8 @@ internal static class OutageRules
         for (long number = Math.Max(from, queue.LastAnswered + 1); number <= queue.LastPublished; number++)
         {
             ClientRequest request = queue[number];
+
+            // A successful reply that is not sent yet counts too, because its request has taken effect.
             bool mayCommit = request.State switch
             {
                 RequestState.Proposed => true,

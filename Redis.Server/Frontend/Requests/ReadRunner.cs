@@ -38,6 +38,8 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     /// <summary>
     /// Answers a client's oldest request, a read. Returns false if it has to wait or to run elsewhere.
     /// <paramref name="isInline"/> means that a network thread is doing the apply work, and must not run anything slow.
+    /// If this returns true, the caller continues with the head of the queue. That is still this read if it has only
+    /// been given its error, or must run again.
     /// </summary>
     public bool TryAnswer(RequestQueue queue, ClientRequest read, bool isInline)
     {
@@ -144,7 +146,9 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         return false;
     }
 
-    /// <summary>Writes the null reply if the read is an EXEC whose watched keys have changed or expired.</summary>
+    /// <summary>
+    /// If the read is an EXEC whose watched keys have changed or expired, writes the null reply and returns true.
+    /// </summary>
     private bool IsAborted(ClientRequest read, long now)
     {
         if (read.Watches is not { } watches || (!watches.AbortsExec && watches.EarliestExpiry >= now))

@@ -50,7 +50,7 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
             return IsClientLogin(args, isHello: command.Role == LocalRole.Hello);
 
         // Requests from other nodes are exempt. PeerUser is set on a connection that has logged in as a node.
-        return RevealsOrChangesMore(command) && session.PeerUser is null
+        return ReachesBeyondConnection(command) && session.PeerUser is null
             && command != PeerHandshake.Row && !IsClusterUser(session.User);
     }
 
@@ -140,7 +140,7 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// Whether a command concerns more than its own connection. A subscription is checked again at its position in the
     /// log.
     /// </summary>
-    private static bool RevealsOrChangesMore(LocalCommand command) => command.Subscription is null
+    private static bool ReachesBeyondConnection(LocalCommand command) => command.Subscription is null
         && (command.Has(CommandFlags.Admin) || command.Role == LocalRole.Observe
             || (command.Categories & (AclCategories.Connection | AclCategories.Transaction)) == 0);
 

@@ -241,6 +241,8 @@ internal sealed class RequestPipeline
 
         order.Leave(place);
         _keepsPlaceThrough = 0;
+
+        // The connection has left the queue, so its turn would never come. It waits for its replies instead.
         if (_client.WaitsFor == WaitReason.Turn)
             _client.WaitsFor = WaitReason.Replies;
         TryHoldPlace();
@@ -285,13 +287,14 @@ internal sealed class RequestPipeline
             _node.Submitter.Submit(_requests);
     }
 
+    /// <summary>Stages requests until the batch must end. Returns true if no complete request is left.</summary>
     private bool StageBatch()
     {
         IdentifyUser();
         _parser.IsAuthenticated = _client.Session.IsAuthenticated || _node.Users.AllowsAnonymous;
         _route = _node.Hooks.Router?.RouteOf(_client);
         _gate.ForgetVerdict();
-        bool mayHold = MayHoldRequests();
+        bool mayHaveToWait = MayHoldRequests();
         while (_requests.StagedCount < _window.BatchSize)
         {
             // The remaining requests would otherwise run with the deleted user's rights, or as the default user.
@@ -336,12 +339,12 @@ internal sealed class RequestPipeline
                 {
                     endsBatch = true;
                 }
-                else if (mayHold || !_gate.TryStagePlain(command, args, frame))
+                else if (mayHaveToWait || !_gate.TryStagePlain(command, args, frame))
                 {
                     if (!TryStage(command, args, frame, _bytesParsed + length))
                         return false;
 
-                    mayHold = MayHoldRequests();
+                    mayHaveToWait = MayHoldRequests();
                     endsBatch = _client.WaitsFor != WaitReason.None || Peer is not null;
                 }
             }
@@ -402,6 +405,7 @@ internal sealed class RequestPipeline
         return true;
     }
 
+    /// <summary>Why a request cannot be staged yet. With sharding, this also chooses its route.</summary>
     private WaitReason ReasonToWait(Command? command, CommandArgs args)
     {
         if (_lastSubscription > _requests.LastAnswered && command is not LocalCommand { Subscription: not null })

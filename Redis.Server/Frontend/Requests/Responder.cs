@@ -276,7 +276,7 @@ internal sealed class Responder
 
         switch (request.State)
         {
-            case RequestState.Ready when IsBackedUp(queue):
+            case RequestState.Ready when IsBackedUp(queue): // also schedules the retry
                 return false;
             case RequestState.Ready when request.Kind == RequestKind.Read:
                 return _reads.TryAnswer(queue, request, isInline);
@@ -286,10 +286,10 @@ internal sealed class Responder
                 return false;
             case RequestState.Ready:
                 return TryRunLocal(queue, request);
-            case RequestState.Resolved
-                when request.WasRelayed && _loop.Router!.TryRedirect(queue, request.Reply.Span, request.Payload):
-                return false;
             case RequestState.Resolved:
+                if (request.WasRelayed && _loop.Router!.TryRedirect(queue, request.Reply.Span, request.Payload))
+                    return false;
+
                 AnswerResolved(queue, request);
                 return true;
             default:

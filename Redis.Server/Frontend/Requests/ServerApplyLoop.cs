@@ -273,8 +273,11 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         MeasureEntries(work.Kind == WorkKind.Apply);
         switch (work.Kind)
         {
-            case WorkKind.Apply when !TryApply(work, isInline):
-                return WorkResult.NeedsDedicatedThread;
+            case WorkKind.Apply:
+                if (!TryApply(work, isInline))
+                    return WorkResult.NeedsDedicatedThread;
+
+                break;
             case WorkKind.ConfirmReads:
                 work.Queue!.ConfirmedThrough = work.Number;
                 break;
@@ -380,6 +383,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             ClientRequest? request =
                 queue is null ? null : Responder.AdvanceTo(queue, work.Number + ordinal, entry.Time);
             Responder.BeginReply(queue);
+
+            // From here to EndCommand or CancelCommand, a crash is attributed to this request. BeginCommand returns
+            // false if an operator has skipped it.
             bool runs = BeginCommand(entry.Index, ordinal);
             PreparedRequest prepared;
             if (runs)
@@ -400,6 +406,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 return false;
             }
 
+            // BeginApply runs the request. The reply to another node's pop is captured, in case that node misses it.
             bool capturesReply = queue is null && _pops.TryBeginReply(entry.Payload.Span, prepared, MayBeMissed(work));
             _runner.BeginApply(prepared, entry.Id.Position, entry.Time, queue, ordinal);
             if (capturesReply)
@@ -408,6 +415,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             if (isFaulty)
                 Faults!.Raise(entry.Payload.Span);
 
+            // Once it is confirmed, the request can no longer be skipped. Only then may EndApply show its changes to
+            // waiters and Redis replicas.
             ConfirmCommand(entry.Index, ordinal);
             bool hasBlocked = _context.State.Waiting.IsWaiting;
             if (hasBlocked)
@@ -468,7 +477,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Applies an entry of Raft itself: a new leader's no-op, or a configuration change.</summary>
     private void ApplyRaftEntry(in LogEntry entry)
     {
-        // Raft has acted on the entry already. If an operator has skipped it, only the engine's step is left out.
+        // Raft has acted on the entry already. If an operator has skipped it, only the engine's step is left out. That
+        // step also serves waiters, as EndApply does, so the entry is confirmed before it.
         bool runs = BeginCommand(entry.Index, ordinal: 0);
         ConfirmCommand(entry.Index, ordinal: 0);
         if (runs)

@@ -133,6 +133,7 @@ internal sealed class TlsEndpoint : IDisposable
 
         try
         {
+            // Without previous settings, Load reads the certificates and keys anew.
             TlsSettings? previous = changed.Any(NamesPair) && !isRollback ? null : _settings;
             TlsSettings settings = Load(previous);
             if (previous is not null)

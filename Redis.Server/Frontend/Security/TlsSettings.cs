@@ -23,7 +23,11 @@ internal sealed class TlsSettings
     private readonly TlsClientAuthentication _authClients;
     private readonly bool _peersUseTls;
     private readonly bool _isUsedByModule;
+
+    // A pair is a certificate and its key. These are the certificate file, key file and passphrase of the server's pair
+    // (0 to 2) and of the client's pair (3 to 5).
     private readonly string[] _pairOptions;
+
     private readonly SslProtocols _protocols;
     private readonly CipherSuitesPolicy? _ciphers;
     private readonly X509ChainPolicy _trust;
@@ -40,6 +44,8 @@ internal sealed class TlsSettings
         _isUsedByModule = tls.IsUsedByModule;
         _pairOptions =
             [tls.CertFile, tls.KeyFile, tls.KeyFilePass, tls.ClientCertFile, tls.ClientKeyFile, tls.ClientKeyFilePass];
+
+        // Reuse the previous certificates only if their options are unchanged.
         if (previous?._pairOptions.SequenceEqual(_pairOptions) != true)
             previous = null;
 

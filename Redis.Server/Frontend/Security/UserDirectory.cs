@@ -117,7 +117,9 @@ internal sealed class UserDirectory
         Table.FindSubcommand(Table.Find("config"u8)!, "set"u8) is { } set
             && user.Rights.Selectors.Exists(selector => selector.Commands.Has(set));
 
-    /// <summary>Creates or updates a local user.</summary>
+    /// <summary>
+    /// Creates or updates a local user. isCommand means ACL SETUSER, as opposed to the configuration.
+    /// </summary>
     public void SetLocal(string name, AclRights rights, bool isCommand = false)
     {
         lock (_lock)

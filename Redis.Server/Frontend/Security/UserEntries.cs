@@ -87,6 +87,7 @@ internal sealed class UserEntries(UserDirectory users)
         if (before is null || !AllowsPeerLogin(before, password) || (deletes && peerUser == UserDirectory.DefaultName))
             return null; // the nodes already cannot log in, or the command fails anyway
 
+        // ACL DELUSER names any number of users, and ACL SETUSER only one. Null stands for a deleted user.
         AclRights? after = before;
         for (int i = 2; i < (deletes ? args.Count : 3); i++)
         {
@@ -113,9 +114,14 @@ internal sealed class UserEntries(UserDirectory users)
     {
         string name = AclText.Decode(args[2]);
         AclRights? localRights = users.FindLocal(name);
-        string localRules = localRights is null ? ""
-            : groupVersion >= GroupVersion.Redis88Details ? AclText.Rules(localRights)
-            : AclText.PortableRules(localRights);
+        string localRules;
+        if (localRights is null)
+            localRules = "";
+        else if (groupVersion >= GroupVersion.Redis88Details)
+            localRules = AclText.Rules(localRights);
+        else
+            localRules = AclText.PortableRules(localRights);
+
         List<byte[]> words =
         [
             SetName,

@@ -75,7 +75,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
             && MayTimeTogether(command))
         {
             _untimedCommand = command;
-            _lastEnd = started;
+            _lastEnd = started; // so that the next call's time includes this one
             _untimedCalls++;
             Statistics.OnExecuted(command, 0, failed: false, tracksLatency: false);
             return;

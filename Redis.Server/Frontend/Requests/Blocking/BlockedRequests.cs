@@ -75,7 +75,10 @@ internal sealed class BlockedRequests : IWaiterReplies
         _rights.OnBlocked(entry, queue);
     }
 
-    /// <summary>Why a waiter of this node has to be removed; null while its client waits for it.</summary>
+    /// <summary>
+    /// Why a waiter of this node has to be removed; null while its client waits for it. If the client has left, this
+    /// also discards the requests that it has pipelined.
+    /// </summary>
     public UnblockReason? ReasonToRemove(EntryPosition waiter)
     {
         if (!_queues.TryGetValue(waiter, out RequestQueue? queue))
@@ -135,7 +138,10 @@ internal sealed class BlockedRequests : IWaiterReplies
         Reconciler.ReconcileSoon();
     }
 
-    /// <summary>Whether the reply to a reservation of this node would reach its client.</summary>
+    /// <summary>
+    /// Whether the reply to a reservation of this node would reach its client. For a relayed command, this probes the
+    /// relaying node. If that node is gone, all commands of its connection are withdrawn.
+    /// </summary>
     public ClientPresence PresenceOf(EntryPosition waiter)
     {
         // The reply is missing if the reservation came in a snapshot. The command is then repeated after its release.
@@ -227,7 +233,10 @@ internal sealed class BlockedRequests : IWaiterReplies
         OnStillBlocked();
     }
 
-    /// <summary>Ends an attempt to serve a waiter without sending a reply.</summary>
+    /// <summary>
+    /// Forgets the client that Begin has selected, and sends nothing. Every attempt to serve a waiter ends here,
+    /// including a successful one.
+    /// </summary>
     public void OnStillBlocked()
     {
         Affinity.Require(ThreadRole.Apply);
@@ -357,6 +366,8 @@ internal sealed class BlockedRequests : IWaiterReplies
             }
 
             queue.Lifecycle.CloseIfGone();
+
+            // An empty reply stands for the error that no leader was reached.
             queue.Resolve(request.Number, queue.Lifecycle.IsGone ? queue.NullReply : []);
             _responder.Advance(queue, isInline: false);
         }

@@ -34,7 +34,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     private readonly RespWriter _reply =
         new() { CanBeDropped = true, MayGrowTo = static length => length <= MaxReplyBytes };
 
-    // The engine's own writer, which is muted for another node's entry.
+    // The engine's own writer, while _reply takes its place from TryBeginReply to EndReply.
     private RespWriter? _replaced;
 
     // Built by the first search in the replies of a snapshot.
@@ -52,6 +52,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     /// script in the request waits for an answer.</param>
     public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request, bool mayBeMissed)
     {
+        // Command is null for a transaction, which may contain a script.
         if (!(mayBeMissed || request.Command is null or ScriptCommand) || request.HasToken || !IsEnabled)
             return false;
 
@@ -71,7 +72,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 
     /// <summary>
     /// Called when the running script waits for an answer. The client's node may never get that answer, so the reply is
-    /// captured after all.
+    /// captured after all, unless it has already been dropped.
     /// </summary>
     public void OnScriptWaits() => _reply.IsMuted = _reply.IsDropped;
 

@@ -93,6 +93,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         while ((answer = Find(entry, number)) is null)
         {
             long now = Platform.TickCount;
+
+            // The term in which this node leads, or 0. A new leader proposes at once.
             long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
             int retryInterval = wasRefused ? WaitInterval : ProposeInterval;
             if (now - proposedAt >= retryInterval || ledTerm > proposedInTerm)

@@ -74,6 +74,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else
         {
+            // The remaining command is WATCH.
             WatchSet watches = client.Requests.Watches ??= new WatchSet();
             watches.OnWatchSent();
             pipeline.Stage(RequestKind.Read, command, frame);
