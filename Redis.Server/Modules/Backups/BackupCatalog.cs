@@ -179,7 +179,10 @@ internal sealed class BackupCatalog
         }
     }
 
-    /// <summary>A name has only whole seconds, so the oldest backup counts from the end of its second.</summary>
+    /// <summary>
+    /// Describes a cluster for ClusterChoice. A backup's name has only whole seconds, so the oldest backup counts from
+    /// the end of its second.
+    /// </summary>
     private ClusterFacts FactsOf(Cluster cluster) => new(cluster.Id, cluster.Groups,
         Began: cluster.Backups[^1].Time + TimeSpan.MillisecondsPerSecond - 1,
         Ended: cluster.Groups.SelectMany(Archive.Of).Select(file => file.To)

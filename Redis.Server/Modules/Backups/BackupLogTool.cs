@@ -79,6 +79,8 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
             [.. files.DistinctBy(file => file.Group).OrderBy(file => file.First).Select(file => file.Group)];
 
         bool isNewestFirst = _newestFirst.Value || (context.IsTerminal && !_oldestFirst.Value);
+
+        // --limit selects the newest entries, so it reads backward even if the oldest are printed first.
         bool readsBackward = isNewestFirst || _limit.Value is not null;
         IEnumerable<(string Group, LogEntry Entry)> entries = readsBackward
             ? NewestFirst(groups, id => history.ReadBackward(id, first, last, problems))
@@ -107,6 +109,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
             if (entry.Type == EntryType.Application && _filter.Value.Describe(entry.Payload.Span) is { } text)
                 yield return (group, $"{group} {entry.Index,12}  {LogPoint.Format(entry.Time)}  {text}");
 
+            // Describe counts the matches.
             if (_filter.Value.Matches == _limit.Value)
                 break;
 

@@ -75,7 +75,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     private (string Name, BackupContents Contents) Write()
     {
         long start = Platform.Timestamp;
-        int attempts = 0;
+        int attemptsAfterTimeout = 0;
         _uploading = null;
         while (true)
         {
@@ -105,8 +105,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             // during the snapshots, allow several attempts, because one slow attempt can use up the timeout.
             if (Platform.ElapsedSince(start) > MigrationTimeout)
             {
-                attempts++;
-                if (slotOwners is null || attempts == MaxAttempts)
+                attemptsAfterTimeout++;
+                if (slotOwners is null || attemptsAfterTimeout == MaxAttempts)
                     throw new IOException(pause.FailureReason);
             }
 

@@ -28,7 +28,9 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
     private Action<string> Output => context.Report;
 
-    /// <summary>Reads and verifies the whole backup, and prints its contents.</summary>
+    /// <summary>
+    /// Reads and verifies the whole backup, prints its contents, and records the memory that each group needs.
+    /// </summary>
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public BackupContents Verify(IBackupStore store, string name)
     {
@@ -53,6 +55,8 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
         Dictionary<string, RestoreTarget> targets =
             contents.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
+
+        // If the download begins again, the groups that have already received chunks start their restore over.
         BackupContents sent = Read(store, name, "sent", () => _targets.FindAll(one => one.HasChunks).ForEach(Begin),
             (group, chunk) => targets.GetValueOrDefault(group.Id)?.Send(chunk));
         if (!sent.ToJson().SequenceEqual(contents.ToJson()))

@@ -44,7 +44,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         if (_groups.Value.Count == 0 && !_dryRun.Value)
             throw syntax.Invalid("name the nodes to restore into, or add --dry-run");
 
-        long start = Platform.Timestamp;
+        long startTimestamp = Platform.Timestamp;
         long startedAt = Platform.UnixMilliseconds;
         RestoreRequest request = new(_groups.Value, _access.Value, _replace.Value);
         RestorePreflight preflight = new(request, context.Report);
@@ -66,7 +66,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         }
 
         if (!_dryRun.Value)
-            context.Report($"restored in {Platform.ElapsedSince(start).TotalSeconds:0.0} s");
+            context.Report($"restored in {Platform.ElapsedSince(startTimestamp).TotalSeconds:0.0} s");
         else if (replay is null)
             context.Report($"{name} is whole; nothing was restored");
         else

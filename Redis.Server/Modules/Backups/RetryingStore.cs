@@ -67,6 +67,9 @@ internal sealed class RetryingStore(
 
     public void Delete(string name) => store.Delete(name);
 
+    /// <summary>
+    /// Runs a transfer until it succeeds or its retries are used up. The name is empty for a listing.
+    /// </summary>
     private void Retry(string name, Action transfer)
     {
         bool wasDamaged = false;
@@ -85,6 +88,7 @@ internal sealed class RetryingStore(
             }
             catch (TransferException exception)
             {
+                // Whether the file still exists is checked only once, after the first retry has failed.
                 if (failures >= retries || _exhausted.ContainsKey(name) || (failures == 1 && IsAbsent(name)))
                 {
                     _exhausted[name] = true;

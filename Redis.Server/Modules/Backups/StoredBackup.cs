@@ -56,7 +56,10 @@ internal sealed class StoredBackup(IBackupStore store, string name, bool isMarke
         }
     }
 
-    /// <summary>Whether the backup is still being written, or its writer was killed.</summary>
+    /// <summary>
+    /// Whether the backup is still being written, or its writer was killed. A backup with a marker is read in full, and
+    /// counts as unfinished only if that finds damage rather than a failure of the store.
+    /// </summary>
     public bool IsUnfinished => isMarked && !Verify() && IsDamaged;
 
     /// <summary>

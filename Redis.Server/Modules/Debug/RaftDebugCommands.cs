@@ -82,7 +82,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
         Command? command = commands.Resolve(args, reply);
         switch (command)
         {
-            case null:
+            case null: // Resolve has written the error
                 return LocalResult.Replied;
             case { Name: "debug" } when args.Is(1, "populate"u8) && args.Count is >= 3 and <= 5:
                 DebugPopulate.RunLocally(proposer, databases, client, args, reply);

@@ -78,6 +78,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     public bool Measure(TimeSpan limit)
     {
         long startedAt = Platform.Timestamp;
+
+        // A failure is thrown only after the listing has been rebuilt with the sizes found so far.
         ExceptionDispatchInfo? failure = null;
         bool isComplete = true;
         if (Files.WithSizes.Any(LacksSize))
@@ -104,7 +106,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         }
     }
 
-    /// <summary>The size of the segments that have entries after an index.</summary>
+    /// <summary>The size of the segments that have entries after an index. Unknown sizes are fetched first.</summary>
     public long LogBytesAfter(long index)
     {
         Measure(TimeSpan.MaxValue);

@@ -38,7 +38,7 @@ internal sealed class ArchiveTerm : IDisposable
     private readonly ArchivedSkips _skips;
     private long _retainAfter;
     private long? _uploadedAt;
-    private long? _baseAt;
+    private long? _baseStoredAt;
     private bool _isStoreFull;
     private bool _isImportCheckDue;
     private bool _isImportCovered;
@@ -122,6 +122,8 @@ internal sealed class ArchiveTerm : IDisposable
         if (HasElapsed(_inspection?.At, IntervalsBetweenInspections) || _inspection?.BackupTime != Backups.LastAt)
             Inspect();
 
+        // This entry is archived below. Its timestamp proves that the archive is complete up to now, even if the group
+        // is idle.
         if (HasElapsed(_uploadedAt, intervals: 1))
             CommitCheckpoint("ARCHIVED");
 
@@ -165,9 +167,12 @@ internal sealed class ArchiveTerm : IDisposable
         if (budget == long.MaxValue && _store.FreeBytes is null)
             return;
 
+        // Set the next check first, so that a failure of the store is not retried after every upload.
         _isBudgetDue = false;
         _bytesUntilBudgetCheck = budget / 8;
         _inventory.Refresh();
+
+        // If measuring the files takes too long, continue after the next upload.
         _isBudgetDue = !_inventory.Measure(Interval / 2);
         if (_isBudgetDue)
             return;
@@ -266,8 +271,10 @@ internal sealed class ArchiveTerm : IDisposable
             if (ArchiveCatalog.LatestGap(_inventory.Files.Where(file => file.First <= Position.Index)) is { } gap)
                 ReportGap(gap.From, gap.To);
         }
-        else if (_uploadedAt is null || !Backups.IsRunningAt(_node.Group.Time)) // it may have evicted the files
+        else if (_uploadedAt is null || !Backups.IsRunningAt(_node.Group.Time))
         {
+            // The store lacks archived entries, so store them again. After this term's first upload, that is deferred
+            // during a backup, which may have deleted them to make space.
             Volatile.Write(ref _lackedFilesAt, _node.Group.Time);
             MoveTo(index, time);
         }
@@ -342,13 +349,13 @@ internal sealed class ArchiveTerm : IDisposable
     /// <summary>Bridges entries that the log no longer has with the node's snapshot.</summary>
     private void ContinueFromBase()
     {
-        if (!HasElapsed(_baseAt, IntervalsBetweenBases))
+        if (!HasElapsed(_baseStoredAt, IntervalsBetweenBases))
             throw new IOException("it cannot keep up with the writes, and has another gap");
 
         LogPoint before = Position;
         Volatile.Write(ref _retainAfter, _node.Control.Snapshots.Latest.Last.Index);
         _writer.MoveTo(WriteBase(after: before.Index));
-        _baseAt = Platform.Timestamp;
+        _baseStoredAt = Platform.Timestamp;
         CommitGap(before);
     }
 

@@ -38,6 +38,8 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     private readonly ArchiveState _state = ArchiveState.Of(node.Engine);
     private readonly CancellationTokenSource _stop = new();
+
+    // _gate guards _isWoken, and _lock serializes OnOptionsChanged.
     private readonly object _gate = new();
     private readonly Lock _lock = new();
     private readonly StoreActivity _activity = new();

@@ -36,7 +36,11 @@ internal sealed class ClusterReplay(
     public List<ReplayedGroup> Run(string cluster, Func<IEnumerable<string>> replacedGroups)
     {
         List<ClusterFacts> all = ListGroups(cluster);
+
+        // The "own" groups are those that are restored into. They matter only if there is a choice.
         HashSet<string> own = all.Count > 1 ? [.. replacedGroups().Select(BackupName.ShortId)] : [];
+
+        // Choose among the groups that may have existed at the target, or among all if there are none.
         List<ClusterFacts> existing = all.FindAll(group => target.IsLatest
             || history.Ranges.Any(range => range.Group == group.Id && target.Includes(range.First, range.From))
             || (own.Contains(group.Id) && MayBePruned(group, all)));
@@ -209,6 +213,8 @@ internal sealed class ClusterReplay(
         foreach (ShardGroup member in first.Topology?.Groups ?? [])
         {
             string id = BackupName.ShortId(member.Id);
+
+            // A group that cannot be replayed is presumed to have keys.
             if (ids.Add(id) && member.Ranges.Count > 0)
             {
                 (bool HasKeys, string[] Origins) other = TryReplay(id, MomentOf(id))?.ReadSummary() ?? (true, []);
@@ -218,6 +224,8 @@ internal sealed class ClusterReplay(
         }
 
         bool hasSlots = SlotsOf(first).Length > 0;
+
+        // A cluster that was itself restored counts as having keys, even if it is empty.
         hasKeys |= hasSlots && origins.Length > 0;
         return (group with { Groups = ids, MayHaveKeys = hasKeys, Origins = origins }, hasSlots);
 
@@ -251,7 +259,7 @@ internal sealed class ClusterReplay(
     /// <param name="common">The earliest of these ends.</param>
     private List<ReplayedGroup>? CutMigration(List<ReplayedGroup> ends, long common)
     {
-        List<ReplayedGroup> groups = ends.ConvertAll(group => StopMigrating(group, common));
+        List<ReplayedGroup> groups = ends.ConvertAll(group => StateBeforeMoves(group, common));
         if (groups.Max(group => group.Topology?.Groups.Count ?? 1) < groups.Count)
         {
             throw new IOException("groups were being added, removed or restored at the end of the logs: "
@@ -265,7 +273,7 @@ internal sealed class ClusterReplay(
             Dictionary<string, ReplayedGroup> sources = groups
                 .Where(group => hasImporter ? SlotsOf(group, SlotRole.Importing).Length == 0
                     : SlotsOf(group, SlotRole.Migrating).Length > 0)
-                .ToDictionary(group => group.GroupId, group => StopMigrating(group, common - ClockTolerance));
+                .ToDictionary(group => group.GroupId, group => StateBeforeMoves(group, common - ClockTolerance));
             HashSet<int> slots = [.. sources.Values.SelectMany(group => SlotsOf(group))];
             groups = groups.ConvertAll(group => sources.GetValueOrDefault(group.GroupId) ?? ImportAgain(group, slots));
         }
@@ -283,7 +291,7 @@ internal sealed class ClusterReplay(
     }
 
     /// <summary>A group's state before its first entry after this time that may have moved a key or a slot.</summary>
-    private ReplayedGroup StopMigrating(ReplayedGroup group, long time)
+    private ReplayedGroup StateBeforeMoves(ReplayedGroup group, long time)
     {
         string id = BackupName.ShortId(group.GroupId);
         long index = history.ReadBackward(id, time + 1, long.MaxValue, []).LastOrDefault(

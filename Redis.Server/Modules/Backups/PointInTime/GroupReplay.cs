@@ -193,15 +193,23 @@ internal sealed class GroupReplay(
         return !history.Ranges.Any(range => range.Group == group && range.Last > index);
     }
 
+    /// <summary>
+    /// Builds the error for a log that ends before the target. If a failed download may be the cause, throws that error
+    /// instead.
+    /// </summary>
     private IOException Unreachable(long index, long time, List<string> problems)
     {
         history.RequireDownloadsFrom(group, time);
         string end = $"entry {index} ({LogPoint.Format(time)})";
         LogRange? next = history.Ranges.Where(range => range.Group == group && range.First > index + 1)
             .MinBy(range => range.First);
-        string reason = problems.Count > 0 ? $"cannot be read after {end}: {string.Join("; ", problems)}"
-            : next is not null ? $"has a gap between {end} and entry {next.First} ({LogPoint.Format(next.From)})"
-            : $"ends with {end}. If its leader is running, try again in a minute";
+        string reason;
+        if (problems.Count > 0)
+            reason = $"cannot be read after {end}: {string.Join("; ", problems)}";
+        else if (next is not null)
+            reason = $"has a gap between {end} and entry {next.First} ({LogPoint.Format(next.From)})";
+        else
+            reason = $"ends with {end}. If its leader is running, try again in a minute";
 
         // Another cluster may be chosen at another time, so the advice names this one.
         string cluster = history.Ranges.Any(range => range.Group != group) ? $" --cluster {group}" : "";

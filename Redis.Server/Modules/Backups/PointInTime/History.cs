@@ -138,6 +138,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         IEnumerable<LogRange> plan = Plan(group, 0, RecoveryTarget.Until(until)).Where(range => range.To >= since);
         ReadAhead files = new(plan, Slots);
         long returned = 0; // the highest index so far; ranges may overlap
+
+        // The filter is lazy, so it skips the ranges that the loop has covered meanwhile.
         foreach (LogRange range in plan.Where(range => range.Last > returned))
         {
             long before = Math.Max(returned, range.First - 1);

@@ -10,6 +10,8 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
     private const int BackupsToOffer = 2;
 
     private readonly Dictionary<string, StoredBackup> _backups = [];
+
+    // The names of the backups that might have served, but could not be read. Each is reported once.
     private readonly HashSet<string> _reported = [];
     private StoreListing _listing = StoreListing.Empty;
 

@@ -97,7 +97,7 @@ internal static class BackupCommands
         }
         else if (args.Count > 2 && !context.TryInteger(args[2], out id))
         {
-            // TryInteger has written the error.
+            // The subcommands below begin with the restore's id. It is invalid, and TryInteger has written the error.
         }
         else if (args.Count == 5 && args.Is(1, "piece"u8))
         {

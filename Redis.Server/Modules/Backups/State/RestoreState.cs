@@ -57,9 +57,13 @@ internal sealed class RestoreState(CommandContext context)
     public long Begin(bool replaces, out string error)
     {
         long keys = UserData.CountKeys(context);
-        error = context.State.IsReplica ? "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE"
-            : !replaces && keys > 0 ? $"ERR the cluster has {keys} keys"
-            : "";
+        if (context.State.IsReplica)
+            error = "ERR the cluster follows a Redis: end that with REPLICAOF NO ONE";
+        else if (!replaces && keys > 0)
+            error = $"ERR the cluster has {keys} keys";
+        else
+            error = "";
+
         if (error.Length > 0)
             return 0;
 
