@@ -96,16 +96,17 @@ internal sealed class RollbackTests(string release, int version, int groupCount)
     private async Task AssertEarlierReleaseRestoresABackupAsync()
     {
         using TestCluster target = new("--enable-debug-command", "yes") { Program = _earlier };
-        TestNode node = await target.AddAsync();
+        IReadOnlyList<TestNode> nodes = await target.AddAsync(groupCount, "--raft.sharding", "yes");
+        string[] addresses = [.. nodes.Select(node => node.Address)];
         string backups = Directory.CreateDirectory(Path.Combine(target.Root, "backups")).FullName;
         WriteLoad.Acknowledgements[] acknowledged = [.. _loads.Values.Select(load => load.Snapshot())];
         await Tool.RunAsync(ExitCode.Success, "backup", _groups[0].Address, "--to", backups);
 
         (int code, string output) = await ExternalProcess.RunAsync(
-            new(_earlier, ["restore", node.Address, "--from", backups]), TimeSpan.FromMinutes(2));
+            new(_earlier, ["restore", .. addresses, "--from", backups]), TimeSpan.FromMinutes(2));
 
         Assert.That(code, Is.Zero, output);
-        foreach (WriteLoad.Acknowledgements writes in acknowledged)
+        foreach ((WriteLoad.Acknowledgements writes, TestNode node) in acknowledged.Zip(nodes))
             await writes.AssertHeldByAsync(node);
     }
 
