@@ -30,11 +30,16 @@ internal static class CountedSize
 
     /// <summary>A key whose value counts <paramref name="valueBytes"/>, without its table entry.</summary>
     public static long OfKey(int nameLength, long valueBytes) =>
+        // Rounds up to whole units.
         (RecordHeader.Size + nameLength + valueBytes + RecordArena.Unit - 1) & -RecordArena.Unit;
 
     /// <summary>A string. An integer counts as its digits, because a snapshot does not keep that encoding.</summary>
-    public static long OfString(int length) => length <= RecordHeader.MaxBytes ? length
-        : (long)length + (length <= RecordHeader.MaxLongBytes ? RecordHeader.PrefixSize : OutOfLine);
+    public static long OfString(int length) => length switch
+    {
+        <= RecordHeader.MaxBytes => length,
+        <= RecordHeader.MaxLongBytes => (long)length + RecordHeader.PrefixSize,
+        _ => (long)length + OutOfLine,
+    };
 
     /// <summary>A listpack or intset of this many bytes.</summary>
     public static long OfPack(long size) => size <= RecordHeader.MaxBytes ? size : size + OutOfLine;

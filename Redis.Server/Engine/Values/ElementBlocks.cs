@@ -62,7 +62,7 @@ internal sealed class ElementBlocks
         public byte[]? Bytes;
         public int Length;
         public int FreedBytes;
-        public int Next;
+        public int Next; // the next index in the list of _emptied or _unused
     }
 
     /// <summary>The bytes of the elements that are in use.</summary>
@@ -86,7 +86,7 @@ internal sealed class ElementBlocks
     {
         byte[] bytes = _blocks[address >> 32].Bytes!;
         int offset = (int)address;
-        Read(bytes, ref offset);
+        Read(bytes, ref offset); // skips the key
         return Read(bytes, ref offset);
     }
 
@@ -144,7 +144,7 @@ internal sealed class ElementBlocks
             _lastEvacuated = (_lastEvacuated + 1) % _count;
             block = _blocks[_lastEvacuated];
         }
-        while (block.FreedBytes == 0 || block.FreedBytes * (LiveBytes + FreedBytes) < block.Length * FreedBytes);
+        while (block.FreedBytes == 0 || IsLessFreedThanAverage(block));
         if (_lastEvacuated == _current)
             CloseCurrent();
         long start = (long)_lastEvacuated << 32;
@@ -187,6 +187,10 @@ internal sealed class ElementBlocks
         part.CopyTo(target[^part.Length..]);
         block.Length += target.Length;
     }
+
+    /// <summary>Compares the freed share of one block with that of all blocks, without dividing.</summary>
+    private bool IsLessFreedThanAverage(Block block) =>
+        block.FreedBytes * (LiveBytes + FreedBytes) < block.Length * FreedBytes;
 
     private int SharedBlockFor(int size)
     {

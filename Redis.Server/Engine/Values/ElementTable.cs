@@ -46,6 +46,10 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     /// <summary>The table's part of <see cref="RedisObject.MemoryBytes"/>, without the elements.</summary>
     public long NominalBytes => TableBytesFor(TableShape.NominalEntryBytes);
 
+    // The freed bytes that Compact tolerates. A table with scores tolerates more, because its entries have a more
+    // generous counted size, and cost more to move.
+    private long MaxFreedBytes => MinCompactedBytes + (Blocks.LiveBytes / 6) + ((long)Count * Unsafe.SizeOf<TValue>());
+
     /// <summary>Returns the key's index, or -1. Indexes change when an entry is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => _frozen?.IndexOf(key) ?? IndexOf(key, HashOf(key));
 
@@ -75,6 +79,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     {
         ref Element<TValue> element = ref ElementForWrite(index);
         Span<byte> stored = Blocks.TextAt(element.Address);
+
+        // Frozen views share the blocks, so a text is overwritten in place only if there are none.
         if (stored.Length == text.Length && _views == null)
             text.CopyTo(stored);
         else
@@ -84,7 +90,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     public override void RemoveAt(int index)
     {
         Blocks.Free(ElementForWrite(index).Address);
-        SaveForViews(Count - 1);
+        SaveForViews(Count - 1); // the last entry is about to move into the gap
         base.RemoveAt(index);
     }
 
@@ -102,10 +108,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     public void Compact(Action<TValue, long>? onMoved = null)
     {
         Blocks.ReleaseEmptied();
-
-        // A table with scores tolerates more freed bytes, because its entries have a more generous counted size, and
-        // cost more to move.
-        while (Blocks.FreedBytes > MinCompactedBytes + (Blocks.LiveBytes / 6) + ((long)Count * Unsafe.SizeOf<TValue>()))
+        while (Blocks.FreedBytes > MaxFreedBytes)
         {
             (long start, long end) = Blocks.BeginEvacuation();
             for (long at = start; at < end; at += Blocks.SizeAt(at))
@@ -174,6 +177,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         Blocks.Free(former);
     }
 
+    /// <summary>Walks the bucket's chain. A link is an entry's index + 1, and 0 ends the chain.</summary>
     private int IndexOf(ReadOnlySpan<byte> key, uint hash)
     {
         int link = Bucket(hash);

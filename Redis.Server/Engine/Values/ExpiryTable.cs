@@ -83,6 +83,8 @@ internal sealed class ExpiryTable
             return false;
         _order.Remove(_times.ValueAt(index), name);
         _times.RemoveAt(index);
+
+        // The tree refers to names by their addresses, so it must follow those that compaction moves.
         _relocate ??= (time, address) => _order.Relocate(time, address);
         _times.Compact(_relocate);
         return true;

@@ -144,6 +144,7 @@ internal abstract class HashTable<TItem>
     /// <summary>Frees spare entries and buckets. This can change the results of <see cref="ScanBuckets"/>.</summary>
     public virtual void TrimExcess()
     {
+        // A chunk with more than one and a half growth steps to spare keeps half a step.
         for (int chunk = Count >> ChunkBits; chunk < _chunkCount; chunk++)
         {
             int used = Count - (chunk << ChunkBits);
@@ -155,6 +156,7 @@ internal abstract class HashTable<TItem>
         if (_buckets.Length <= MaxBucketsPerTrim || _newBuckets?.Length < _buckets.Length)
             Migrate(MaxBucketsPerTrim);
 
+        // Shrink a little below half full, so that a table that has just doubled does not shrink again at once.
         if (_newBuckets == null && Count < _buckets.Length / 16 * 7)
         {
             StartRehash((int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets)));
@@ -238,7 +240,7 @@ internal abstract class HashTable<TItem>
         if (_newBuckets != null)
             Collect(_newBuckets, cursor & mask, mask, found);
         found.Sort(first, found.Count - first, null);
-        return Reverse(Reverse(cursor | ~mask) + 1);
+        return NextCursor(cursor, mask);
     }
 
     /// <summary>Like <see cref="Scan"/>, but over the actual buckets, as release 0.1.0 of this server does.</summary>
@@ -254,10 +256,12 @@ internal abstract class HashTable<TItem>
         ulong smallMask = (ulong)small.Length - 1, largeMask = (ulong)large.Length - 1;
         if (_newBuckets != null)
             Collect(small, cursor & smallMask, found);
+
+        // Visit all buckets of the larger array that correspond to one bucket of the smaller.
         do
         {
             Collect(large, cursor & largeMask, found);
-            cursor = Reverse(Reverse(cursor | ~largeMask) + 1);
+            cursor = NextCursor(cursor, largeMask);
         }
         while ((cursor & (smallMask ^ largeMask)) != 0);
         return cursor;
@@ -422,6 +426,9 @@ internal abstract class HashTable<TItem>
             _newBuckets = null;
         }
     }
+
+    /// <summary>Increments the bits under the mask in reverse order, beginning with the highest.</summary>
+    private static ulong NextCursor(ulong cursor, ulong mask) => Reverse(Reverse(cursor | ~mask) + 1);
 
     private static ulong Reverse(ulong value)
     {

@@ -17,12 +17,13 @@ internal static class PackedReplies
     /// <summary>Writes all elements of a listpack as bulk strings, in one pass.</summary>
     public static void BulkStrings(this RespWriter reply, in ListPack pack)
     {
+        // Each element ends with its own size (the back length), and the listpack with an end byte.
         for (ReadOnlySpan<byte> rest = pack.Bytes[ListPack.HeaderSize..^1]; !rest.IsEmpty;)
         {
             if (ListPackCodec.IsShortText(rest[0], out int length))
             {
                 reply.BulkString(rest.Slice(1, length));
-                rest = rest[(length + 2)..];
+                rest = rest[(length + 2)..]; // the header and the back length take one byte each
                 continue;
             }
 

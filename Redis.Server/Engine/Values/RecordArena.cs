@@ -242,7 +242,7 @@ internal sealed class RecordArena
             return false;
         }
 
-        UsedBytes -= units * Unit;
+        UsedBytes -= units * Unit; // Allocate has counted the record a second time
         byte[] from = Locate(address, out int start), to = Locate(copy, out int target);
         from.AsSpan(start, units * Unit).CopyTo(to.AsSpan(target));
         return true;
@@ -257,8 +257,8 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Takes a free range of exactly this size, or else the next units of the current block or a new one. TryOpenBlock
-    /// may split a larger free range instead: it then sets the address although it returns false.
+    /// Takes a free range of exactly this size, or else the next units of the current block, or else other space.
+    /// Returns <see cref="NullAddress"/> if the arena is full.
     /// </summary>
     private uint Allocate(int units)
     {
@@ -267,10 +267,14 @@ internal sealed class RecordArena
         {
             Unlink(address, units);
         }
-        else if (_next + units <= _end || TryOpenBlock(units, ref address))
+        else if (_next + units <= _end)
         {
             address = _next;
             _next += (uint)units;
+        }
+        else
+        {
+            address = AllocateBeyondCurrentBlock(units);
         }
 
         if (address != NullAddress)
@@ -279,21 +283,29 @@ internal sealed class RecordArena
     }
 
     /// <summary>
-    /// Finds space when the current block is exhausted. Returns true if it has opened a new block. Returns false if it
-    /// has split a larger free range instead, and sets <paramref name="address"/> to that space. Also returns false if
-    /// the arena is full; the address is then <see cref="NullAddress"/>.
+    /// Splits a larger free range, or opens a new block. Returns <see cref="NullAddress"/> if the arena is full.
     /// </summary>
-    private bool TryOpenBlock(int units, ref uint address)
+    private uint AllocateBeyondCurrentBlock(int units)
     {
         // The last blocks are reserved for an evacuation, which could not start without them.
         int reservedBlocks = IsEvacuating ? 0 : _maxBlocks / 64;
         bool isFull = _blockCount - _unusedBlockIndexes.Count >= _maxBlocks - reservedBlocks;
         bool prefersSplit = isFull || _freeUnits > _units / 8;
-        if (prefersSplit && TrySplit(units, out address))
-            return false;
+        if (prefersSplit && TrySplit(units, out uint split))
+            return split;
         if (isFull)
-            return false;
+            return NullAddress;
+
         CloseBlock(isFull: true);
+        OpenBlock(units);
+        uint address = _next;
+        _next += (uint)units;
+        return address;
+    }
+
+    /// <summary>Makes a new block of at least this many units the current one.</summary>
+    private void OpenBlock(int units)
+    {
         // Double the arena, up to the maximum block size, so that a small keyspace stays small.
         int size = (int)Math.Clamp(BitOperations.RoundUpToPowerOf2((ulong)_units), FirstBlockUnits, BlockUnits);
         size = Math.Max(size, (int)BitOperations.RoundUpToPowerOf2((uint)units));
@@ -315,7 +327,6 @@ internal sealed class RecordArena
         _units += size;
         _next = (uint)block << BlockBits;
         _end = _next + (uint)size;
-        return true;
     }
 
     /// <summary>

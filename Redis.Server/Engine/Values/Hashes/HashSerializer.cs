@@ -44,7 +44,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
             return null;
 
         HashValue hash = (HashValue)value.Freeze();
-        return ValueCommands.WriteMembers(key, "HSET", hash.Count, 2, next =>
+        return ValueCommands.WriteMembers(key, "HSET", hash.Count, argumentsPerMember: 2, next =>
         {
             HashField field = hash.FieldAt(next);
             output.BulkString(field.Name);

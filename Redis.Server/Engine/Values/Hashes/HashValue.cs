@@ -18,6 +18,9 @@ internal sealed class HashValue : RedisObject
     private const int ObjectBytes = 56;
     private const int FlatHeaderBytes = RecordHeader.PrefixSize + ListPack.HeaderSize + 1;
 
+    // A time at which no field has expired, for enumerating all of them.
+    private const long BeforeAnyExpiry = long.MinValue;
+
     // The fields are in _table if that is set, and otherwise in _pack. Only _shape tells a flat hash from a listpack.
     private ListPack _pack;
     private ElementTable<byte>? _table;
@@ -87,6 +90,7 @@ internal sealed class HashValue : RedisObject
     private bool CountsAsFlat => _expiry == null && Count <= MaxFlatFields && TextBytes <= RecordHeader.MaxLongBytes;
 
     // The lengths of a table's fields and values, each rounded up to 8 bytes. The rounding approximates their headers.
+    // _elementBytes counts each as an array, so the overhead of those arrays is subtracted.
     private long TextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
 
     // What a flat hash stores before its listpack: _elementBytes in the high half, and _shape in the low half.
@@ -258,7 +262,7 @@ internal sealed class HashValue : RedisObject
         if (_table != null)
             return _table;
         ElementTable<byte> table = new();
-        for (HashCursor cursor = new(_pack, null, 0); cursor.MoveNext();)
+        for (HashCursor cursor = new(_pack, expiry: null, now: 0); cursor.MoveNext();)
             table.GetOrAddIndex(cursor.Field.Text, out _, cursor.Value.Text);
         table.Reshape(_shape);
         return table;
@@ -325,7 +329,7 @@ internal sealed class HashValue : RedisObject
             return new HashValue(_pack.Clone()) { _expiry = _expiry?.Clone() };
         HashValue clone = new() { _expiry = _expiry?.Clone() };
         clone.ConvertToTable();
-        for (HashCursor cursor = EnumerateFields(long.MinValue); cursor.MoveNext();)
+        for (HashCursor cursor = EnumerateFields(BeforeAnyExpiry); cursor.MoveNext();)
             clone.SetInTable(cursor.Field.Text, cursor.Value.Text);
         return clone;
     }
@@ -353,7 +357,7 @@ internal sealed class HashValue : RedisObject
 
     public override void AddTo(ref Digest digest)
     {
-        for (HashCursor cursor = EnumerateFields(long.MinValue); cursor.MoveNext();)
+        for (HashCursor cursor = EnumerateFields(BeforeAnyExpiry); cursor.MoveNext();)
             AddField(ref digest, new HashField(cursor.Field, cursor.Value));
     }
 
@@ -365,6 +369,7 @@ internal sealed class HashValue : RedisObject
         if (_table == null)
             AddTo(ref digest.Value); // a listpack has no access by index
 
+        // Without a table, this loop does not run.
         for (int index = 0; index < _table?.Count; index++)
         {
             yield return AddField(ref digest.Value, FieldAt(index));
@@ -391,6 +396,7 @@ internal sealed class HashValue : RedisObject
     private bool FitsFlat(ElementTable<byte> table) =>
         CountsAsFlat && FlatHeaderBytes + table.Blocks.LiveBytes + (6 * Count) <= RecordHeader.MaxLongBytes;
 
+    /// <summary>A flat hash stores digits as strings, whereas a listpack hash stores them as integers.</summary>
     private int Find(ReadOnlySpan<byte> field) =>
         _pack.Find(IsFlat ? PackedElement.FromBytes(field) : PackedElement.FromText(field), _pack.First, skip: 1);
 
@@ -465,7 +471,7 @@ internal sealed class HashValue : RedisObject
         const int spareBytes = 32; // integers become strings
         Span<byte> field = stackalloc byte[Numbers.MaxIntegerLength];
         Span<byte> value = stackalloc byte[Numbers.MaxIntegerLength];
-        HashCursor cursor = new(_pack, null, 0);
+        HashCursor cursor = new(_pack, expiry: null, now: 0);
         // The cursor keeps the old listpack, while this object becomes an empty flat hash and is filled again.
         long size = (long)_pack.Size + addedBytes + spareBytes;
         _pack = ListPack.Create((int)Math.Min(size, RecordHeader.MaxLongBytes));

@@ -70,6 +70,7 @@ internal sealed class QuickList : RedisObject
 
     public override void TrimExcess()
     {
+        // Once the spare capacity exceeds a fifth of the list, trim each node that has more than an eighth to spare.
         if (_totalCapacity - _totalSize <= CountedBytes / 5)
             return;
 
@@ -78,7 +79,7 @@ internal sealed class QuickList : RedisObject
             if (node.AccountedCapacity - node.AccountedSize > node.AccountedSize / 8)
             {
                 node.Pack.Trim();
-                OnNodeResized(node, 0);
+                OnNodeResized(node, added: 0);
             }
         }
     }
@@ -142,7 +143,7 @@ internal sealed class QuickList : RedisObject
         for (QuickListNode? node = _head; node != null; node = node.Next)
         {
             node.Pack.Detach();
-            OnNodeResized(node, 0);
+            OnNodeResized(node, added: 0);
         }
 
         _isInRecord = false;
@@ -217,7 +218,9 @@ internal sealed class QuickList : RedisObject
         QuickListNode? beyond = index > 0 && index < node.Count ? Cut(node, index, keepsFront: isAfter) : null;
         if (beyond == null || isPlain)
         {
-            AddBetween(isAfter ? node : node.Previous, isAfter ? node.Next : node, text, isPlain);
+            QuickListNode? front = isAfter ? node : node.Previous;
+            QuickListNode? back = isAfter ? node.Next : node;
+            AddBetween(front, back, text, isPlain);
             return;
         }
 
@@ -232,7 +235,7 @@ internal sealed class QuickList : RedisObject
         if (node.IsPlain == IsPlain(text, options))
         {
             node.Pack.Replace(at.Position, PackedElement.FromText(text));
-            OnNodeResized(node, 0);
+            OnNodeResized(node, added: 0);
             return;
         }
 
@@ -245,9 +248,11 @@ internal sealed class QuickList : RedisObject
     public QuickListCursor Remove(QuickListCursor at, bool isForward = true)
     {
         QuickListNode node = at.Node;
+
+        // The removal moves no earlier element, so the previous one can be found first.
         QuickListCursor following = isForward ? default : at.Previous();
         int position = node.Pack.Remove(at.Position);
-        OnNodeResized(node, -1);
+        OnNodeResized(node, added: -1);
         _count--;
         if (isForward)
         {
@@ -315,7 +320,7 @@ internal sealed class QuickList : RedisObject
             pack.Append(PackedElement.FromText(text));
         else
             pack.InsertBefore(index == 0 ? pack.First : pack.Seek(index), PackedElement.FromText(text));
-        OnNodeResized(node, 1);
+        OnNodeResized(node, added: 1);
         _count++;
     }
 
@@ -373,7 +378,7 @@ internal sealed class QuickList : RedisObject
             node.Next.Previous = node;
         NodeCount++;
         node.AccountedCapacity = node.AccountedSize = 0;
-        OnNodeResized(node, 0);
+        OnNodeResized(node, added: 0);
     }
 
     private void Unlink(QuickListNode node)

@@ -38,7 +38,7 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
     {
         // Use a copy-on-write copy, because the set may change between the steps of the enumeration.
         SetValue set = (SetValue)value.Freeze();
-        return ValueCommands.WriteMembers(key, "SADD", set.Count, 1, next =>
+        return ValueCommands.WriteMembers(key, "SADD", set.Count, argumentsPerMember: 1, next =>
         {
             output.BulkString(set[next]);
             set.MarkRead(next + 1);

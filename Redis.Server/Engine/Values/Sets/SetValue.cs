@@ -221,6 +221,7 @@ internal sealed class SetValue : RedisObject
 
     public override void TrimExcess()
     {
+        // The encodings that are not in use have no capacity, so trimming them does nothing.
         _table?.TrimExcess();
         _members.TrimExcess();
         _integers.TrimExcess();

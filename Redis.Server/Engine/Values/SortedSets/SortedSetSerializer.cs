@@ -30,14 +30,18 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
         return dialect.IsDump ? WriteFromHighest(value.Table!, output) : WriteMembers(value.Table!.Members, output);
     }
 
-    protected override IEnumerable<bool>? Rebuild(SortedSetValue value, byte[] key, RespWriter output) =>
-        value.Table?.Freeze().Members is not { } members ? null
-        : ValueCommands.WriteMembers(key, "ZADD", members.Count, 2, next =>
+    protected override IEnumerable<bool>? Rebuild(SortedSetValue value, byte[] key, RespWriter output)
+    {
+        if (value.Table?.Freeze().Members is not { } members)
+            return null;
+
+        return ValueCommands.WriteMembers(key, "ZADD", members.Count, argumentsPerMember: 2, next =>
         {
             output.BulkDouble(members.ValueAt(next));
             output.BulkString(members.KeyAt(next));
             members.MarkRead(next + 1);
         }, output);
+    }
 
     protected override void Digest(SortedSetValue value, RedisDigest digest)
     {

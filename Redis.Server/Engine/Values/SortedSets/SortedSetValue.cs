@@ -214,6 +214,7 @@ internal sealed class SortedSetValue : RedisObject
         if (_table == null)
             AddPacked(ref digest.Value);
 
+        // Without a table, this loop does not run.
         for (int index = 0; index < _table?.Count; index++)
         {
             yield return AddMember(

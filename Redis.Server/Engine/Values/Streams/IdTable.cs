@@ -125,6 +125,7 @@ internal sealed class IdTable<T>
         int page = FindPage(id);
         if (page < _first)
         {
+            // The id is lower than all others, so it goes into the first page.
             if (_end == _first)
                 InsertPage(_first, new Page(MinPageCapacity) { CreatedInGeneration = Generation });
             page = _first;

@@ -114,19 +114,10 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (UnusedBytes <= streamBytes / 8)
             return 0;
 
-        Dictionary<byte[], long> unused = [];
-        for (IdPosition at = nodes.First; !nodes.IsNone(at); at = nodes.Next(at))
-        {
-            ListPack pack = nodes.ValueAt(at).Pack;
-            if (!pack.IsSlice)
-                continue;
-            byte[] block = pack.BackingArray;
-            unused[block] = unused.GetValueOrDefault(block, block.Length) - pack.Capacity;
-        }
-
+        Dictionary<byte[], long> unused = MeasureUnusedByBlock();
         UnusedBytes = unused.Values.Sum() + (_spareBlock?.Length ?? 0);
         if (_block is not null && !unused.ContainsKey(_block))
-            _block = null;
+            _block = null; // all its nodes are gone
         if (UnusedBytes <= streamBytes / 8)
             return 0;
 
@@ -151,6 +142,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// </summary>
     public long Remove(StreamId id, in StreamNode removed, long streamBytes)
     {
+        // A spare block would be a large part of a small stream.
         if (streamBytes < MaxBlockSize)
             _spareBlock = null;
         OnLeaving(removed);
@@ -192,6 +184,22 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
             _spareBlock = block;
         }
         return memoryChange;
+    }
+
+    /// <summary>For each block that holds a node, the bytes that belong to no node.</summary>
+    private Dictionary<byte[], long> MeasureUnusedByBlock()
+    {
+        Dictionary<byte[], long> unused = [];
+        for (IdPosition at = nodes.First; !nodes.IsNone(at); at = nodes.Next(at))
+        {
+            ListPack pack = nodes.ValueAt(at).Pack;
+            if (!pack.IsSlice)
+                continue;
+            byte[] block = pack.BackingArray;
+            unused[block] = unused.GetValueOrDefault(block, block.Length) - pack.Capacity;
+        }
+
+        return unused;
     }
 
     private long Detach(IdPosition place)

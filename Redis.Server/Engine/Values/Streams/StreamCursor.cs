@@ -102,7 +102,8 @@ internal ref struct StreamCursor
             }
 
             bool isLive = ReadEntry(entryAt);
-            if (_isReverse ? Id < _from : Id > _to)
+            bool isPastRange = _isReverse ? Id < _from : Id > _to;
+            if (isPastRange)
                 return false;
             if (isLive && Id >= _from && Id <= _to)
                 return true;
@@ -200,18 +201,24 @@ internal ref struct StreamCursor
     /// </summary>
     private void SeekFromNodeEnd()
     {
-        ReadEntry(PreviousEntryPosition());
+        ReadEntry(PreviousEntryPosition()); // the node's last entry
         bool isNearEnd = Id < _from || StartsInSecondHalf(lastId: Id);
-        while (isNearEnd && Id >= _from)
+        if (!isNearEnd || !TryWalkBackToRangeStart())
+            Position = ListPack.None; // scan from the start of the node instead
+    }
+
+    /// <summary>Moves to the last entry before the range. Returns false if this node has no such entry.</summary>
+    private bool TryWalkBackToRangeStart()
+    {
+        while (Id >= _from)
         {
             int before = PreviousEntryPosition();
-            isNearEnd = before != ListPack.None;
-            if (isNearEnd)
-                ReadEntry(before);
+            if (before == ListPack.None)
+                return false;
+            ReadEntry(before);
         }
 
-        if (!isNearEnd)
-            Position = ListPack.None; // scan from the start of the node instead
+        return true;
     }
 
     private readonly bool StartsInSecondHalf(StreamId lastId)

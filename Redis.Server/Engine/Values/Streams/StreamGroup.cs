@@ -145,7 +145,7 @@ internal sealed class StreamGroup : INamed
         _consumers.Remove(consumer.Name);
         _consumersByNumber[consumer.Number] = null;
         _freeNumbers.Push(consumer.Number);
-        _memory.AddOwner(consumer.MemoryBytes, -1);
+        _memory.AddOwner(consumer.MemoryBytes, sign: -1);
         return count;
     }
 
@@ -155,12 +155,12 @@ internal sealed class StreamGroup : INamed
         foreach (StreamConsumer consumer in _consumers)
         {
             consumer.Pending.Release();
-            _memory.AddOwner(consumer.MemoryBytes, -1);
+            _memory.AddOwner(consumer.MemoryBytes, sign: -1);
         }
 
         _deliveryOrder?.Release();
         _pending.Release();
-        _memory.AddOwner(MemoryBytes, -1);
+        _memory.AddOwner(MemoryBytes, sign: -1);
         AddPendingMemory(-_pending.Count);
     }
 

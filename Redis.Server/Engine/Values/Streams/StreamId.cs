@@ -46,7 +46,7 @@ internal readonly record struct StreamId(ulong Milliseconds, ulong Sequence) : I
     {
         next = Sequence < ulong.MaxValue
             ? this with { Sequence = Sequence + 1 } : new StreamId(unchecked(Milliseconds + 1), 0);
-        return next != Min;
+        return next != Min; // the maximum wraps around to 0-0
     }
 
     /// <summary>Gets the previous id. Returns false at 0-0.</summary>

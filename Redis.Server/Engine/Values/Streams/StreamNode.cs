@@ -102,11 +102,13 @@ internal struct StreamNode
         int fields = pairs.Count / 2;
         bool hasSameFields = HasFieldsOf(pairs);
         // In pairs, field names and values alternate. If the names equal the master's, only the values are stored.
+        int firstStored = hasSameFields ? 1 : 0;
+        int step = hasSameFields ? 2 : 1;
         int elements = FixedElements + fields + (hasSameFields ? 0 : fields + 1);
         // The flags take the same space whatever their value.
         int size = ListPack.SizeOf(SameFields) + ListPack.SizeOf(milliseconds) + ListPack.SizeOf(sequence)
             + ListPack.SizeOf(elements) + (hasSameFields ? 0 : ListPack.SizeOf(fields));
-        for (int i = hasSameFields ? 1 : 0; i < pairs.Count; i += hasSameFields ? 2 : 1)
+        for (int i = firstStored; i < pairs.Count; i += step)
             size += ListPack.SizeOf(pairs[i]);
 
         PackedWriter entry = new(_pack.Extend(elements + 1, size, capacity: 0));
@@ -115,7 +117,7 @@ internal struct StreamNode
         entry.Add(sequence);
         if (!hasSameFields)
             entry.Add(fields);
-        for (int i = hasSameFields ? 1 : 0; i < pairs.Count; i += hasSameFields ? 2 : 1)
+        for (int i = firstStored; i < pairs.Count; i += step)
             entry.Add(pairs[i]);
         entry.Add(elements);
         _pack.Replace(_pack.First, new PackedElement(Entries + 1));
@@ -220,7 +222,7 @@ internal struct StreamNode
 
     private readonly bool HasFieldsOf(CommandArgs pairs)
     {
-        int position = _pack.Next(_pack.Next(_pack.First));
+        int position = _pack.Next(_pack.Next(_pack.First)); // the master entry's field count
         if (_pack.IntegerAt(position) != pairs.Count / 2)
             return false;
         for (int i = 0; i < pairs.Count; i += 2)

@@ -164,8 +164,8 @@ internal static class StreamRdb
     /// </summary>
     private static void WritePlaceholderConsumer(List<StreamId> released, RdbOutput output)
     {
-        output.String(default);
-        output.Int64LittleEndian(0);
+        output.String(default); // the name
+        output.Int64LittleEndian(0); // the seen time
         output.Length((ulong)released.Count);
         WriteRaw(output, released);
     }

@@ -117,7 +117,7 @@ internal sealed class StreamValue : RedisObject
         ref StreamNode node = ref NodeForWrite(last);
         node.Append(unchecked((long)(id.Milliseconds - master.Milliseconds)),
             unchecked((long)(id.Sequence - master.Sequence)), pairs);
-        Account(node, 1);
+        Account(node, sign: 1);
         _count++;
         if (_count == 1)
             FirstId = id;
@@ -292,9 +292,8 @@ internal sealed class StreamValue : RedisObject
             return 0;
         if (group.LastDeliveredId < FirstId && MaxDeletedId < FirstId)
             return _count;
-        long read = group.EntriesRead != StreamGroup.UnknownCount && !HasDeletedFrom(group.LastDeliveredId)
-            ? group.EntriesRead
-            : EntriesReadAt(group.LastDeliveredId);
+        bool isCountExact = group.EntriesRead != StreamGroup.UnknownCount && !HasDeletedFrom(group.LastDeliveredId);
+        long read = isCountExact ? group.EntriesRead : EntriesReadAt(group.LastDeliveredId);
         // XSETID can lower the count of added entries below what the group has read.
         if (read > EntriesAdded && groupVersion >= GroupVersion.Redis88Details)
             return group.LastDeliveredId >= LastId ? 0 : StreamGroup.UnknownCount;
@@ -305,7 +304,7 @@ internal sealed class StreamValue : RedisObject
     public bool TryLoadNode(StreamId id, ListPack pack)
     {
         StreamNode node = new(pack, _nodes.Generation);
-        Account(node, 1);
+        Account(node, sign: 1);
         _count += node.Entries;
         return _nodes.TryAdd(id, node);
     }
@@ -319,7 +318,10 @@ internal sealed class StreamValue : RedisObject
 
     public override void TrimExcess()
     {
+        // A stream whose capacity is trimmed also reserves less for its later nodes.
         _blocks.SavesMemory = true;
+
+        // Trim only if the excess is over a fifth of the counted size, and has grown by a sixteenth of that size.
         long excess = ExcessBytes;
         _keptExcess = Math.Min(_keptExcess, excess);
         if (excess <= Math.Max(CountedBytes / 5, _keptExcess + (CountedBytes / 16)))
@@ -330,7 +332,7 @@ internal sealed class StreamValue : RedisObject
         {
             ref StreamNode last = ref NodeForWrite(_nodes.Last);
             last.Trim();
-            Account(last, 1);
+            Account(last, sign: 1);
         }
 
         _nodes.TrimExcess();
@@ -435,7 +437,7 @@ internal sealed class StreamValue : RedisObject
     private ref StreamNode NodeForWrite(IdPosition place)
     {
         ref StreamNode node = ref _nodes.ValueForWrite(place);
-        Account(node, -1);
+        Account(node, sign: -1);
         if (!node.IsUnshared(_nodes.Generation))
             _blocks.OnLeaving(node);
         node.EnsureUnshared(_nodes.Generation);
@@ -448,12 +450,12 @@ internal sealed class StreamValue : RedisObject
         {
             ref StreamNode full = ref NodeForWrite(_nodes.Last);
             _blocks.SealNode(ref full);
-            Account(full, 1);
+            Account(full, sign: 1);
         }
 
         ListPack pack = _nodes.Count > 0 ? _blocks.AllocateNode(pairs.TotalLength, _nodeBytes) : ListPack.Create();
         StreamNode node = StreamNode.CreateWithMasterEntry(pairs, _nodes.Generation, pack);
-        Account(node, 1);
+        Account(node, sign: 1);
         _nodes.TryAdd(id, node);
     }
 
@@ -461,7 +463,7 @@ internal sealed class StreamValue : RedisObject
     {
         StreamId id = _nodes.IdAt(place);
         StreamNode removed = _nodes.ValueAt(place);
-        Account(removed, -1);
+        Account(removed, sign: -1);
         _nodes.RemoveAt(place);
         _nodeBytes += _blocks.Remove(id, removed, _nodeBytes);
         _removedNodeCount++;
@@ -482,7 +484,7 @@ internal sealed class StreamValue : RedisObject
         ref StreamNode node = ref NodeForWrite(place);
         node.MarkDeleted(position);
         node.CountDeleted(1);
-        Account(node, 1);
+        Account(node, sign: 1);
     }
 
     /// <summary>
@@ -567,7 +569,7 @@ internal sealed class StreamValue : RedisObject
         }
 
         node.CountDeleted(deletedCount);
-        Account(node, 1);
+        Account(node, sign: 1);
         _count -= deletedCount;
     }
 }
