@@ -33,6 +33,8 @@ internal static class CommandLine
         ConfigReader reader = new();
         string? defaults = Platform.IsSimulated ? null : Environment.GetEnvironmentVariable(DefaultsVariable);
         List<Directive> directives = [.. reader.ReadText(DefaultsVariable, defaults ?? "")];
+
+        // The options are arguments[first..last], without the file name and the "-".
         int first = 0;
         int last = arguments.Count;
         bool fromStandardInput = false;
@@ -51,11 +53,13 @@ internal static class CommandLine
             directives.AddRange(reader.ReadFile(options.ConfigFile));
             first++;
         }
+
         if (last > first && arguments[last - 1] == "-")
         {
             fromStandardInput = true;
             last--;
         }
+
         string input = fromStandardInput ? standardInput.ReadToEnd() : "";
         directives.AddRange(reader.ReadText("standard input", input));
         directives.AddRange(ParseDirectives([.. arguments.Take(last).Skip(first)]).SelectMany(reader.Resolve));

@@ -8,7 +8,8 @@ internal sealed class ConfigurationException : Exception
 {
     /// <summary>Creates one error. <paramref name="line"/> is 0 if the source has no line numbers.</summary>
     public ConfigurationException(string source, int line, string directive, string reason)
-        : base($"{reason}: {directive} ({(line > 0 ? $"{source}, line {line}" : source)})") => Report = line > 0
+        : base($"{reason}: {directive} ({LocationOf(source, line)})") =>
+        Report = line > 0
             ? $"*** FATAL CONFIG FILE ERROR ***\nReading {source}, at line {line}\n>>> '{directive}'\n{reason}"
             : $"*** FATAL CONFIG ERROR ***\nReading {source}\n>>> '{directive}'\n{reason}";
 
@@ -23,4 +24,6 @@ internal sealed class ConfigurationException : Exception
 
     /// <summary>The error in the format that redis-server prints.</summary>
     public string Report { get; }
+
+    private static string LocationOf(string source, int line) => line > 0 ? $"{source}, line {line}" : source;
 }

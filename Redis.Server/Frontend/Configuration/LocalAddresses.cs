@@ -30,6 +30,8 @@ internal static class LocalAddresses
             ?? Array.Find(addresses, address => !address.IsIPv6LinkLocal);
         if (best is not null)
             return best.ToString();
+
+        // No adapter matches. Take the first bind address that is neither a wildcard nor optional (a leading "-").
         return bind.FirstOrDefault(text => !text.Contains('*', StringComparison.Ordinal) && !text.StartsWith('-'))
             ?? $"{IPAddress.Loopback}";
     }

@@ -31,8 +31,8 @@ internal sealed record NodeHeap(long Bytes, bool IsLimited, long? EarlierBytes =
         IsLimited: GC.GetConfigurationVariables().GetValueOrDefault("GCHeapHardLimit") is long and > 0);
 
     /// <summary>
-    /// The heap that counts in a group version, if that is not <see cref="Bytes"/>. During an upgrade it is that of the
-    /// earlier release, which other members still run and which this one may return to.
+    /// The smaller heap that counts during an upgrade, while other members still run the earlier release and this
+    /// node may be rolled back to it. Null if <see cref="Bytes"/> applies.
     /// </summary>
     public long? EarlierBytesIn(int version) => version < GroupVersion.LargerShares ? EarlierBytes : null;
 }

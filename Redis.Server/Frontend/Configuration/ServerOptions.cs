@@ -8,10 +8,12 @@ internal interface IOptionSource
 
 /// <summary>
 /// The typed settings of a node. Each property reads its option from <see cref="Table"/>, which CONFIG GET and CONFIG
-/// SET also use. A property therefore always returns the current value.
+/// SET also use. A property therefore always returns the current value. The initializers below add the options to the
+/// table, so their order decides the order and the sections of --help.
 /// </summary>
 internal sealed class ServerOptions(OptionTable table)
 {
+    private const int AllPermissions = 0x1FF; // 777 in octal
     private const OptionFlags None = OptionFlags.None;
     private const OptionFlags Immutable = OptionFlags.Immutable;
 
@@ -272,8 +274,11 @@ internal sealed class ServerOptions(OptionTable table)
     private static string? CheckDbFileName(string name) =>
         name.Length > 0 && Path.GetFileName(name) == name ? null : "dbfilename can't be a path, just a filename";
 
+    private static bool IsShortOctal(string text) =>
+        text.Length is > 0 and <= 4 && text.All(c => c is >= '0' and <= '7');
+
     private static string? CheckPermissions(string text) =>
-        text.Length is > 0 and <= 4 && text.All(c => c is >= '0' and <= '7') && Convert.ToInt32(text, 8) <= 0x1FF
+        IsShortOctal(text) && Convert.ToInt32(text, 8) <= AllPermissions
             ? null
             : "argument couldn't be parsed as an octal number";
 }

@@ -6,9 +6,8 @@ namespace Redis.Server.Frontend.Configuration;
 internal static class ServerVersion
 {
     // The informational version is "0.1.0+<commit>" if the commit was known at build time.
-    private static readonly string[] Parts =
-        typeof(ServerVersion).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>(
-            )!.InformationalVersion.Split('+');
+    private static readonly string[] Parts = typeof(ServerVersion).Assembly
+        .GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion.Split('+');
 
     public static string Text => Parts[0];
 

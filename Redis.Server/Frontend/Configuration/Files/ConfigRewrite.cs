@@ -49,16 +49,18 @@ internal static class ConfigRewrite
         foreach (string line in TextFile.Lines(old.TrimEnd('\n', '\r')))
         {
             Directive directive = Parse(line);
-            Option? option = directive.HasUnbalancedQuotes ? null : table.Find(directive.Name);
+            Option? option = directive.Words.Count == 0 ? null : table.Find(directive.Name);
             if (userLines is not null && directive.Is("user"))
                 continue;
             if (option is { IsDefault: true } && option.Has(OptionFlags.OmittedIfDefault))
                 continue;
             if (option is null || kept?.Contains(option) == true)
                 lines.Add(line);
-            else if (written.Add(option))
+            else if (written.Add(option)) // an option's further lines are dropped
                 lines.AddRange(IsUpToDate(directive, option) ? [line] : option.FileLines);
         }
+
+        // Append the options that the file lacks, and the users.
         List<Option> added = [.. table.All.Where(o => (writesDefaults || !o.IsDefault) && !written.Contains(o))];
         if (added.Count + (userLines?.Count ?? 0) > 0 && !lines.Contains(Signature))
             lines.Add(Signature);

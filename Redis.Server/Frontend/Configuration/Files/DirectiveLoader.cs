@@ -48,8 +48,8 @@ internal static class DirectiveLoader
     {
         // A misspelled option may carry a password, so error messages hide the value unless the option is known and
         // holds no secret.
-        Directive shown = options.Table.Find(directive.NamePrefix)?.Has(OptionFlags.Sensitive) == false
-            ? directive : directive.Redacted;
+        bool mayShowValue = options.Table.Find(directive.NamePrefix)?.Has(OptionFlags.Sensitive) == false;
+        Directive shown = mayShowValue ? directive : directive.Redacted;
         if (directive.HasUnbalancedQuotes)
             throw shown.ToException("Unbalanced quotes in configuration line");
         if (ByteText.HasEscapedBytes(directive.Text))
@@ -73,6 +73,7 @@ internal static class DirectiveLoader
 
     private static string FormatSuggestion(ServerOptions options, string name)
     {
+        // The name is right, but is joined to its value, as in "port=6379".
         if (options.Table.Find(name) is not null)
             return ". Write a space between an option and its value";
         IEnumerable<string> known = options.Table.All.Select(option => option.Name).Concat(SpecialDirectives);

@@ -34,9 +34,10 @@ internal sealed class EnumOption<T>(string name, T initial, (string Name, T Valu
         if (exact >= 0)
             return names[exact].Name;
         long bits = ToBits(value);
-        return string.Join(' ',
-            names.Where(n => ToBits(n.Value) != 0 && (bits & ToBits(n.Value)) == ToBits(n.Value)).Select(n => n.Name));
+        return string.Join(' ', names.Where(n => Includes(bits, n.Value)).Select(n => n.Name));
     }
+
+    private static bool Includes(long bits, T flag) => ToBits(flag) != 0 && (bits & ToBits(flag)) == ToBits(flag);
 
     private static long ToBits(T value) => Convert.ToInt64(value, System.Globalization.CultureInfo.InvariantCulture);
 }

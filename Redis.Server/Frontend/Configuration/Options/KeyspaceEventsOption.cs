@@ -35,7 +35,7 @@ internal sealed class KeyspaceEventsOption(
 
     public override string Accepts => "letters of Ag$lshzxeKEtmdnocaSTIV";
 
-    public override string FullText => LettersOf(Value, default);
+    public override string FullText => LettersOf(Value, omittedWithAll: default);
 
     public override IEnumerable<string> FileLines => [$"{Name} {ConfigTokenizer.Quote(FullText)}"];
 

@@ -2,7 +2,7 @@ namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// A size in bytes, or "auto", the default. Tools expect a number from CONFIG GET, so it reports "auto" as the size
-/// from which the automatic limit starts. Any number that is set is a fixed limit, even that one.
+/// from which the automatic limit starts. A number that is set is a fixed limit, even if it equals that size.
 /// </summary>
 internal sealed class LogSizeOption(string name, string summary)
     : MemoryOption(name, Automatic, 0, OptionFlags.None, summary)

@@ -2,7 +2,8 @@ namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
 /// maxmemory, whose default in a container is "auto": a limit that follows the container's size. CONFIG GET reports it
-/// as a number. Any number that is set is the operator's limit, even that one, so it is saved, shared and evicted for.
+/// as a number. A number that the operator sets is never automatic, even if it equals that limit. It is saved by
+/// CONFIG REWRITE, is shared with the group, and enables eviction.
 /// </summary>
 internal sealed class MaxMemoryOption(string name, string summary)
     : MemoryOption(name, 0, 0, OptionFlags.Group, summary)

@@ -36,7 +36,10 @@ internal class MemoryOption(string name, long initial, long min, OptionFlags fla
         }
         if (!MemorySize.TryParse(words[0], out value))
             return AllowsPercent ? "argument must be a memory or percent value" : "argument must be a memory value";
-        if (value < min || value == long.MaxValue)
+
+        // TryParse yields long.MaxValue for any size that is too large for 64 bits.
+        bool hasOverflowed = value == long.MaxValue;
+        if (value < min || hasOverflowed)
             return $"argument must be between {min} and {long.MaxValue} inclusive";
 
         value = Math.Max(value, ClampedMinimum);

@@ -10,6 +10,12 @@ internal sealed class CompatibilityOptions
 {
     private const string TitleVariables = "title|listen-addr|server-mode|port|tls-port|unixsocket|config-file";
 
+    // Shorthands for the lists below, in which every option has no effect. CONFIG SET rejects an Immutable option, and
+    // CONFIG GET * omits a Hidden one.
+    private const OptionFlags Mutable = OptionFlags.NoEffect;
+    private const OptionFlags Hidden = OptionFlags.NoEffect | OptionFlags.Hidden;
+    private const OptionFlags Immutable = OptionFlags.NoEffect | OptionFlags.Immutable;
+
     private static readonly string[] ShutdownModes = ["default", "save", "nosave", "now", "force", "safe", "failover"];
 
     private readonly OptionTable _table;
@@ -266,12 +272,6 @@ internal sealed class CompatibilityOptions
         Number("tls-auto-reload-interval", 0, 0, int.MaxValue, Hidden);
     }
 
-    // Shorthands for the lists above, in which every option has no effect. CONFIG SET rejects an Immutable option, and
-    // CONFIG GET * omits a Hidden one.
-    private const OptionFlags Mutable = OptionFlags.NoEffect;
-    private const OptionFlags Hidden = OptionFlags.NoEffect | OptionFlags.Hidden;
-    private const OptionFlags Immutable = OptionFlags.NoEffect | OptionFlags.Immutable;
-
     private void YesNo(string name, bool initial, OptionFlags flags, string? alias = null) =>
         _table.Add(new YesNoOption(name, initial, flags, "") { Alias = alias });
 
@@ -311,6 +311,7 @@ internal sealed class CompatibilityOptions
     /// </summary>
     private static string? CheckTitle(string template)
     {
+        // Replace all valid uses of a brace, so that any opening brace that remains is an error.
         string title = Regex.Replace(template, $@"\{{\{{|\{{({TitleVariables})\}}", "x");
         return string.IsNullOrWhiteSpace(title) || title.Contains('{', StringComparison.Ordinal)
             ? "template format is invalid or contains unknown variables" : null;

@@ -28,7 +28,7 @@ internal sealed class EvictionSection(OptionTable table)
     /// <summary>The keys that the policy names. <see cref="DataSection.Evicts"/> says if it is in effect.</summary>
     public EvictionScope Scope =>
         Policy == NoEviction ? EvictionScope.None
-        : Policy[0] == 'v' ? EvictionScope.Volatile
+        : Policy.StartsWith("volatile-", StringComparison.Ordinal) ? EvictionScope.Volatile
         : EvictionScope.AllKeys;
 
     public EvictionOrder Order => Policy.AsSpan(Policy.IndexOf('-', StringComparison.Ordinal) + 1) switch

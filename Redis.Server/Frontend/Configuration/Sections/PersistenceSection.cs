@@ -27,12 +27,15 @@ internal sealed class PersistenceSection(OptionTable table)
     /// <summary>Keeps the default of appendfsync true to raft.log-fsync.</summary>
     public void SetDefaultFsync(bool syncs) => _appendFsync.SetDefault(syncs ? "always" : "no");
 
+    private static bool IsAtLeast(string word, int minimum) =>
+        long.TryParse(word, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number)
+        && number >= minimum;
+
     private static string? CheckSavePoints(IReadOnlyList<string> words)
     {
-        // The seconds (even positions) must be at least 1, and the change counts (odd positions) at least 0.
-        bool wellFormed = words.Count % 2 == 0 && words.Select((w, i) => (w, i)).All(p =>
-            long.TryParse(p.w, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long number)
-                && number >= (p.i % 2 == 0 ? 1 : 0));
+        // Each pair of words is a number of seconds and a number of changes.
+        bool wellFormed = words.Count % 2 == 0
+            && words.Chunk(2).All(pair => IsAtLeast(pair[0], 1) && IsAtLeast(pair[1], 0));
         return wellFormed ? null : "Invalid save parameters";
     }
 }
