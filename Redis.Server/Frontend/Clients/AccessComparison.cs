@@ -100,6 +100,8 @@ internal sealed class AccessComparison(
     private async Task CompareAsync(IReadOnlyList<Raft.Core.Member> members)
     {
         RespReply?[] replies = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
+
+        // A member counts as silent once it has missed two polls in a row, although it is connected.
         int[] missed = [.. members.Select(one => one.Id).Where((id, i) => replies[i] is null && group.IsConnected(id))];
         nodeStatus.SilentMembers = [.. missed.Intersect(_missedLastPoll)];
         _missedLastPoll = missed;
@@ -122,7 +124,11 @@ internal sealed class AccessComparison(
         }
 
         _stricterPeers = stricter.Count > 0 ? stricter : null;
+        ReportDifferences(found);
+    }
 
+    private void ReportDifferences(Dictionary<int, string> found)
+    {
         // An operator changes one node after the other, so a difference counts only when two polls in a row find it.
         Dictionary<int, string> lasting = found
             .Where(pair => _lastDifferences.GetValueOrDefault(pair.Key) == pair.Value)

@@ -78,25 +78,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         return PollAsync(mayWait, () =>
         {
             Hold(PauseKind.All, int.MaxValue); // each time, because a CLIENT UNPAUSE may have been in flight
-
-            // End the ordinary connections that have been used. A connection pool notices a closed connection before it
-            // uses it, whereas a held request would fail. Connections without a request so far stay open, because they
-            // may be health checks or come from other nodes.
-            foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
-            {
-                if (client is { IsPaused: false, Session.PeerUser: null, Requests.IsSubmitting: false }
-                    && client.Requests.LastPublished > 0)
-                {
-                    client.End(ConnectionState.Stopping);
-                }
-            }
-
-            foreach (RequestQueue queue in Queues.Where(static queue => queue.InFlight > 0))
-            {
-                applyLoop.Blocked.Withdraw(queue);
-                if (queue.Head is { State: RequestState.Relayed, MayBlock: true })
-                    hooks.Router?.Unblock(queue, UnblockReason.TimedOut);
-            }
+            EndUsedConnections();
+            WithdrawBlockedCommands();
 
             MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming
                 || Queues.Any(static queue => OutageRules.AnyWaits(OutageEvent.Dismissal, queue));
@@ -136,6 +119,33 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         }
     }
 
+    /// <summary>
+    /// Ends the ordinary connections that have been used. A connection pool notices a closed connection before it uses
+    /// it, whereas a held request would fail. Connections without a request so far stay open, because they may be
+    /// health checks or come from other nodes.
+    /// </summary>
+    private void EndUsedConnections()
+    {
+        foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
+        {
+            if (client is { IsPaused: false, Session.PeerUser: null, Requests.IsSubmitting: false }
+                && client.Requests.LastPublished > 0)
+            {
+                client.End(ConnectionState.Stopping);
+            }
+        }
+    }
+
+    private void WithdrawBlockedCommands()
+    {
+        foreach (RequestQueue queue in Queues.Where(static queue => queue.InFlight > 0))
+        {
+            applyLoop.Blocked.Withdraw(queue);
+            if (queue.Head is { State: RequestState.Relayed, MayBlock: true })
+                hooks.Router?.Unblock(queue, UnblockReason.TimedOut);
+        }
+    }
+
     private static bool GetsOnlyReplies(ClientConnection client) =>
         !client.IsReplica && !client.ApplySide.ReceivesPushes;
 
@@ -150,6 +160,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
         if (queue.Head is { State: not RequestState.Deferred })
             return false;
+
+        // HasSentReplies checks the output of local clients, but not of those that another group relays.
         return !queue.Client.IsProxied || queue.Output.QueuedBytes == 0;
     }
 

@@ -43,11 +43,11 @@ internal sealed class ClientMaintenance(
 
     private void CloseIdleAndSlow()
     {
-        long idle = (long)options.ClientTimeout.TotalMilliseconds;
+        long idleTimeout = (long)options.ClientTimeout.TotalMilliseconds;
         long now = Platform.TickCount;
         foreach (ClientConnection client in clients.InAnyOrder)
         {
-            if (idle > 0 && client.SampleIdleTime(now) > idle)
+            if (idleTimeout > 0 && client.SampleIdleTime(now) > idleTimeout)
                 client.End(ConnectionState.Killed);
             else
                 client.ApplySide.KillIfTooSlow();

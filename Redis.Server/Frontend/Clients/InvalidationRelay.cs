@@ -26,6 +26,7 @@ namespace Redis.Server.Frontend.Clients;
 internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient nodeClient, GroupClients group,
     IGroupView view, IReadBarrier readBarrier, ClientRegistry clients, Invalidations invalidations, RaftSection options)
 {
+    // The estimated bytes that a queued argument takes beyond its contents.
     private const int WordOverhead = 32;
     private const int HeartbeatsPerTimeout = 4;
 
@@ -76,7 +77,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
         readBarrier.BeginAcrossElections(isCaughtUp =>
         {
-            invalidations.Broadcast(); // otherwise at the end of the batch
+            invalidations.Broadcast(); // queues the invalidations of BCAST now, not at the end of the batch
             if (isCaughtUp && _feeds.Values.FirstOrDefault(one => one.Id == id) is { } feed)
             {
                 feed.NextCallbacks.Add(Answer);
@@ -103,6 +104,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         }
 
         source.HeardAt = source.CurrentAt = Platform.TickCount;
+
+        // After feed-id and is-first, each pass reads one "target count key…".
         for (int at = 2; at < args.Count;)
         {
             int firstKey = at + 2;
@@ -122,11 +125,13 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             if (clients.Find(target) is not { } client)
                 continue;
 
+            bool isAnnouncement = count == 0;
+            bool invalidatesAll = count < 0;
             int respVersion = count == -3 ? 3 : 2; // a negative count is the negated version
-            if (count != 0)
-                invalidations.SendRedirected(client.ApplySide, count < 0 ? null : keys, respVersion);
-            else
+            if (isAnnouncement)
                 client.FetchInvalidationsAsync = () => FetchAsync(client);
+            else
+                invalidations.SendRedirected(client.ApplySide, invalidatesAll ? null : keys, respVersion);
         }
 
         long[] gone = [.. source.Targets.Where(target => clients.Find(target) is null)];
@@ -175,8 +180,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         Completion fetched = new();
         applyLoop.Post(() =>
         {
-            long[] feeds = view.AppliedVersion < GroupVersion.InvalidationFlush ? []
-                : [.. _sources.Where(one => one.Value.Targets.Contains(target.Session.Id)).Select(one => one.Key)];
+            long[] feeds = FeedsToFlush(target);
             int left = feeds.Length;
             if (left == 0)
                 fetched.SetResult();
@@ -198,6 +202,15 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         return fetched.Task;
 
         static bool IsConfirmed(RespReply reply) => reply.Text == "1";
+    }
+
+    /// <summary>The ids of the feeds that serve a target; none until all members understand FLUSH.</summary>
+    private long[] FeedsToFlush(ClientConnection target)
+    {
+        if (view.AppliedVersion < GroupVersion.InvalidationFlush)
+            return [];
+
+        return [.. _sources.Where(one => one.Value.Targets.Contains(target.Session.Id)).Select(one => one.Key)];
     }
 
     private void OnHeartbeat()
@@ -229,6 +242,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         if (!feed.Targets.Contains(session.Redirect))
             return false;
 
+        // Two arguments, the target and the count, precede the keys.
         feed.QueuedBytes += (2 * WordOverhead) + (keys?.Sum(static key => key.LongLength + WordOverhead) ?? 0);
         if (feed.QueuedBytes <= MaxQueuedBytes)
         {

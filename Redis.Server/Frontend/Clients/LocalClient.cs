@@ -80,8 +80,11 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         RequestBytes = frame.Length;
         ArgumentBytes = args.TotalLength;
         LocalResult result = Run(request.Command!, args, reply);
+
+        // Later writes have waited for this command (see ArrivalOrder). Release them now, even if its reply still
+        // waits for other nodes.
         if (request.Command is LocalCommand { Role: LocalRole.Observe })
-            node.Clients.Order.EndChanges(connection.Place, request.Number); // writes do not wait for other nodes
+            node.Clients.Order.EndChanges(connection.Place, request.Number);
 
         RequestBytes = 0;
         ArgumentBytes = 0;
@@ -144,6 +147,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     {
         bool waits = Requests.Head is { State: RequestState.Blocked or RequestState.Deferred } head
             && head.Policy != OutagePolicy.Plain && !OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
+
+        // A client of a module's port, such as Sentinel's, subscribes to that module's own channels.
         if (waits || (ObservesLog && connection.Session.ModulePort is null))
         {
             Requests.Lifecycle.GiveUp();
@@ -167,16 +172,17 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (Requests.Tracking is { } tracking)
             node.ApplyLoop.Observers.Invalidations.InvalidateAllNow(tracking);
 
-        bool waits = Requests.Head is { WasRelayed: true }
+        bool isTooLateForBusy = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
         if (!Requests.Lifecycle.SendsReplies || OutageRules.AnyWaits(what, Requests))
             return;
 
-        bool isAffected = waits || (ObservesLog && what == OutageEvent.Expiry);
+        bool isAffected = isTooLateForBusy || (ObservesLog && what == OutageEvent.Expiry);
         if (!isAffected)
             return;
 
-        if (waits && !Requests.WantsNoReply && Requests.Head!.GiveUp(OutageEvent.Expiry) == OutageAction.Error)
+        bool needsReply = isTooLateForBusy && !Requests.WantsNoReply;
+        if (needsReply && Requests.Head!.GiveUp(OutageEvent.Expiry) == OutageAction.Error)
             connection.Output.Append(Refusal.InDoubt.Reply);
 
         connection.Output.Flush();

@@ -27,6 +27,9 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClusterMembership membership,
     UserDirectory users, Authenticator logins, CommandMeter meter, ModuleHooks hooks, ILogger logger)
 {
+    // The position of the optional PROXY or LANE in RAFT.PEER. A lane is a second connection, for large entries.
+    private const int PurposePosition = 6;
+
     private string WrongNodePrefix => $"this node is {group.Self.NodeId}, not ";
 
     /// <summary>
@@ -84,8 +87,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
         string clusterId = Encoding.Latin1.GetString(args[2]);
         PeerPurpose purpose = PeerPurpose.Raft;
-        if (args.Count > 6)
-            purpose = args.Is(6, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
+        if (args.Count > PurposePosition)
+            purpose = args.Is(PurposePosition, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
 
         refusal = PeerHandshake.VersionRefusal(version, PeerHandshake.RequiredOf((int)from, purpose, group.Version))
             ?? FindRefusal(args, client, clusterId, (int)from, to) ?? ""; // empty if the peer is accepted
@@ -230,8 +233,12 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (to != group.Self.NodeId && from != PeerHandshake.OtherGroup)
             return $"{WrongNodePrefix}{to}";
 
-        if (args.Count > 6 && !args.Is(6, "proxy"u8) && !args.Is(6, "lane"u8))
-            return $"connections for {Encoding.Latin1.GetString(args[6])} are not known here: run the same version on all nodes";
+        bool hasPurpose = args.Count > PurposePosition;
+        if (hasPurpose && !args.Is(PurposePosition, "proxy"u8) && !args.Is(PurposePosition, "lane"u8))
+        {
+            return $"connections for {Encoding.Latin1.GetString(args[PurposePosition])} are not known here: "
+                + "run the same version on all nodes";
+        }
 
         return FindTlsRefusal(client);
     }

@@ -44,9 +44,10 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     /// </summary>
     private bool ServesWrites =>
         options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up
-        && (group.State.Leader != 0
-            || Platform.TickCount - Volatile.Read(ref _leaderKnownAt)
-                < options.Raft.ProxyResponseTimeout.TotalMilliseconds);
+        && (group.State.Leader != 0 || KnewLeaderRecently);
+
+    private bool KnewLeaderRecently =>
+        Platform.TickCount - Volatile.Read(ref _leaderKnownAt) < options.Raft.ProxyResponseTimeout.TotalMilliseconds;
 
     /// <summary>
     /// Whether to report this node as a replica of the Raft leader. If the whole cluster replicates from an upstream

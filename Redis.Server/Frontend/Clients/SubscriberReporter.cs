@@ -118,35 +118,14 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
 
         _changed.TrimIfSparse();
+
+        // A complete report is needed if this node has subscribers, or if the group still holds an earlier report.
         bool isNeeded = _isInSync ? _changed.Count > 0 : !channels.IsEmpty || replicated.LastOf(node) is not null;
         bool isDue = isAwaited || (isNeeded && group.State.Leader != 0);
         if (!isDue || nodeStatus.State != NodeState.Up)
             return false;
 
-        ReportId id = new(node, proposer.Session, _last.Number + 1);
-        _last = id;
-        if (!_isInSync)
-        {
-            _lastComplete = id.Number;
-            _proposed.Clear();
-            _changed.Clear();
-            _changed.UnionWith(channels.Topics.Concat(_intents.Keys));
-        }
-
-        byte[] payload =
-            SubscribersPayload.Build(_isInSync ? ReportKind.Changes : ReportKind.Complete, id, TakeChanges());
-        // TakeChanges has already updated _proposed. If the proposal is refused, the next report must be complete.
-        _isInSync = proposer.ProposeQueued(payload, fate =>
-        {
-            _inFlight--;
-            bool isAccepted = replicated.LastOf(node) == id;
-            // A lost report does no harm if a complete one has been proposed since.
-            _isInSync &= isAccepted || _lastComplete > id.Number;
-            done(fate);
-        });
-        if (_isInSync)
-            _inFlight++;
-        return _isInSync;
+        return TryProposeReport(node, done);
     }
 
     /// <summary>On the leader, drops the counts of the nodes that do not answer or are no longer members.</summary>
@@ -165,6 +144,37 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             if (proposer.ProposeAsLeader(payload, _ => _beingDropped.Remove(last.Node)))
                 _beingDropped.Add(last.Node);
         }
+    }
+
+    private bool TryProposeReport(int node, Action<ProposalFate> done)
+    {
+        ReportId id = new(node, proposer.Session, _last.Number + 1);
+        _last = id;
+        if (!_isInSync)
+        {
+            // A complete report treats every topic as changed.
+            _lastComplete = id.Number;
+            _proposed.Clear();
+            _changed.Clear();
+            _changed.UnionWith(channels.Topics.Concat(_intents.Keys));
+        }
+
+        byte[] payload =
+            SubscribersPayload.Build(_isInSync ? ReportKind.Changes : ReportKind.Complete, id, TakeChanges());
+        bool isProposed = proposer.ProposeQueued(payload, fate =>
+        {
+            _inFlight--;
+            bool isAccepted = replicated.LastOf(node) == id;
+            // A lost report does no harm if a complete one has been proposed since.
+            _isInSync &= isAccepted || _lastComplete > id.Number;
+            done(fate);
+        });
+
+        // TakeChanges has already updated _proposed. If the proposal is refused, the next report must be complete.
+        _isInSync = isProposed;
+        if (isProposed)
+            _inFlight++;
+        return isProposed;
     }
 
     private ReportId[] ReportsOfSilentNodes()

@@ -89,6 +89,8 @@ internal sealed class SubscriptionBarrier
 
     private bool HasLeader => _group.State.Leader != 0;
 
+    private bool HasOrAwaitsLeader => HasLeader || _pause.IsActive;
+
     /// <summary>Whether the end of a client's subscriptions must be in the log before it is confirmed.</summary>
     public bool DelaysUnsubscribing(ClientConnection client) =>
         client.ApplySide.Subscriptions.Total > 0 && client.Session.ModulePort is null && Reporter.IsSupported
@@ -132,13 +134,14 @@ internal sealed class SubscriptionBarrier
         _hasFailed = false;
         foreach (SubscriptionChange change in _pending.ToArray())
         {
-            double timeouts = (Platform.TickCount - change.Since) / _options.ProxyResponseTimeout.TotalMilliseconds;
-            bool isOverdue = timeouts >= 1 || !(HasLeader || _pause.IsActive);
+            long waitedMilliseconds = Platform.TickCount - change.Since;
+            double elapsedTimeouts = waitedMilliseconds / _options.ProxyResponseTimeout.TotalMilliseconds;
+            bool isOverdue = elapsedTimeouts >= 1 || !HasOrAwaitsLeader;
 
             ConnectionLifecycle connection = change.Client.Lifecycle;
             if (connection.HasInputEnded && !connection.SendsReplies)
                 Finish(change, isAbandoned: true);
-            else if (change.Subscribes && HasWaitedTooLong(connection, isOverdue, timeouts))
+            else if (change.Subscribes && HasWaitedTooLong(connection, isOverdue, elapsedTimeouts))
                 Dismiss(change);
             else if (!change.Subscribes && isOverdue)
                 Finish(change, isAbandoned: false);
@@ -153,8 +156,8 @@ internal sealed class SubscriptionBarrier
     /// Whether a subscription is abandoned. A client that has closed its sending side may still read, so it waits too,
     /// but only until it is overdue. Other clients wait until the outage expires.
     /// </summary>
-    private static bool HasWaitedTooLong(ConnectionLifecycle connection, bool isOverdue, double timeouts) =>
-        connection.IsGone ? isOverdue : timeouts >= OutageRules.TimeoutsUntilExpiry;
+    private static bool HasWaitedTooLong(ConnectionLifecycle connection, bool isOverdue, double elapsedTimeouts) =>
+        connection.IsGone ? isOverdue : elapsedTimeouts >= OutageRules.TimeoutsUntilExpiry;
 
     /// <summary>Submits after the work that is already queued, whose changes then share the entry.</summary>
     private void SubmitSoon()

@@ -24,6 +24,8 @@ internal sealed class TrackingLimit
         _trim = Trim;
         long maxData = HeapBudget.MaxMemoryFor(options.Heap.Bytes);
         DataReplacement replacement = DataReplacement.Of(context);
+
+        // The table may borrow a part of what is left beside the data, and beside a copy that is to replace the data.
         _invalidations.SpareBytes = () =>
             (maxData - context.Budget.UsedBytes - (replacement.Copy?.UsedMemory ?? 0)) / HeapBudget.TrackingLoanDivisor;
         ApplyOptions();

@@ -16,6 +16,7 @@ internal static class NewerEntries
     /// <exception cref="FilesRefusedException">The log raises the group version beyond this release.</exception>
     public static void Check(RaftLog log)
     {
+        // The log notes the indexes of the entries that raise the version, so no other entry has to be read.
         foreach (long index in log.NotedIndexes)
         {
             if (log.Slice(index, 1, long.MaxValue).Span is [{ Type: EntryType.Application } entry])

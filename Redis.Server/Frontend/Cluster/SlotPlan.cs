@@ -37,6 +37,8 @@ internal sealed class SlotPlan
     public SlotPlan(IReadOnlyList<ShardGroup> groups)
     {
         _groups = groups.Count;
+
+        // Like _owners and _targets, these hold a group for each slot.
         int[] importing = new int[KeySlot.Count];
         int[] migrating = new int[KeySlot.Count];
         foreach (int[] owners in new[] { _owners, _targets, importing, migrating })
@@ -69,23 +71,7 @@ internal sealed class SlotPlan
             }
         }
 
-        for (int slot = 0; slot < KeySlot.Count; slot++)
-        {
-            // If a slot has a stable owner and another group still reports it as migrating, the target has completed
-            // the migration and the source has not caught up.
-            bool isEnding = _owners[slot] != NoGroup && migrating[slot] != NoGroup;
-            _targets[slot] = isEnding ? NoGroup : importing[slot];
-
-            // If the slot has no stable owner, the migration's source owns it. If there is no source either, the
-            // importing group owns it.
-            if (_owners[slot] == NoGroup)
-                _owners[slot] = migrating[slot];
-            if (_owners[slot] == NoGroup)
-            {
-                _owners[slot] = importing[slot];
-                _targets[slot] = NoGroup;
-            }
-        }
+        ResolveMigrations(importing, migrating);
     }
 
     /// <summary>The migrations that have begun and not ended.</summary>
@@ -111,18 +97,7 @@ internal sealed class SlotPlan
     /// <summary>The fewest migrations that assign all slots in proportion to the weights.</summary>
     public IReadOnlyList<SlotBatch> PlanRebalance(IReadOnlyList<double> weights)
     {
-        double[] exact = [.. weights.Select(weight => KeySlot.Count * weight / weights.Sum())];
-        int[] shares = [.. exact.Select(share => (int)share)];
-
-        // Rounding down leaves some slots over. Add them to the shares of the groups that exceed their share the most,
-        // so that fewer slots have to move.
-        int[] roundedUp = [.. Enumerable.Range(0, _groups)
-            .Where(group => exact[group] > shares[group])
-            .OrderByDescending(group => CountOf(group) - shares[group])
-            .Take(KeySlot.Count - shares.Sum())];
-        foreach (int group in roundedUp)
-            shares[group]++;
-
+        int[] shares = SharesOf(weights);
         int[] counts = [.. Enumerable.Range(0, _groups).Select(CountOf)];
         int[] surplus = [.. counts.Zip(shares, (count, share) => count - share)];
 
@@ -200,6 +175,46 @@ internal sealed class SlotPlan
         return words;
 
         static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
+    }
+
+    /// <summary>Decides the owner and target of each slot, given the groups that import and migrate it.</summary>
+    private void ResolveMigrations(int[] importing, int[] migrating)
+    {
+        for (int slot = 0; slot < KeySlot.Count; slot++)
+        {
+            // If a slot has a stable owner and another group still reports it as migrating, the target has completed
+            // the migration and the source has not caught up.
+            bool isEnding = _owners[slot] != NoGroup && migrating[slot] != NoGroup;
+            _targets[slot] = isEnding ? NoGroup : importing[slot];
+
+            // If the slot has no stable owner, the migration's source owns it. If there is no source either, the
+            // importing group owns it.
+            if (_owners[slot] == NoGroup)
+                _owners[slot] = migrating[slot];
+            if (_owners[slot] == NoGroup)
+            {
+                _owners[slot] = importing[slot];
+                _targets[slot] = NoGroup;
+            }
+        }
+    }
+
+    /// <summary>The number of slots that each group should have.</summary>
+    private int[] SharesOf(IReadOnlyList<double> weights)
+    {
+        double[] exact = [.. weights.Select(weight => KeySlot.Count * weight / weights.Sum())];
+        int[] shares = [.. exact.Select(share => (int)share)];
+
+        // Rounding down leaves some slots over. Add them to the shares of the groups that exceed their share the most,
+        // so that fewer slots have to move.
+        int[] roundedUp = [.. Enumerable.Range(0, _groups)
+            .Where(group => exact[group] > shares[group])
+            .OrderByDescending(group => CountOf(group) - shares[group])
+            .Take(KeySlot.Count - shares.Sum())];
+        foreach (int group in roundedUp)
+            shares[group]++;
+
+        return shares;
     }
 
     /// <summary>

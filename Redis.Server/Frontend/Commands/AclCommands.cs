@@ -12,7 +12,6 @@ namespace Redis.Server.Frontend.Commands;
 /// </summary>
 internal sealed class AclCommands(CommandTable commands, UserDirectory users)
 {
-    // The flags of the subcommands that are not administrative.
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
     private const CommandFlags NonAdmin = Flags | CommandFlags.NoBarrier;
     private const CommandFlags Admin = Flags | CommandFlags.Admin;

@@ -194,8 +194,8 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         if (call == ClientCall.Direct && ListsOtherMembers(ids))
         {
             return groupClients.Ask(client, GroupClients.WordsOf(args),
-                found => ids.Count == 1 && found.Text.Length > 0,
-                (replies, writer) => WriteList(writer, Merge(lines, replies, ids)));
+                isEnough: found => ids.Count == 1 && found.Text.Length > 0,
+                write: (replies, writer) => WriteList(writer, Merge(lines, replies, ids)));
         }
 
         WriteList(reply, lines);
@@ -225,25 +225,8 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
     private LocalResult Kill(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
     {
-        // The old form: CLIENT KILL address.
         if (args.Count == 3)
-        {
-            string address = Encoding.Latin1.GetString(args[2]);
-            ClientConnection? found = clients.All.FirstOrDefault(c => c.Session.Address == address);
-            if (found is null && call == ClientCall.Direct && groupClients.CoversGroup)
-            {
-                return groupClients.AskForCount(
-                    client, [[.. "KILL"u8], [.. "ADDR"u8], args[2].ToArray()], namesOneClient: true,
-                    static (count, writer) => writer.Raw(count > 0 ? "+OK\r\n"u8 : "-ERR No such client\r\n"u8));
-            }
-
-            if (found is null)
-                return reply.Fail("ERR No such client"u8);
-
-            reply.Ok();
-            Disconnect(client, found);
-            return LocalResult.Replied;
-        }
+            return KillByAddress(client, args, reply, call);
 
         if (!ClientFilter.TryParse(args, users, reply, out ClientFilter? filter))
             return LocalResult.Replied;
@@ -264,6 +247,26 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         }
 
         reply.Integer(targets.Length);
+        return LocalResult.Replied;
+    }
+
+    /// <summary>The old form: CLIENT KILL address.</summary>
+    private LocalResult KillByAddress(ClientConnection client, CommandArgs args, RespWriter reply, ClientCall call)
+    {
+        string address = Encoding.Latin1.GetString(args[2]);
+        ClientConnection? found = clients.All.FirstOrDefault(c => c.Session.Address == address);
+        if (found is null && call == ClientCall.Direct && groupClients.CoversGroup)
+        {
+            return groupClients.AskForCount(
+                client, [[.. "KILL"u8], [.. "ADDR"u8], args[2].ToArray()], namesOneClient: true,
+                static (count, writer) => writer.Raw(count > 0 ? "+OK\r\n"u8 : "-ERR No such client\r\n"u8));
+        }
+
+        if (found is null)
+            return reply.Fail("ERR No such client"u8);
+
+        reply.Ok();
+        Disconnect(client, found);
         return LocalResult.Replied;
     }
 

@@ -83,7 +83,7 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
     /// <summary>Replies OK, if possible after the group has learned of the change.</summary>
     private LocalResult Share(ClientConnection client, RespWriter reply, List<Option> changed, bool mayWait)
     {
-        mayWait &= nodeStatus.Held is null; // a held node does not get as far as the entry
+        mayWait &= nodeStatus.Held is null; // a held node applies no entries, so the wait would not end
         bool isProposed = control.ShareOptions(changed, () =>
         {
             if (mayWait)

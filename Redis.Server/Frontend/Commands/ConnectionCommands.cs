@@ -253,6 +253,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     /// <summary>Handles RESET. As with UNSUBSCRIBE, the reply waits until no node counts the client any more.</summary>
     private LocalResult Reset(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        // While a script keeps the node busy, no entry is applied, so RESET does not wait for one.
         if (!barrier.DelaysUnsubscribing(client) || scripts.Monitor.BusyError is not null)
         {
             ResetNow(client, reply);

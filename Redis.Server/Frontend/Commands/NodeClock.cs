@@ -8,21 +8,29 @@ namespace Redis.Server.Frontend.Commands;
 /// </summary>
 internal sealed class NodeClock(CommandContext context, IGroupView group)
 {
-    // A longer step back means that the clock was set.
-    private const long MaxMicrosecondsAhead = 1_000_000;
+    // Next hides a shorter step back of the time. A longer one means that the clock was set, and Next follows it.
+    private const long MaxStepBackMicroseconds = 1_000_000;
 
     private long _latest;
 
     /// <summary>Unix microseconds. Each call gets a later value than the one before.</summary>
     public long Next()
     {
-        long milliseconds = Math.Max(group.Clock.Estimate, context.Now);
+        long clusterMilliseconds = Math.Max(group.Clock.Estimate, context.Now);
         long wall = (Platform.UtcNow - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
-        long now = Math.Max(wall, Math.Max(milliseconds * 1000, context.State.ScriptClock.LatestAt(milliseconds) + 1));
-        long read = context.Step.MicrosecondsOfLastRead;
-        if (read / 1000 <= milliseconds)
-            now = Math.Max(now, read);
+        long afterLoggedScripts = context.State.ScriptClock.LatestAt(clusterMilliseconds) + 1;
+        long now = Math.Max(wall, Math.Max(clusterMilliseconds * 1000, afterLoggedScripts));
 
-        return _latest = _latest - now is >= 0 and < MaxMicrosecondsAhead ? _latest + 1 : now;
+        // A script that ran as a read has seen a time too. It counts unless it lies ahead of cluster time.
+        long seenByRead = context.Step.MicrosecondsOfLastRead;
+        if (seenByRead / 1000 <= clusterMilliseconds)
+            now = Math.Max(now, seenByRead);
+
+        long stepBack = _latest - now;
+        if (stepBack is >= 0 and < MaxStepBackMicroseconds)
+            now = _latest + 1;
+
+        _latest = now;
+        return now;
     }
 }

@@ -25,6 +25,7 @@ internal sealed class PubSubCommands(CommandContext context, Channels channels, 
         ]),
     ];
 
+    /// <summary>The names with subscribers at this node, followed by those that only other nodes have.</summary>
     private IEnumerable<byte[]> NamesOf(SubscriptionKind kind) =>
         channels.NamesOf(kind).Concat(SubscriberCounts.Of(context).NamesOf(kind).Where(
             name => channels.SubscribersOf(kind, name) == 0 && CountElsewhere(kind, name) > 0));

@@ -85,14 +85,19 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
 
         // The first call only queues the request at the barrier, which calls this method again once it has passed.
         SubscriptionChange? passed = barrier.PassedFor(client);
-        if (passed is null && TryDefer(client, writer => Begin(client, names, writer, kind)))
-            return LocalResult.Deferred;
+        if (passed is null)
+        {
+            if (TryDefer(client, writer => Begin(client, names, writer, kind)))
+                return LocalResult.Deferred;
 
-        if (passed is null) // TryDefer has refused the request
             reply.Error("OOM the names of this node's subscriptions would exceed 128 MB"u8);
-        else if (passed.IsAbandoned)
             return LocalResult.Replied;
-        else if (RecheckPermissions(client) is { } error)
+        }
+
+        if (passed.IsAbandoned)
+            return LocalResult.Replied;
+
+        if (RecheckPermissions(client) is { } error)
             reply.Error(error);
         else
             WriteUnmuted(client, reply, () => Subscribe(client, names, reply, kind));
@@ -148,7 +153,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             if (subscribes || current.Contains(topic))
                 change.Intents[topic] = subscribes;
             else
-                change.Intents.Remove(topic);
+                change.Intents.Remove(topic); // cancels a subscription earlier in this change, if any
         }
     }
 
@@ -180,11 +185,9 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     private LocalResult End(
         ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind, bool mayWait)
     {
-        if (mayWait && barrier.DelaysUnsubscribing(client) && barrier.PassedFor(client) is null
-            && TryDefer(client, writer => End(client, names, writer, kind, mayWait: false)))
-        {
+        bool mustWait = mayWait && barrier.DelaysUnsubscribing(client) && barrier.PassedFor(client) is null;
+        if (mustWait && TryDefer(client, writer => End(client, names, writer, kind, mayWait: false)))
             return LocalResult.Deferred;
-        }
 
         WriteUnmuted(client, reply, () => Unsubscribe(client, names, reply, kind));
         return LocalResult.Replied;

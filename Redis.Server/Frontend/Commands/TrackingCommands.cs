@@ -53,8 +53,8 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         {
             Enable(client, modes, redirect, prefixes);
 
-            // The REDIRECT target, if any, is on this node. It has no invalidations to fetch from another node, so its
-            // read barrier suffices.
+            // A target's PING waits for a read barrier, and for the invalidations that other nodes relay.
+            // This target, if there is one, is on this node, so there is nothing to fetch.
             clients.Find(redirect)?.FetchInvalidationsAsync ??= static () => Task.CompletedTask;
             reply.Ok();
         }

@@ -134,6 +134,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         if (!WaitArguments.TryParse(args, now, reply, out WaitArguments arguments))
             return false;
 
+        // A timeout of 0 waits for ever. Any other is capped, so that the sum does not overflow.
         long deadline = arguments.Timeout == 0 ? long.MaxValue
             : Platform.TickCount + Math.Min(arguments.Timeout, long.MaxValue / 2);
         long offset = hooks.ExternalReplication?.Offsets?.Last ?? 0;

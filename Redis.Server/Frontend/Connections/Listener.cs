@@ -121,6 +121,7 @@ internal sealed class Listener : IDisposable
         }
         finally
         {
+            // These are the new addresses, or after a failure the old ones that were bound again.
             StartAccepting([.. _bound.Except(kept)]);
         }
     }
@@ -223,7 +224,10 @@ internal sealed class Listener : IDisposable
         }
     }
 
-    /// <summary>A configured address. It has no socket if it is optional and this machine lacks it.</summary>
+    /// <summary>
+    /// A configured address. It has no socket if it is optional and this machine lacks it. In a simulation, Socket
+    /// holds a simulated listener.
+    /// </summary>
     private sealed record BoundAddress(string Address, int Port, bool WithTls, IDisposable? Socket)
     {
         public bool Is((string Address, int Port, bool WithTls) other) => (Address, Port, WithTls) == other;

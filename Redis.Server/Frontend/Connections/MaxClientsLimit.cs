@@ -21,7 +21,8 @@ internal sealed class MaxClientsLimit
     // open file, and the log may reach four times its limit.
     private const long LogBytesPerDescriptor = 4 << 20;
 
-    private readonly long _maxClients;
+    // The highest maxclients that the descriptors allow.
+    private readonly long _ceiling;
 
     /// <param name="options">The options that hold maxclients.</param>
     /// <param name="limit">The process's limit of open files.</param>
@@ -30,25 +31,26 @@ internal sealed class MaxClientsLimit
     /// <exception cref="ConfigurationException">The limit leaves no descriptor for a client.</exception>
     public MaxClientsLimit(ServerOptions options, long limit, int used, ILogger logger)
     {
-        _maxClients = limit - used - Reserve;
-        if (_maxClients < 1)
+        _ceiling = limit - used - Reserve;
+        if (_ceiling < 1)
         {
             throw new ConfigurationException("the system", 0, $"ulimit -n {limit}",
                 $"this is not enough for the server to start: it needs {used + Reserve} open files for itself, and one for each client");
         }
 
-        if (options.MaxClients > _maxClients)
+        if (options.MaxClients > _ceiling)
         {
             logger.LogWarning(
                 "maxclients is {Most} instead of {Wanted}, because the process may open {Limit} files: for more clients raise ulimit -n (LimitNOFILE=)",
-                _maxClients, options.MaxClients, limit);
-            options.Table.Set([(Name, $"{_maxClients}")]);
+                _ceiling, options.MaxClients, limit);
+            options.Table.Set([(Name, $"{_ceiling}")]);
         }
 
+        // The log may use the descriptors that maxclients leaves free.
         options.Raft.MaxLogGrowth =
-            () => Math.Clamp(_maxClients - options.MaxClients, 0, int.MaxValue) * LogBytesPerDescriptor;
-        options.Table.OnApply(option => option.Name == Name, _ => options.MaxClients > _maxClients
-            ? $"The operating system is not able to handle the specified number of clients, try with {_maxClients}"
+            () => Math.Clamp(_ceiling - options.MaxClients, 0, int.MaxValue) * LogBytesPerDescriptor;
+        options.Table.OnApply(option => option.Name == Name, _ => options.MaxClients > _ceiling
+            ? $"The operating system is not able to handle the specified number of clients, try with {_ceiling}"
             : null);
     }
 }

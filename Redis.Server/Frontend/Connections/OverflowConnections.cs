@@ -39,6 +39,8 @@ internal sealed class OverflowConnections
                 return default;
 
             TransportReader input = transport.Reader;
+
+            // ReadAhead only waits for bytes. ReadAsync then adds them to Unread.
             await input.ReadAhead(MaxPeekBytes).WaitAsync(FirstReadTimeout, Platform.Time).ConfigureAwait(false);
             await input.ReadAsync().ConfigureAwait(false);
             ReadOnlyMemory<byte> first = input.Unread[..Math.Min(input.Length, MaxPeekBytes)];

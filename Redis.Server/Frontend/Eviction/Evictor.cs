@@ -20,7 +20,7 @@ internal sealed class Evictor
     private readonly ClientPause _pause;
     private readonly EvictionSection _options;
     private readonly NodeCapacity _capacity;
-    private readonly TlsMemory? _connections;
+    private readonly TlsMemory? _tlsMemory;
     private readonly VictimSampler _sampler;
     private readonly Action _propose;
 
@@ -32,7 +32,7 @@ internal sealed class Evictor
     private bool _waitsForTick;
 
     public Evictor(CommandContext context, IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
-        ClientPause pause, EvictionSection options, NodeCapacity capacity, TlsMemory? connections)
+        ClientPause pause, EvictionSection options, NodeCapacity capacity, TlsMemory? tlsMemory)
     {
         _context = context;
         _group = group;
@@ -41,8 +41,10 @@ internal sealed class Evictor
         _pause = pause;
         _options = options;
         _capacity = capacity;
-        _connections = connections;
+        _tlsMemory = tlsMemory;
         _propose = Propose;
+
+        // Keys whose slots are migrating are never victims, nor is the stream of changes.
         _sampler = new VictimSampler(context.Databases, (keyspace, key) =>
             context.State.Slots?.IsSettled(key) != false && !context.State.Changes.IsPinned(keyspace, key));
         applyLoop.Observers.EvictionDue = OnDue;
@@ -56,7 +58,7 @@ internal sealed class Evictor
     public long? OwnLimit =>
         _group.State.Role == RaftRole.Leader && _context.Budget.EvictsForWrites ? _context.Budget.MaxMemory : null;
 
-    private long TlsDataLimit => _connections?.DataLimit ?? MemoryBudget.Unlimited;
+    private long TlsDataLimit => _tlsMemory?.DataLimit ?? MemoryBudget.Unlimited;
 
     // The size below maxmemory to which the data must shrink, or Unlimited. A large waiting write, the leader's full
     // heap or its TLS connections can require that.

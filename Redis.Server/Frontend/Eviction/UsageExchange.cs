@@ -63,6 +63,9 @@ internal sealed class UsageExchange
     {
         EvictionSection options = _options.Data.Eviction;
         Databases databases = _context.Databases;
+
+        // Only LRU and LFU depend on reads, which the other members do not see. LFU and LRM are tracked even while
+        // nothing is evicted.
         bool shares =
             _options.Data.Evicts != EvictionScope.None && options.Order is EvictionOrder.Lru or EvictionOrder.Lfu;
         bool tracks = shares || options.Order is EvictionOrder.Lfu or EvictionOrder.Lrm;

@@ -61,6 +61,7 @@ internal sealed class NodeFrontend : IDisposable
         if (nodeClient.LacksTls)
             _logger.LogWarning("This node cannot form a cluster with others: {Advice}", NodeClient.TlsAdvice);
 
+        // Logins of clients and of other nodes
         _access = new AccessComparison(group, nodeStatus, nodeClient, users, options,
             loggers.CreateRaftLogger<AccessComparison>());
         _tls = tls;
@@ -71,6 +72,7 @@ internal sealed class NodeFrontend : IDisposable
             new(options, group, readBarrier, control, applyLoop, nodeStatus, membership, users, logins, meter, hooks,
                 _logger);
 
+        // Services for clients, and limits on memory
         ReportedRole role = new(options, context, channels, group, applyLoop, nodeStatus, clients, hooks);
         SubscriptionBarrier barrier = new(group, proposer, readBarrier, applyLoop, nodeStatus, context, channels,
             clients, submitter.ElectionPause, options.Raft);
@@ -95,11 +97,13 @@ internal sealed class NodeFrontend : IDisposable
             () => tlsMemory?.Check(capacity.UsedMemory, _evictor.OwnLimit), Events, options);
         Events.Subscribe();
 
+        // Modules. They set their hooks here, so hooks.Router and hooks.CommandFamilies are read only afterwards.
         _modules = [.. modules.Select(module => module.Attach(node)).OfType<IModuleService>()];
         applyLoop.Router = hooks.Router;
         foreach (IModuleService module in _modules)
             group.StateChanged += change => module.OnLeaderChanged(change);
 
+        // INFO and the local commands
         MemoryInfo memoryInfo = new(options, databases, scripts, group, capacity, clients, meter);
         ReplicationInfo replicationInfo = new(options, context, group, applyLoop, nodeStatus, hooks, role);
         StatisticsInfo statistics =

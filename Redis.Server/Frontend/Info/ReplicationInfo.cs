@@ -20,6 +20,8 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
     ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role)
 {
     private const string Online = "online";
+    private const int ReplicationIdLength = 40;
+    private const int DefaultPriority = 100;
 
     public void Write(StringBuilder text, bool asFollower)
     {
@@ -40,7 +42,7 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         InfoText.Fields(text,
             ("master_failover_state", status is { IsTransferring: true } ? "failover-in-progress" : "no-failover"),
             ("master_replid", offsets.Id),
-            ("master_replid2", new string('0', 40)),
+            ("master_replid2", new string('0', ReplicationIdLength)),
             ("master_repl_offset", offsets.Last),
             ("second_repl_offset", -1),
             ("repl_backlog_active", status is null ? 0 : 1),
@@ -57,7 +59,8 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         if (asFollower)
         {
             (string host, int port) = LeaderOf(status);
-            string state = status is not { Leader: not 0 } ? "connect"
+            bool hasLeader = status is { Leader: not 0 };
+            string state = !hasLeader ? "connect"
                 : nodeStatus.State == NodeState.Loading ? "sync"
                 : "connected";
             WriteReplicaRole(reply, host, port, state, offsets.Applied);
@@ -117,12 +120,12 @@ internal sealed class ReplicationInfo(ServerOptions options, CommandContext cont
         if (!isUp)
             InfoText.Fields(text, ("master_link_down_since_seconds", silence));
 
-        WriteReplicaSettings(text, hooks.ExternalReplication?.ReplicaSettings ?? (100, true));
+        WriteReplicaSettings(text, hooks.ExternalReplication?.ReplicaSettings ?? (DefaultPriority, true));
     }
 
     private ReplicationOffsets OffsetsOf(RaftStatus? status) =>
         hooks.ExternalReplication?.Offsets ?? new ReplicationOffsets(
-            group.Self.ClusterId.PadRight(40, '0'),
+            group.Self.ClusterId.PadRight(ReplicationIdLength, '0'),
             BeforeOldest: status?.LogBase.Index ?? 0,
             Last: status?.Cursors.Last ?? 0,
             applyLoop.AppliedIndex,

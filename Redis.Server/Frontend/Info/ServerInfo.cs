@@ -50,6 +50,8 @@ internal sealed class ServerInfo
         _clients = clients;
         _meter = meter;
         CommandStatistics statistics = meter.Statistics;
+
+        // Each row has the name, whether a plain INFO includes the section, and its writer.
         _sections =
         [
             new("server", true, text => WriteServer(text, hooks.Mode, options.Port)),
@@ -143,7 +145,7 @@ internal sealed class ServerInfo
             ("uptime_in_days", uptime / 86400),
             ("hz", _options.Table.Find("hz")!.Text),
             ("configured_hz", _options.Table.Find("hz")!.Text),
-            ("lru_clock", Platform.UnixMilliseconds / 1000 & 0xFFFFFF),
+            ("lru_clock", Platform.UnixMilliseconds / 1000 & 0xFFFFFF), // seconds in 24 bits, as in Redis
             ("executable", Environment.ProcessPath ?? ""),
             ("config_file", _options.ConfigFile ?? ""),
             ("io_threads_active", 0));

@@ -115,7 +115,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         if (RefuseIfNoCluster(client.Session, reply))
             return LocalResult.Replied;
 
-        void Answer(RespWriter writer) => handler(client, group.Members, default, writer);
+        void Answer(RespWriter writer) => handler(client, group.Members, args: default, writer);
         if (hooks.Router is { IsEnabled: true } router)
             return router.AnswerWhenCaughtUp(client, reply, Answer);
 
@@ -186,6 +186,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         return true;
     }
 
+    /// <summary>With raft.standalone, only this server's own tools get replies to cluster commands.</summary>
     private bool RefuseIfStandalone(ClientSession? session, RespWriter reply)
     {
         if (!role.IsStandalone || session?.Name == ReportedRole.ToolName)

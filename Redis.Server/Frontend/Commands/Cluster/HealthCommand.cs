@@ -31,8 +31,11 @@ internal sealed class HealthCommand(ClusterMembership membership)
     public static string Describe(NodeReadiness readiness)
     {
         string role = readiness.Role switch { null => "none", RaftRole.Leader => "leader", _ => "follower" };
-        return readiness.NotReadyReason is null ? $"{role} ready"
-            : $"{role} {(readiness.WasRecentlyReady ? "unready" : "starting")} {readiness.NotReadyReason}";
+        if (readiness.NotReadyReason is null)
+            return $"{role} ready";
+
+        string state = readiness.WasRecentlyReady ? "unready" : "starting";
+        return $"{role} {state} {readiness.NotReadyReason}";
     }
 
     /// <summary>The encoded reply. Any thread; never blocks.</summary>

@@ -81,6 +81,12 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             return reply.Fail("ERR wrong number of arguments for 'raft.node' command"u8);
         }
 
+        return ChangeMembers(client, args, reply);
+    }
+
+    /// <summary>Handles the subcommands that only the leader accepts.</summary>
+    private LocalResult ChangeMembers(ClientConnection client, CommandArgs args, RespWriter reply)
+    {
         if (group.RefusalFor(Need.Leader) is { } refusal)
             return reply.Refuse(refusal);
 

@@ -35,7 +35,7 @@ internal sealed class SlotIndexer(Databases databases, ServerApplyLoop applyLoop
     public void Step() => Keyspace.Slots?.Step(KeysPerStep);
 
     /// <summary>
-    /// Called periodically. Drops an idle index if the cluster is unsharded; otherwise continues to build the index.
+    /// Called periodically. An unsharded cluster drops an idle index, and a sharded one continues to build it.
     /// </summary>
     public void Tick()
     {

@@ -28,6 +28,7 @@ internal sealed class AlertRule(HealthCondition condition)
         }
     }
 
+    /// <summary>A cluster is one job in Prometheus, so "max by (job)" gives one alert for the whole group.</summary>
     private string QueryOf(Gauge gauge)
     {
         string metric = gauge.Name.Replace('.', '_');

@@ -38,6 +38,7 @@ internal sealed class ConditionLog(ILogger logger)
         if (!_episodes.TryGetValue(condition, out Episode? episode))
             return;
 
+        // If the beginning was not logged, the end is not logged either.
         if (episode.LastLine is null)
         {
             _episodes.Remove(condition);
@@ -51,6 +52,7 @@ internal sealed class ConditionLog(ILogger logger)
 
     private static TimeSpan NextLineAt(HealthCondition condition, Episode episode, string text)
     {
+        // If other code has logged the beginning, the first line from here is the daily reminder.
         if (episode.LastLine is not { } last)
             return episode.BeganAt + (condition.IsLoggedElsewhere ? ReminderInterval : condition.LogAfter);
 

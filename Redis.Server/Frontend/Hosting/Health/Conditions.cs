@@ -429,7 +429,7 @@ internal static class Conditions
         Gauge = new("raft.link.refusals", "Passwords and certificates that keep this node from connecting to others"),
     });
 
-    // The key is no label, because the metrics and the cluster page need no login.
+    // The summary does not name the key, because the metrics and the cluster page can be read without a login.
     public static HealthCondition ChangeStreamStalled { get; } = Add(new()
     {
         Name = "RedisRaftChangeStreamStalled",

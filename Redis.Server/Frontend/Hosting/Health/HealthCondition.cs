@@ -37,7 +37,9 @@ internal sealed class HealthCondition
 
     // How it is measured
 
-    /// <summary>Runs on any thread. A module supplies its own with <see cref="NodeHealth.Provide"/> instead.</summary>
+    /// <summary>
+    /// Takes the readings, on any thread. A module supplies its own with <see cref="NodeHealth.Provide"/> instead.
+    /// </summary>
     public Func<ModuleContext, IEnumerable<Reading>> Measure { get; init; } = _ => [];
 
     /// <summary>The values at which the condition holds.</summary>

@@ -11,6 +11,9 @@ namespace Redis.Server.Frontend.Hosting;
 /// </summary>
 internal static class Measurements
 {
+    // Raises no warning, and exports no sample.
+    private const double NoValue = double.NaN;
+
     // By default, a condition holds at any value above 0.
     private static readonly Reading Healthy = new(0);
 
@@ -22,7 +25,7 @@ internal static class Measurements
     }
 
     public static Reading DiskSpace(ModuleContext node, long? freeBytes) =>
-        new(freeBytes ?? double.NaN, Limit: node.Group.Statistics.DiskWantedBytes);
+        new(freeBytes ?? NoValue, Limit: node.Group.Statistics.DiskWantedBytes);
 
     public static Reading MemoryPercent(ModuleContext node)
     {
@@ -97,10 +100,13 @@ internal static class Measurements
     public static Reading FormationWait(ModuleContext node) =>
         node.Membership.WaitReason is { } reason ? Fault($"it has no cluster yet: {reason}") : Healthy;
 
+    /// <summary>Counts the faults of passwords and TLS that keep this node from connecting to others.</summary>
     public static Reading LinkRefusals(ModuleContext node)
     {
         List<string> refusals = [];
         PeerLink[] down = [.. node.Group.Links.Where(link => !link.IsConnected)];
+
+        // A bad certificate does no harm until a link must be opened: one is down, or the node has yet to join.
         bool needsConnection = down.Length > 0 || !node.Group.IsStarted;
         if (needsConnection && node.Tls.PeerFault is { } faultOfOwnCertificate)
             refusals.Add(faultOfOwnCertificate);
@@ -136,6 +142,7 @@ internal static class Measurements
 
     public static IEnumerable<Reading> BrokenLinks(ModuleContext node) => MembersWith(node, LimpCause.Link);
 
+    /// <summary>A fault for each member that limps for one of the causes; without any, one healthy reading.</summary>
     private static IEnumerable<Reading> MembersWith(ModuleContext node, params LimpCause[] causes) =>
         node.Group.Limping.Members
             .Where(member => causes.Contains(member.Cause))

@@ -34,7 +34,9 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
         {
             IEnumerable<Reading> readings =
                 condition == Conditions.DiskFull ? [Measurements.DiskSpace(node, diskFreeBytes)] : Measure(condition);
-            if (condition.Field is not { } field || WarningOf(condition, readings) is not { } text)
+            if (condition.Field is not { } field)
+                continue;
+            if (WarningOf(condition, readings) is not { } text)
                 continue;
 
             if (!warnings.TryAdd(field, text))
@@ -44,10 +46,13 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
         return warnings;
     }
 
-    /// <summary>The checks have their own thread, because a disk may hang, and a timer wakes several threads.</summary>
+    /// <summary>Begins to check the conditions periodically, and to log those that hold.</summary>
     public void Start()
     {
+        // The periodic checks begin only after one interval, so the thread pool runs a first one now.
         Platform.Queue(static health => health.Check(), this);
+
+        // They have their own thread, because a check blocks for as long as the disk hangs.
         _thread = Platform.Repeat("health", CheckInterval, Check);
     }
 
