@@ -59,7 +59,8 @@ public sealed class PendingProposals<T>
         }
         else if (oldest.Index >= applied.Index)
         {
-            if (oldest.Index > applied.Index && oldest.Term >= applied.Term)
+            bool mayStillCommit = oldest.Index > applied.Index && oldest.Term >= applied.Term;
+            if (mayStillCommit)
                 return false;
 
             // Another entry has the proposal's index, or an entry of a later term precedes it. Terms never decrease

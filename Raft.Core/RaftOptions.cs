@@ -66,8 +66,8 @@ public sealed record RaftOptions
     /// <summary>
     /// The most payload bytes that may wait at the leader to be committed and passed to the state machine. Beyond this
     /// limit, proposals are rejected as <see cref="ProposeResult.Overloaded"/>. So that small proposals cannot starve a
-    /// large one, the limit does not apply while every waiting entry is smaller by a power of two. 0 or more, default
-    /// 1 GiB.
+    /// large one, a proposal is exempt if it is larger than every waiting entry, with sizes rounded down to powers of
+    /// two. 0 or more, default 1 GiB.
     /// </summary>
     public long MaxUncommittedBytes
     {

@@ -352,7 +352,7 @@ public sealed class RaftServer
     {
         Enter();
         if (_leaderReads.NeedsRound)
-            _finalizer.BeginRound();
+            _finalizer.BeginRound(); // also sends the new entries
         else if (_state.Role == RaftRole.Leader)
             _replication.SendToAll();
         else
@@ -810,7 +810,7 @@ public sealed class RaftServer
             if (_state.Options.LeaseReads || _election.IsBoundByEarlierRun)
                 _election.PreVoteUnlessSticky("was told to campaign");
             else
-                _election.Campaign(isTransfer: true, "was told to campaign");
+                _election.Campaign(isTransfer: true, "was told to campaign"); // so that voters ignore a live leader
         }
 
         FinishInput();
@@ -862,7 +862,7 @@ public sealed class RaftServer
     {
         Enter();
         _snapshots.Installed(snapshot);
-        _feed.Applied(_state.Applied);
+        _feed.Applied(_state.Applied); // the entries that the snapshot covers no longer count as unapplied
         FinishInput();
     }
 

@@ -161,30 +161,41 @@ internal sealed class Election
             OnVoterLostLeader(request.Candidate);
 
         // Stickiness also ends when the leader itself requests votes, because it has evidently stepped down.
-        bool overridesStickiness = isTransfer || (request.Candidate == _state.Leader && _state.Now >= _refuseUntil);
+        bool overridesStickiness = isTransfer || (request.Candidate == _state.Leader && !IsBoundByEarlierRun);
         bool mustRefuse = IsSticky && !overridesStickiness;
         // LostEntry is an entry that this server acknowledged but lost, by being restored from an old copy of its data.
         // The entry may be committed, so the candidate must have it.
         bool isUpToDate = request.LastEntry >= _state.Log.Last && request.LastEntry >= _state.LostEntry;
         if (request.IsPreVote)
+            AnswerPreVote(from, request, mustRefuse, isUpToDate);
+        else
+            AnswerVote(from, request, mustRefuse, isUpToDate);
+    }
+
+    /// <summary>Replies to a pre-vote, which may also change when this server campaigns itself.</summary>
+    private void AnswerPreVote(int from, in VoteRequest request, bool mustRefuse, bool isUpToDate)
+    {
+        bool wouldGrant = request.Term > _state.Term && !mustRefuse && isUpToDate;
+        long replyTerm = wouldGrant ? request.Term : _state.Term;
+        _state.Callbacks.Send(from, new VoteReply(replyTerm, IsPreVote: true, wouldGrant, _state.StoreId));
+
+        if (!wouldGrant && !IsSticky && _state.Role == RaftRole.Follower)
         {
-            bool wouldGrant = request.Term > _state.Term && !mustRefuse && isUpToDate;
-            long replyTerm = wouldGrant ? request.Term : _state.Term;
-            _state.Callbacks.Send(from, new VoteReply(replyTerm, IsPreVote: true, wouldGrant, _state.StoreId));
-
-            // The request may also change when this server campaigns. A follower campaigns early if its log is newer
-            // than the sender's. Of two pre-candidates, one yields. And a pre-candidate with the newer log tries again
-            // if the sender had refused it, because the sender has now lost the leader too.
-            if (!wouldGrant && !IsSticky && _state.Role == RaftRole.Follower)
-                CampaignIfMoreUpToDate(request);
-            else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
-                BreakPreVoteTie(request);
-            else if (!IsSticky && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
-                PreVote("a voter that refused has also lost the leader");
-
-            return;
+            CampaignIfMoreUpToDate(request);
         }
+        else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
+        {
+            BreakPreVoteTie(request);
+        }
+        else if (!IsSticky && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
+        {
+            // The sender no longer sticks to a leader, and has the older log, so it has no reason to refuse again.
+            PreVote("a voter that refused has also lost the leader");
+        }
+    }
 
+    private void AnswerVote(int from, in VoteRequest request, bool mustRefuse, bool isUpToDate)
+    {
         bool granted = false;
         if (request.Term >= _state.Term && !mustRefuse)
         {
@@ -245,6 +256,7 @@ internal sealed class Election
                 Win("elected by a majority, after the timeout");
         }
 
+        // A granted pre-vote carries the term that was asked for, and any other reply the voter's own term.
         bool answersPreVote = _state.Role == RaftRole.PreCandidate && reply.IsPreVote
             && (!reply.Granted || reply.Term == _state.Term + 1);
         bool answersVote = _state.Role == RaftRole.Candidate && !reply.IsPreVote && reply.Term == _state.Term;
@@ -295,20 +307,24 @@ internal sealed class Election
                 Win("elected by a majority");
                 break;
             case VoteOutcome.Lost when _state.Role == RaftRole.Candidate || _state.LeaderSuspected:
-                RetryWithin(_retryFraction);
-                _retryFraction = Math.Min(1, 2 * _retryFraction);
+                RetryWithBackoff();
                 break;
             case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isContested
                 && _votes.ContainsValue(false):
                 // A voter has refused, and the outcome is still open. The vote is probably split, and only the failed
                 // leader could break the tie. Retry early instead of waiting for its reply.
                 _isContested = true;
-                RetryWithin(_retryFraction);
-                _retryFraction = Math.Min(1, 2 * _retryFraction);
+                RetryWithBackoff();
                 break;
             default:
                 break;
         }
+    }
+
+    private void RetryWithBackoff()
+    {
+        RetryWithin(_retryFraction);
+        _retryFraction = Math.Min(1, 2 * _retryFraction);
     }
 
     private void Win(string reason)
@@ -320,14 +336,14 @@ internal sealed class Election
     /// <summary>Tallies the votes. A joint configuration needs both majorities (thesis, section 4.3).</summary>
     private VoteOutcome Tally(Dictionary<int, bool> votes)
     {
-        VoteOutcome outcome = TallyWithout(MemberVote.Outgoing, votes);
+        VoteOutcome amongNewVoters = TallyWithout(MemberVote.Outgoing, votes);
         if (!_state.Configuration.IsJoint)
-            return outcome;
+            return amongNewVoters;
 
-        VoteOutcome before = TallyWithout(MemberVote.Incoming, votes);
-        if (outcome == before)
-            return outcome;
-        if (outcome == VoteOutcome.Lost || before == VoteOutcome.Lost)
+        VoteOutcome amongOldVoters = TallyWithout(MemberVote.Incoming, votes);
+        if (amongNewVoters == amongOldVoters)
+            return amongNewVoters;
+        if (amongNewVoters == VoteOutcome.Lost || amongOldVoters == VoteOutcome.Lost)
             return VoteOutcome.Lost;
         return VoteOutcome.Open;
     }
@@ -382,6 +398,7 @@ internal sealed class Election
     /// </summary>
     private void BreakPreVoteTie(in VoteRequest request)
     {
+        // The other's pre-vote was granted, so its log is at least as up to date. This server can only win by its id.
         if (request.LastEntry <= _state.Log.Last && request.Candidate > _state.NodeId)
             return;
 

@@ -6,12 +6,13 @@ namespace Raft.Core;
 /// <remarks>
 /// Every AppendEntries and InstallSnapshot request carries the current round number, which the reply echoes. A reply
 /// with round N therefore proves that the peer followed this leader after round N began. Reads, leases, flow control
-/// and quiescence (suspending heartbeats while the cluster is idle) all rely on this.
+/// and quiescence (fewer heartbeats while the cluster is idle) all rely on this.
 /// </remarks>
 internal sealed class Leadership
 {
     private const int RememberedRounds = 256; // over twice as many as Pipelining allows in flight
 
+    // Two rings, indexed by round: when each of the latest rounds began, and the value of Reads at that moment.
     private readonly TimeSpan[] _roundBegan = new TimeSpan[RememberedRounds];
     private readonly long[] _readsBeforeRound = new long[RememberedRounds];
     private readonly List<Peer> _peers = [];
@@ -28,7 +29,7 @@ internal sealed class Leadership
     private bool _isSelfVoter;
     private MemberVote _ownVoteKind;
     private bool _isJoint;
-    private long _recordedLastIndex;
+    private long _recordedLastIndex; // the end of the log at the last call of RecordLastIndex
 
     public Leadership(RaftState state)
     {

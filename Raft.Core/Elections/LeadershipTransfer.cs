@@ -14,6 +14,9 @@ internal sealed class LeadershipTransfer(RaftState state)
 
     public bool IsInProgress => _target != 0;
 
+    private bool IsTimeoutNowDue =>
+        _timeoutNowSent is null || state.Now - _timeoutNowSent >= state.Options.HeartbeatInterval;
+
     /// <summary>
     /// Starts a transfer to a voter, or to the most up-to-date one if <paramref name="target"/> is 0.
     /// </summary>
@@ -55,8 +58,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         {
             Clear();
         }
-        else if (peer.Match == state.Log.Last.Index
-            && (_timeoutNowSent is null || state.Now - _timeoutNowSent >= state.Options.HeartbeatInterval))
+        else if (peer.Match == state.Log.Last.Index && IsTimeoutNowDue)
         {
             _timeoutNowSent = state.Now;
             SendTimeoutNow(peer);
@@ -84,8 +86,13 @@ internal sealed class LeadershipTransfer(RaftState state)
     /// Whether <paramref name="peer"/> is a better successor than <paramref name="best"/>. A voter that is disconnected
     /// or is being removed is chosen only as a last resort.
     /// </summary>
-    private static bool IsBetter(Peer peer, Peer best) =>
-        IsLastResort(peer) == IsLastResort(best) ? peer.Match > best.Match : IsLastResort(best);
+    private static bool IsBetter(Peer peer, Peer best)
+    {
+        if (IsLastResort(peer) != IsLastResort(best))
+            return !IsLastResort(peer);
+
+        return peer.Match > best.Match;
+    }
 
     private static bool IsLastResort(Peer peer) => peer.IsDisconnected || peer.Vote == MemberVote.Outgoing;
 

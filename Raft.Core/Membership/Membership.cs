@@ -36,21 +36,19 @@ internal sealed class Membership(RaftState state)
     /// </summary>
     public void BootstrapTogether(ClusterConfiguration founders)
     {
-        EntryId first = new(1, 1);
+        EntryId first = new(Term: 1, Index: 1);
         byte[] payload = founders.Encode();
 
-        // Is the log's first entry, not yet compacted, already this configuration?
-        if (state.Contains(first) && state.Log.Base == EntryId.None
-            && state.Log.Slice(1, 1, long.MaxValue).Span[0].Payload.Span.SequenceEqual(payload))
-        {
+        bool isAlreadyInLog = state.Contains(first) && state.Log.Base == EntryId.None
+            && state.Log.Slice(first.Index, maxCount: 1, long.MaxValue).Span[0].Payload.Span.SequenceEqual(payload);
+        if (isAlreadyInLog)
             return;
-        }
 
         ThrowIfInCluster();
         if (state.Term == 0)
             state.AdoptTerm(first.Term, 0);
 
-        state.Append(new LogEntry(first, EntryType.Configuration, 0, payload));
+        state.Append(new LogEntry(first, EntryType.Configuration, Time: 0, payload));
     }
 
     private void ThrowIfInCluster()
@@ -219,6 +217,7 @@ internal sealed class Membership(RaftState state)
             });
         }
 
+        // Refuse a change that names nobody, or that leaves no voter with the data.
         if (!joint.IsJoint || !joint.Members.Any(each => each.IsFullVoter && each.Vote != MemberVote.Outgoing))
             return ProposeResult.InvalidChange;
 
@@ -253,7 +252,7 @@ internal sealed class Membership(RaftState state)
 
     /// <summary>
     /// Whether a peer can be promoted: it responds, has reached the index that ends its current catch-up round, and has
-    /// been sent all committed entries.
+    /// been sent all committed entries. A witness is exempt from the last, because its entries wait for heartbeats.
     /// </summary>
     private bool IsCaughtUp(Peer peer) =>
         peer is { State: PeerState.Replicate, IsDisconnected: false }
@@ -282,6 +281,7 @@ internal sealed class Membership(RaftState state)
 
         foreach (Peer peer in leadership.Peers)
         {
+            // The promotion records the peer's store id, which is 0 until the peer has replied.
             bool mayBePromoted = peer.IsPendingVoter && !leadership.Demoted.Contains(peer.Id) && peer.StoreId != 0;
             if (!mayBePromoted)
                 continue;

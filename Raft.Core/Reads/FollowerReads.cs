@@ -92,6 +92,7 @@ internal sealed class FollowerReads(RaftState state)
 
     public void Receive(int from, in ReadIndexReply reply)
     {
+        // In a reply, ReadId is the id of the request that it answers, and not the id of a read.
         bool isAwaited = _requests.Count > 0 && reply.ReadId >= _requests[0].Id && reply.ReadId <= _requestId;
 
         // A negative index confirms nothing. Wiped means that this server has lost its disk; after any other negative
@@ -102,7 +103,7 @@ internal sealed class FollowerReads(RaftState state)
         if (isReportedWiped && (isAwaited || reply.ReadId == _requestId))
             _mustFail = true;
 
-        if (isAwaited && from == state.Leader && reply.Term == state.Term && reply.Index >= 0)
+        if (isAwaited && CarriesValidIndex(from, reply))
         {
             // The reply also serves earlier requests, whose own replies may be lost. It never serves a later one.
             while (_requests.Count > 0 && _requests[0].Id <= reply.ReadId)
@@ -112,9 +113,12 @@ internal sealed class FollowerReads(RaftState state)
             RequestReadIndex();
         }
 
-        if (reply.ReadId <= _requestId && from == state.Leader && reply.Term == state.Term && reply.Index >= 0)
+        if (reply.ReadId <= _requestId && CarriesValidIndex(from, reply))
             LowerIndexes(reply);
     }
+
+    private bool CarriesValidIndex(int from, in ReadIndexReply reply) =>
+        from == state.Leader && reply.Term == state.Term && reply.Index >= 0;
 
     /// <summary>Releases the reads whose read index has been passed to the state machine.</summary>
     public void Release()

@@ -8,6 +8,7 @@ namespace Raft.Core;
 internal sealed class LeaderReads(RaftState state)
 {
     private const long NoRoundYet = long.MaxValue;
+    private const long RetryLater = -1; // in place of a read index
 
     // Pending reads, oldest first: those of this server, and those for which followers have requested a read index.
     private readonly RingBuffer<Batch> _local = new();
@@ -50,11 +51,11 @@ internal sealed class LeaderReads(RaftState state)
     /// <summary>Handles a follower's request for a read index.</summary>
     public void Receive(int from, in ReadIndexRequest request)
     {
-        // Refuse, with the read index -1, unless this server leads in the request's term and knows the sender.
+        // Refuse unless this server leads in the request's term and knows the sender.
         if (state.Leadership is not { } leadership || request.Term != state.Term
             || leadership.Find(from) is not { } peer)
         {
-            state.Callbacks.Send(from, new ReadIndexReply(state.Term, request.ReadId, -1));
+            state.Callbacks.Send(from, new ReadIndexReply(state.Term, request.ReadId, RetryLater));
             return;
         }
 
@@ -174,8 +175,8 @@ internal sealed class LeaderReads(RaftState state)
     }
 
     /// <summary>
-    /// Creates a batch. Its read index is at least the first entry of this term, because a new leader's commit index
-    /// may be stale until that entry is committed.
+    /// Records that reads have arrived, and creates their batch. Its read index is at least the first entry of this
+    /// term, because a new leader's commit index may be stale until that entry is committed.
     /// </summary>
     private Batch CreateBatch(int nodeId, long readId)
     {
@@ -185,8 +186,12 @@ internal sealed class LeaderReads(RaftState state)
         long index = Math.Max(state.Committed, leadership.FirstIndex);
         // A follower may already have committed the announced entries, and answered its clients.
         return new Batch(
-            nodeId, readId, Math.Max(index, leadership.Announced), state.Log.Last.Index, NoRoundYet,
-            leadership.Round + 1);
+            nodeId,
+            readId,
+            Index: Math.Max(index, leadership.Announced),
+            LastProposed: state.Log.Last.Index,
+            Round: NoRoundYet,
+            NextRound: leadership.Round + 1);
     }
 
     /// <summary>

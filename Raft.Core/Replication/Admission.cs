@@ -7,7 +7,7 @@ internal sealed class Admission(RaftState state, LeadershipTransfer transfer)
 {
     public ProposeResult CheckProposal(long payloadLength)
     {
-        ProposeResult result = CheckMembershipChange();
+        ProposeResult result = CheckLeadership();
         if (result != ProposeResult.Accepted)
             return result;
 
@@ -15,21 +15,32 @@ internal sealed class Admission(RaftState state, LeadershipTransfer transfer)
         if (payloadLength > state.Options.MaxEntryBytes)
             return ProposeResult.TooLarge;
 
-        // Much smaller entries never keep a proposal out: they would take all capacity as it becomes free. Each size
-        // class thus exceeds the limit by at most one entry. The backlog of a held state machine never drains, and
-        // must not keep out the entry that ends the hold.
-        return leadership.WaitingBytes + payloadLength > state.Options.MaxUncommittedBytes && state.HeldAt == 0
-            && leadership.LastOfSizeClassOrAbove(payloadLength) > state.Delivered
-            ? ProposeResult.Overloaded
-            : ProposeResult.Accepted;
+        return IsOverloaded(leadership, payloadLength) ? ProposeResult.Overloaded : ProposeResult.Accepted;
     }
 
     /// <summary>
-    /// Checks only that this server leads and is not transferring leadership. Ordinary proposals start with the same
-    /// checks. A membership change is exempt from the size limits, because the change may remove the very member that
-    /// is causing a backlog of entries.
+    /// A membership change is exempt from the size limits, because it may remove the very member that is causing a
+    /// backlog of entries.
     /// </summary>
-    public ProposeResult CheckMembershipChange()
+    public ProposeResult CheckMembershipChange() => CheckLeadership();
+
+    private bool IsOverloaded(Leadership leadership, long payloadLength)
+    {
+        if (leadership.WaitingBytes + payloadLength <= state.Options.MaxUncommittedBytes)
+            return false;
+
+        // While the state machine is held at an entry that it cannot apply, the backlog never drains. The entry that
+        // ends the hold must still be accepted.
+        if (state.HeldAt != 0)
+            return false;
+
+        // Small entries would starve a large one, by taking all capacity as it becomes free. So a proposal is refused
+        // only while an entry of its own size class (a power of two) or a higher one waits for the state machine. Each
+        // class thus exceeds the limit by at most one entry.
+        return leadership.LastOfSizeClassOrAbove(payloadLength) > state.Delivered;
+    }
+
+    private ProposeResult CheckLeadership()
     {
         if (state.Leadership is null)
             return ProposeResult.NotLeader;

@@ -61,7 +61,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             return;
         }
 
-        Leadership.RecordLastIndex(state.Log.Last.Index, state.Now);
+        Leadership.RecordLastIndex(state.Log.Last.Index, state.Now); // before IsIdle, which depends on it
+
         // Renew the read lease.
         if (state.Options.LeaseReads && !IsIdle
             && state.Now - Leadership.LastRoundStart >= state.Options.HeartbeatInterval)
@@ -189,9 +190,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     {
         foreach (Peer peer in Leadership.Peers)
         {
-            if (peer.SentCommitIndex < peer.ReadIndex && peer.ReadIndex <= state.Committed)
-                SendCommitIndex(peer);
-            else if (peer.AwaitsCommitIndex)
+            bool wouldReleaseReads = peer.SentCommitIndex < peer.ReadIndex && peer.ReadIndex <= state.Committed;
+            if (wouldReleaseReads || peer.AwaitsCommitIndex)
                 SendCommitIndex(peer);
         }
     }
@@ -213,17 +213,17 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         long end = state.Log.Last.Index;
         if (peer.State != PeerState.Snapshot && (peer.Match > 0 || peer.Next <= end))
         {
-            // Rewind to the first unacknowledged entry, and stream from there. A Match of 0 means that the peer's
-            // position is unknown, so Next stays as it is.
+            // Rewind to the first unacknowledged entry, which BecomeProbe does, and stream from there. A Match of 0
+            // means that the peer's position is unknown, so Next stays as it is.
             peer.BecomeProbe(peer.Match > 0 ? peer.Match + 1 : peer.Next);
             peer.BecomeReplicate();
-            long bytes = state.Options.MaxAppendsInFlight * state.Options.MaxAppendBytes;
-            while (peer.State == PeerState.Replicate && peer.Next <= end && bytes > 0)
+            long bytesLeft = state.Options.MaxAppendsInFlight * state.Options.MaxAppendBytes;
+            while (peer.State == PeerState.Replicate && peer.Next <= end && bytesLeft > 0)
             {
                 long first = peer.Next;
                 SendAppend(peer, withEntries: true);
                 for (long index = first; index < peer.Next; index++)
-                    bytes -= state.Log.SizeOf(index);
+                    bytesLeft -= state.Log.SizeOf(index);
             }
         }
 
@@ -328,10 +328,11 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     private bool CanSendEntries(Peer peer) => peer.State switch
     {
         PeerState.Probe => !peer.IsProbeSent,
-        PeerState.Replicate => peer.Next <= LastSendableIndex(peer)
-            && ((peer.InFlight < state.Options.MaxAppendsInFlight && HasEnoughToBatch(peer)) || CanPipeline(peer)),
+        PeerState.Replicate => peer.Next <= LastSendableIndex(peer) && (CanSendBatch(peer) || CanPipeline(peer)),
         _ => false,
     };
+
+    private bool CanSendBatch(Peer peer) => peer.InFlight < state.Options.MaxAppendsInFlight && HasEnoughToBatch(peer);
 
     private static long EntriesInFlight(Peer peer) => peer.Next - 1 - peer.Match;
 
@@ -373,6 +374,10 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// </summary>
     private bool HasEnoughToBatch(Peer peer) => UnsentEntries(peer) >= 2 * EntriesInFlight(peer);
 
+    /// <summary>
+    /// Sends one AppendEntries request, and records it in the peer's progress. If the peer's next entry is compacted,
+    /// begins a snapshot transfer instead.
+    /// </summary>
     private void SendAppend(Peer peer, bool withEntries)
     {
         IRaftLog log = state.Log;
@@ -478,6 +483,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     {
         long previous = reply.Match; // in a rejection, the prevLogIndex that did not match
         long next = Math.Min(ConflictHint.NextToSend(state.Log, reply.Hint), previous);
+        bool rejectsLatestRequest = previous == peer.Next - 1;
         if (previous <= peer.Match)
         {
             // Either the rejection is stale, or the follower lost entries that it had acknowledged. Only a reply to a
@@ -485,10 +491,10 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             // one.
             if (reply.Round > peer.MatchRound)
                 peer.ResetProgress(next);
-            else if (previous == peer.Next - 1 && Leadership.Round <= peer.MatchRound)
+            else if (rejectsLatestRequest && Leadership.Round <= peer.MatchRound)
                 BeginRound();
         }
-        else if (peer.State != PeerState.Snapshot && (peer.State != PeerState.Probe || previous == peer.Next - 1))
+        else if (peer.State != PeerState.Snapshot && (peer.State != PeerState.Probe || rejectsLatestRequest))
         {
             // While probing, only the rejection of the latest probe counts.
             peer.BecomeProbe(next);

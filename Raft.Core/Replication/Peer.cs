@@ -4,7 +4,7 @@ namespace Raft.Core;
 /// <remarks>
 /// A round is a numbered broadcast of heartbeats; replies echo the number. A store id is the random id of a member's
 /// data directory, and changes when its disk is wiped. A peer is quiescent when it has agreed to the longer heartbeat
-/// interval of an idle cluster.
+/// interval of an idle cluster. To announce an index is to let the peer commit it early, that is, before the leader.
 /// </remarks>
 /// <param name="member">The member in the configuration.</param>
 /// <param name="next">The initial next index.</param>
@@ -218,8 +218,12 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// acknowledged in that round, it may have committed anything that was announced to it. That acknowledgement covers
     /// all early commits of its current run, so only the announcements before its last restart remain in doubt.
     /// </summary>
-    public bool MayHaveCommittedBeyond(long committed, long round) =>
-        (_reportedRound >= round ? _announcedToEarlierRun : HighestAnnounced) > committed;
+    public bool MayHaveCommittedBeyond(long committed, long round)
+    {
+        bool hasReportedInRound = _reportedRound >= round;
+        long highestInDoubt = hasReportedInRound ? _announcedToEarlierRun : HighestAnnounced;
+        return highestInDoubt > committed;
+    }
 
     public void Disconnect()
     {
@@ -254,7 +258,11 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>Records the peer's agreement to quiesce, unless the reply is from a round before the request.</summary>
-    public void AcceptQuiescence(long round) => IsQuiescent |= _quiescenceRound > 0 && round >= _quiescenceRound;
+    public void AcceptQuiescence(long round)
+    {
+        if (_quiescenceRound > 0 && round >= _quiescenceRound)
+            IsQuiescent = true;
+    }
 
     /// <summary>Whether the peer replied in the current tick or within the given time.</summary>
     public bool RespondedWithin(TimeSpan now, TimeSpan within) => _repliedThisTick || now - LastContact < within;
@@ -288,7 +296,9 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         Match = Math.Max(Match, match);
         if (last > Acknowledged)
             Acknowledged = last;
-        HasLostEntries &= Match < Acknowledged.Index;
+        if (Match >= Acknowledged.Index)
+            HasLostEntries = false;
+
         Next = Math.Max(Next, Match + 1);
         while (_inFlight.Count > 0 && _inFlight[0].Last <= Match)
             BytesInFlight -= _inFlight.Take().Bytes;

@@ -20,6 +20,16 @@ internal static class Pipelining
     /// <param name="messages">The unanswered messages.</param>
     /// <param name="inFlight">The entries or reads in these messages.</param>
     /// <param name="waiting">The entries or reads that another message would carry.</param>
-    public static bool Allows(int depth, long messages, long inFlight, long waiting) =>
-        depth > 1 && (messages < depth || (messages < Headroom * depth && waiting >= inFlight / depth));
+    public static bool Allows(int depth, long messages, long inFlight, long waiting)
+    {
+        if (depth <= 1)
+            return false;
+        if (messages < depth)
+            return true;
+        if (messages >= Headroom * depth)
+            return false;
+
+        long share = inFlight / depth;
+        return waiting >= share;
+    }
 }

@@ -38,7 +38,7 @@ internal sealed class SendWindow
     /// <summary>Completes the measurement if the peer has echoed its round, and adjusts the window.</summary>
     public void OnReply(long round, TimeSpan now, TimeSpan electionTimeout)
     {
-        if (CanMeasure || round < _round)
+        if (_round == 0 || round < _round)
             return;
 
         // The base latency is the lowest delay seen. But that value is too low if the link has since become slower.
@@ -47,6 +47,8 @@ internal sealed class SendWindow
         TimeSpan delay = now - _sentAt;
         if (delay < _baseLatency || Bytes == MinBytes)
             _baseLatency = delay;
+
+        // Heartbeats are delayed as much as this message was, so the delay must stay well below the election timeout.
         TimeSpan queued = delay - _baseLatency;
         if (queued > electionTimeout / 4 || delay > electionTimeout / 2)
             Bytes = Math.Max(MinBytes, Bytes / 2);

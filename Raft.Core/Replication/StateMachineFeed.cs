@@ -17,13 +17,16 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
     private readonly RingBuffer<(long Last, long Bytes)> _batches = new();
     private long _unappliedBytes;
 
+    /// <summary>Whether the state machine has enough to do, or a snapshot is about to replace its state.</summary>
+    private bool IsPaused =>
+        _unappliedBytes >= state.Options.MaxUnappliedBytes || state.Installing is not null || state.NeedsSnapshot;
+
     public void DeliverCommitted()
     {
-        while (state.Delivered < state.Deliverable && _unappliedBytes < state.Options.MaxUnappliedBytes
-            && state.Installing is null && !state.NeedsSnapshot)
+        while (state.Delivered < state.Deliverable && !IsPaused)
         {
             int count = (int)Math.Min(state.Deliverable - state.Delivered, BatchEntries);
-            DeliverCommitted(state.Log.Slice(state.Delivered + 1, count, BatchBytes).Span);
+            DeliverBatch(state.Log.Slice(state.Delivered + 1, count, BatchBytes).Span);
         }
 
         leaderReads.Release();
@@ -39,7 +42,7 @@ internal sealed class StateMachineFeed(RaftState state, LeaderReads leaderReads,
             _unappliedBytes -= _batches.Take().Bytes;
     }
 
-    private void DeliverCommitted(ReadOnlySpan<LogEntry> entries)
+    private void DeliverBatch(ReadOnlySpan<LogEntry> entries)
     {
         long bytes = 0;
         foreach (ref readonly LogEntry entry in entries)

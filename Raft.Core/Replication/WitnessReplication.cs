@@ -14,7 +14,7 @@ internal sealed class WitnessReplication(RaftState state)
 {
     private LogEntry[] _stripped = [];
 
-    /// <summary>Returns the last index that may be sent to witnesses.</summary>
+    /// <summary>Updates the full voters' lag, and returns the last index that may be sent to witnesses.</summary>
     public long Limit()
     {
         long limit = state.Synced;
@@ -36,7 +36,8 @@ internal sealed class WitnessReplication(RaftState state)
             if (isResponsive && peer.Match >= peer.CatchUpTarget)
                 peer.BeginCatchUpRound(state.Log.Last.Index, state.Now);
 
-            if (state.Now - peer.CatchUpBegan < state.Options.ElectionTimeout)
+            bool isLagging = state.Now - peer.CatchUpBegan >= state.Options.ElectionTimeout;
+            if (!isLagging)
                 limit = Math.Min(limit, peer.Match);
         }
 

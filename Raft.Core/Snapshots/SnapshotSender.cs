@@ -56,7 +56,7 @@ internal sealed class SnapshotSender(RaftState state)
         while (progress.IsOffsetKnown && progress.Sent < progress.Id.Size && progress.Sent - progress.Received < window)
         {
             ReadOnlyMemory<byte> chunk = state.Callbacks.ReadSnapshot(progress.Id, progress.Sent, size);
-            state.UnreadableSnapshot = chunk.IsEmpty ? progress.Id : null;
+            state.UnreadableSnapshot = chunk.IsEmpty ? progress.Id : null; // only for a warning in the status
             if (chunk.IsEmpty)
             {
                 // A newer snapshot has replaced this one, so start sending the newer snapshot.

@@ -6,8 +6,8 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class RaftState
 {
-    private RaftChange _notified;
-    private string _reason = "started";
+    private RaftChange _notified; // the last change that the host was notified of
+    private string _reason = "started"; // why the present role was entered
 
     public RaftState(
         int nodeId, RaftOptions options, IRaftLog log, IRaftCallbacks callbacks, Random random, RaftRestart restart)
@@ -238,8 +238,8 @@ internal sealed class RaftState
 
         if (term > Term || Role != RaftRole.Follower || Leader != leader)
         {
-            Check.That(term > Term || (Role != RaftRole.Leader && (Leader == 0 || Leader == leader)),
-                "one leader a term");
+            bool knowsNoOtherLeader = Role != RaftRole.Leader && (Leader == 0 || Leader == leader);
+            Check.That(term > Term || knowsNoOtherLeader, "one leader a term");
             BecomeFollower(term, leader, "a leader was heard");
         }
 
@@ -357,14 +357,12 @@ internal sealed class RaftState
     /// </summary>
     public void DetectLostEntries(EntryId acknowledged)
     {
-        // There is no new loss if the entry is compacted, is already known to be lost, or is durable in the log.
-        if (acknowledged.Index <= Log.Base.Index || acknowledged <= LostEntry
-            || (acknowledged.Index <= Synced && Contains(acknowledged)))
-        {
+        bool isCompacted = acknowledged.Index <= Log.Base.Index;
+        if (isCompacted || IsKnownToBeLost(acknowledged) || IsDurable(acknowledged))
             return;
-        }
 
-        LostEntry = LastLostEntry = acknowledged;
+        LostEntry = acknowledged;
+        LastLostEntry = acknowledged;
         if (VotedFor == 0)
             AdoptTerm(Term, Leader); // this term's vote may be lost too, so prevent a second one
     }
@@ -434,6 +432,10 @@ internal sealed class RaftState
             Callbacks.StateChanged(_notified);
         }
     }
+
+    private bool IsKnownToBeLost(EntryId id) => id <= LostEntry;
+
+    private bool IsDurable(EntryId id) => id.Index <= Synced && Contains(id);
 
     private void Enter(RaftRole role, int leader, string reason)
     {
