@@ -14,10 +14,7 @@ namespace Raft.Storage;
 /// </summary>
 internal static class BufferPool
 {
-    // The pool keeps dozens of buffers of each size, which must not fill a small heap. The lower limit ensures that the
-    // blocks of the log and of send queues are always pooled.
-    private static readonly int LargestPooled = 1 << BitOperations.Log2(
-        (ulong)Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 1024, 256 * 1024, 4 * 1024 * 1024));
+    private static readonly int LargestPooled = ChooseLargestPooled();
 
     /// <summary>Called with the length of a buffer that is too large for the pool, before it is allocated.</summary>
     public static Action<int>? AllocatingLarge { get; set; }
@@ -33,6 +30,16 @@ internal static class BufferPool
     {
         if (buffer.Length <= LargestPooled)
             ArrayPool<byte>.Shared.Return(buffer);
+    }
+
+    private static int ChooseLargestPooled()
+    {
+        // The pool keeps dozens of buffers of each size, which must not fill a small heap.
+        long shareOfMemory = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 1024;
+
+        // The lower limit ensures that the blocks of the log and of send queues are always pooled.
+        long length = Math.Clamp(shareOfMemory, 256 * 1024, 4 * 1024 * 1024);
+        return 1 << BitOperations.Log2((ulong)length); // rounded down to a power of two, like the pool's sizes
     }
 
     private static byte[] Get(int length, bool isPooled, bool mayRetry = true)

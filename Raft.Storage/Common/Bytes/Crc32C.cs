@@ -60,6 +60,7 @@ public static class Crc32C
     private static ulong LittleEndian(ulong word) =>
         BitConverter.IsLittleEndian ? word : BinaryPrimitives.ReverseEndianness(word);
 
+    /// <summary>Returns the register after a lane of zeros, by looking up each of its four bytes.</summary>
     private static uint SkipLane(uint crc) => AfterZeros[(byte)crc] ^ AfterZeros[256 + (byte)(crc >> 8)]
         ^ AfterZeros[512 + (byte)(crc >> 16)] ^ AfterZeros[768 + (crc >> 24)];
 
@@ -68,7 +69,9 @@ public static class Crc32C
         uint[] table = new uint[sizeof(uint) * 256];
         for (int i = 0; i < table.Length; i++)
         {
-            table[i] = (uint)(i % 256) << (8 * (i / 256));
+            int bytePosition = i / 256;
+            uint byteValue = (uint)(i % 256);
+            table[i] = byteValue << (8 * bytePosition);
             for (int done = 0; done < LaneBytes; done += sizeof(ulong))
                 table[i] = BitOperations.Crc32C(table[i], 0UL);
         }

@@ -46,8 +46,8 @@ internal static partial class LibC
         // F_FULLFSYNC, EINVAL, ENOTTY and ENOTSUP on macOS.
         const int fullSync = 51, invalid = 22, notForDevice = 25, notSupported = 45;
         nint result = Uninterrupted(static file => Control(file, fullSync, 0), file);
-        return result < 0 && Marshal.GetLastPInvokeError() is invalid or notForDevice or notSupported
-            ? Sync(file) : result;
+        bool isUnsupported = result < 0 && Marshal.GetLastPInvokeError() is invalid or notForDevice or notSupported;
+        return isUnsupported ? Sync(file) : result;
     }
 
     /// <summary>Opens a directory, to sync it. Returns the file descriptor, or -1 with errno set.</summary>

@@ -117,7 +117,8 @@ internal sealed class SharedThreads
             if (_queue.TryPeek(out (Action, long QueuedAt) oldest) && now - oldest.QueuedAt >= StallMilliseconds)
             {
                 int progressing = _workers.Count(worker => now - worker.Since < StallMilliseconds);
-                for (int left = Math.Clamp(_limit - progressing, 1, _queue.Count); left > 0; left--)
+                int newThreads = Math.Clamp(_limit - progressing, 1, _queue.Count);
+                for (int i = 0; i < newThreads; i++)
                     StartWorker(now);
             }
 
@@ -166,6 +167,8 @@ internal sealed class SharedThreads
 
         _queue.Dequeue();
         _workers.Add(worker);
+
+        // The first surplus thread starts the timer. Shrink sets it again for as long as there is a surplus.
         if (_workers.Count == KeptThreads + 1)
             SetShrinkTimer();
     }

@@ -25,6 +25,7 @@ internal sealed class SharedTimer(Action onDue)
                 _hasThread = true;
             }
 
+            // Wake the thread if this timer becomes the earliest. It sees the timer once this lock is released.
             if (!Pending.TryPeek(out _, out TimeSpan earliest) || due < earliest)
                 Monitor.Pulse(Gate);
 

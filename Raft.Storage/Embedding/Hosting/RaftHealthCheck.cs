@@ -46,17 +46,26 @@ public sealed class RaftHealthCheck<TResult>(IRaftNode<TResult> node) : IHealthC
                 $"The node has stopped: {cause?.Message ?? "it left its cluster."}", cause);
         }
 
-        return new HealthCheckResult(context.Registration.FailureStatus, node.Status switch
+        return new HealthCheckResult(context.Registration.FailureStatus, DescribeWhyNotServing());
+    }
+
+    private string DescribeWhyNotServing()
+    {
+        if (node.Status is not { } status)
         {
-            null when (node as RaftNode<TResult>)?.Membership.WaitReason is { } reason =>
-                $"The node belongs to no cluster yet: {reason}.",
-            null => "The node belongs to no cluster yet: not all first members are up, or no member answers it.",
-            _ when Digests is { IsDiverged: true } =>
-                "The node's state differs from the majority's, and is being reloaded.",
-            { Leader: 0 } => "The node knows no leader: a majority of the members is down, or out of its reach.",
-            { Cursors: { } cursors } => $"The node has applied {cursors.Applied} entries of {cursors.Committed}"
-                + " that it knows of, and no leader confirms that this is all.",
-        });
+            return (node as RaftNode<TResult>)?.Membership.WaitReason is { } reason
+                ? $"The node belongs to no cluster yet: {reason}."
+                : "The node belongs to no cluster yet: not all first members are up, or no member answers it.";
+        }
+
+        if (Digests is { IsDiverged: true })
+            return "The node's state differs from the majority's, and is being reloaded.";
+
+        if (status.Leader == 0)
+            return "The node knows no leader: a majority of the members is down, or out of its reach.";
+
+        return $"The node has applied {status.Cursors.Applied} entries of {status.Cursors.Committed}"
+            + " that it knows of, and no leader confirms that this is all.";
     }
 
     private static IEnumerable<string> FaultsOf(RaftNode<TResult> node)

@@ -40,15 +40,16 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
             {
                 // A linearizable read returns only after the entries of earlier terms are applied here.
                 await node.ReadAsync(static () => true, ended.Token).ConfigureAwait(false);
+
+                // Through Work, the node cancels and awaits the work before a transfer. A test double has no Work.
                 Task work = leadership.Work?.RunAsync(WorkAsync, ended) ?? WorkAsync();
                 await work.ConfigureAwait(false);
 
                 // The work is done. Wait for this leadership to end, so that the work is not repeated.
                 await Platform.Delay(Timeout.InfiniteTimeSpan, ended.Token).ConfigureAwait(false);
             }
-            catch (Exception exception) when (exception is OperationCanceledException or ObjectDisposedException
-                && (leadership.Ended.IsCancellationRequested || stoppingToken.IsCancellationRequested
-                    || ended.IsCancellationRequested))
+            catch (Exception exception) when (
+                (exception is OperationCanceledException or ObjectDisposedException) && HasEnded())
             {
                 // The leadership has ended or is about to, or the host is stopping.
             }
@@ -57,9 +58,13 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
                 await Platform.Delay(RetryPause, ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
+            // Both functions also check a token that "ended" is linked to, because "ended" is cancelled a moment later.
+            bool HasEnded() => leadership.Ended.IsCancellationRequested || stoppingToken.IsCancellationRequested
+                || ended.IsCancellationRequested;
+
             Task WorkAsync()
             {
-                leadership.Ended.ThrowIfCancellationRequested(); // the linked token is cancelled a moment later
+                leadership.Ended.ThrowIfCancellationRequested();
                 ended.Token.ThrowIfCancellationRequested();
                 return LeadAsync(leadership.Term, ended.Token);
             }

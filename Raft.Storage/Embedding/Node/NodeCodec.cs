@@ -157,7 +157,8 @@ internal static class NodeCodec
             return;
         }
 
-        if (question.Role != MemberRole.Voter || (!joins && question.Change != MembershipChange.Remove))
+        bool joinsOrRemoves = joins || question.Change == MembershipChange.Remove;
+        if (question.Role != MemberRole.Voter || !joinsOrRemoves)
         {
             queue.Append(PeerCodec.HeaderSize + 8 + 2 + 4 + 4 + name.Length + text.Length, (question, name, text),
                 static (span, in q) => PeerCodec.Begin(span, PeerFrame.ChangeRequest)
@@ -240,14 +241,12 @@ internal static class NodeCodec
     {
         CheckMagic(reader.Long());
 
-        // A Question has one byte here: 1 for a join, 0 for a removal. The guard consumes it in both cases, and a join
-        // then takes the last arm. So does a NamedJoin, which has no such byte.
         (MembershipChange change, MemberRole role) = kind switch
         {
             PeerFrame.ChangeRequest => ((MembershipChange)reader.Byte(), (MemberRole)reader.Byte()),
             PeerFrame.VersionedJoin => (MembershipChange.Join, (MemberRole)reader.Byte()),
-            PeerFrame.Question when reader.Byte() == 0 => (MembershipChange.Remove, MemberRole.Voter),
-            _ => (MembershipChange.Join, MemberRole.Voter),
+            PeerFrame.Question => (ReadJoinOrRemove(ref reader), MemberRole.Voter),
+            _ => (MembershipChange.Join, MemberRole.Voter), // NamedJoin
         };
         if (!Enum.IsDefined(role) || change is not (MembershipChange.Join or MembershipChange.Remove
             or MembershipChange.SetRole or MembershipChange.TransferLeadership))
@@ -267,6 +266,9 @@ internal static class NodeCodec
         int number = reader.Int();
         return new NodeAnswer(reply, Text(ref reader), number);
     }
+
+    private static MembershipChange ReadJoinOrRemove(ref ByteReader reader) =>
+        reader.Byte() == 0 ? MembershipChange.Remove : MembershipChange.Join;
 
     private static string Text(ref ByteReader reader) => Encoding.UTF8.GetString(reader.Rest().Span);
 

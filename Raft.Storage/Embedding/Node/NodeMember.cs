@@ -18,8 +18,8 @@ internal sealed class NodeMember
     // The largest entry that is copied into a pooled block. A larger one would leave much of a block unused.
     private const int MaxCopiedBytes = PayloadBlock.StandardCapacity / 4;
 
-    // Results of Propose, named after their effect. RequestQueue keeps a proposal queued after the first, and dequeues
-    // it without an answer of its own after the second.
+    // Results of Propose, named after their effect. After RetryLater, RequestQueue keeps the proposal queued. After
+    // AlreadyAnswered, it only dequeues the proposal.
     private const ProposeResult RetryLater = ProposeResult.NotLeader;
     private const ProposeResult AlreadyAnswered = ProposeResult.Accepted;
 
@@ -182,6 +182,8 @@ internal sealed class NodeMember
         _recoveryIndex = Replica.OpenLog().Last.Index;
         IsNew = _recoveryIndex == 0;
         RaftSnapshot? snapshot = Replica.Snapshots.Installer.LoadLatest();
+
+        // The program's limit is for its payload, so Raft's limit must leave space for the headers.
         RaftOptions options = _options.Raft with
         {
             MaxEntryBytes = _options.Raft.MaxEntryBytes + _driver.HeaderSize + TokenEntry.HeaderSize,
@@ -341,6 +343,7 @@ internal sealed class NodeMember
         }
     }
 
+    // TryBegin fails for a request that was withdrawn. Once it has succeeded, the request can no longer be withdrawn.
     bool IProposalAdmission<Request>.TryGetCondition(in Request waiter, bool wasSent, out IProposalCondition? condition)
     {
         condition = null;

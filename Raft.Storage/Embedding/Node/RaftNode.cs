@@ -115,13 +115,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly IStateMachine<TResult> _stateMachine;
     private readonly ILogger _logger;
     private readonly NodeMember _member;
-    private readonly INodeBound<TResult>? _typed;
+    private readonly INodeBound<TResult>? _typed; // null on a witness, and for a state machine of plain bytes
     private readonly RequestQueue _requests;
     private readonly CallDrain _drain;
     private readonly NodeMeter _meter;
     private readonly IdleHeartbeats _idleHeartbeats;
     private readonly CancellationTokenSource _stop = new();
-    private readonly CancellationTokenSource _ownReads = new();
+    private readonly CancellationTokenSource _ownReads = new(); // cancels CatchUpAsync
     private readonly CancellationToken _stopping;
     private readonly Lock _opening = new();
     private readonly Task _ending;
@@ -153,13 +153,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member = new NodeMember(
             options, _loop, _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
         _member.Upgrades.Entries = _typed;
-        VersionReports reports = new(options, _member.Network, _member.Network.ProtocolOf);
-        VersionRetirement retirement = new(_member.Replica, _loop.Version, reports);
-        _member.Upgrades.Retirement = retirement;
-        _member.Upgrades.Versions =
-            new VersionCoordinator(options, _loop.Version, _member.Network.OfferOf, reports, _logger);
-        _member.Replica.Snapshots.IsRequested = () => retirement.NeedsSnapshot;
-        _member.Replica.Snapshots.Reported = retirement.OnSnapshot;
+        ConnectApplicationVersions();
         _member.Replica.Housekeeping += server => _loop.Watchdog.Check(server, _member.Replica.Acknowledgers);
         _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
@@ -235,7 +229,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     internal ILogger Logger => _logger;
 
     /// <summary>How long a watch waits for a change before it checks that this node is still up to date.</summary>
-    internal TimeSpan WatchTimeout =>
+    internal TimeSpan WatchTimeout => ClampedTimeout;
+
+    /// <summary>The timeout of calls, but at least 100 ms and no more than any timer accepts.</summary>
+    private TimeSpan ClampedTimeout =>
         TimeSpan.FromMilliseconds(Math.Clamp(_options.Timeout.TotalMilliseconds, 100, int.MaxValue));
 
     /// <inheritdoc cref="INodeBound{TResult}.SnapshotLoss"/>
@@ -466,6 +463,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                     return _loop.Snapshots.BackUp(stream, members);
                 },
                 CancellationToken.None).ConfigureAwait(false);
+
+            // Without a point-in-time view, the read itself has written the backup.
             if (writeView is not null)
                 await Platform.RunLong(writeView).ConfigureAwait(false);
         }
@@ -540,7 +539,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     internal async Task StopAsync(CancellationToken cancellation)
     {
         // The others elect a leader as soon as the connections close, so this leader's work must end first.
-        _member.Leadership.Work.ExemptCaller();
+        _member.Leadership.Work.ExemptCaller(); // the work itself may be stopping the node, and cannot wait for itself
         await _member.Leadership.Work.PauseAsync().ConfigureAwait(false);
         _member.Leadership.Dispose();
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
@@ -603,6 +602,18 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         }
     }
 
+    /// <summary>Creates the parts that raise and retire application versions.</summary>
+    private void ConnectApplicationVersions()
+    {
+        VersionReports reports = new(_options, _member.Network, _member.Network.ProtocolOf);
+        VersionRetirement retirement = new(_member.Replica, _loop.Version, reports);
+        _member.Upgrades.Retirement = retirement;
+        _member.Upgrades.Versions =
+            new VersionCoordinator(_options, _loop.Version, _member.Network.OfferOf, reports, _logger);
+        _member.Replica.Snapshots.IsRequested = () => retirement.NeedsSnapshot;
+        _member.Replica.Snapshots.Reported = retirement.OnSnapshot;
+    }
+
     /// <summary>
     /// Ends <see cref="Watch"/> subscriptions and background work as soon as the node stops, which may be long before
     /// disposal.
@@ -610,6 +621,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private async Task OnStoppedAsync()
     {
         await Platform.Share(Completion).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // During disposal, the watches end later, after the apply loop has stopped (see Close).
         if (_isDisposed == 0)
             _watchers.Close("the node has stopped");
 
@@ -763,7 +776,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private async Task CloseAsync()
     {
         Task closing = Platform.Run(Close, CancellationToken.None);
-        await WaitAsync(WatchTimeout + CloseGrace).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await WaitAsync(ClampedTimeout + CloseGrace).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (_member.Replica.Snapshots.IsInProgress
             || _loop.Watchdog.Activity is StateMachineActivity.Saving or StateMachineActivity.Restoring)
         {

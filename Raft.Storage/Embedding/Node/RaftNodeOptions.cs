@@ -266,11 +266,7 @@ public sealed record RaftNodeOptions
                 + "listening, authentication and encryption.", nameof(Transport));
         }
 
-        // Certificate and Authorities must be given together, and a chain needs a certificate.
-        bool isTlsIncomplete = Certificate is null
-            ? Authorities is not null || CertificateChain is not null
-            : Authorities is not { Count: > 0 } || !Certificate.HasPrivateKey;
-        if (isTlsIncomplete)
+        if (IsTlsIncomplete())
         {
             throw new ArgumentException(
                 $"TLS needs {nameof(Certificate)}, with its private key, and {nameof(Authorities)}.",
@@ -278,7 +274,15 @@ public sealed record RaftNodeOptions
         }
     }
 
-    /// <summary>Refuses a wildcard if the node would have to resolve it, which is impossible.</summary>
+    private bool IsTlsIncomplete()
+    {
+        if (Certificate is null)
+            return Authorities is not null || CertificateChain is not null;
+
+        return Authorities is not { Count: > 0 } || !Certificate.HasPrivateKey;
+    }
+
+    /// <summary>Refuses a wildcard host if the endpoint to listen on would have to be resolved from it.</summary>
     private void ValidateAddress()
     {
         (string host, int port) = SplitAddress(Address, nameof(Address));

@@ -46,13 +46,7 @@ internal sealed class DeterminismCheck<TResult>
         if (options.Role == MemberRole.Witness)
             return null;
 
-        // A durable state machine (one with its own database) is not checked, because the replaying instance would
-        // share that database.
-        string? obstacle = options.DigestInterval <= TimeSpan.Zero ? $"{nameof(options.DigestInterval)} is zero"
-            : options.SkippedEntries.Count > 0 ? $"a node has {nameof(options.SkippedEntries)}"
-            : machine is IDurableStateMachine<TResult> ? "the state is in a database"
-            : CaptureDigest(machine) is null ? $"{machine.GetType().Name} has no digest (override CaptureDigest)"
-            : null;
+        string? obstacle = FindObstacle(machine, options);
         if (obstacle is null)
             return entry => Record(entry, options.ApplicationVersion > 0 ? machine.ActiveVersion : 0);
 
@@ -146,6 +140,20 @@ internal sealed class DeterminismCheck<TResult>
         }
     }
 
+    /// <summary>Why a node cannot be checked; null if it can.</summary>
+    private static string? FindObstacle(IStateMachine<TResult> machine, RaftNodeOptions options)
+    {
+        if (options.DigestInterval <= TimeSpan.Zero)
+            return $"{nameof(options.DigestInterval)} is zero";
+        if (options.SkippedEntries.Count > 0)
+            return $"a node has {nameof(options.SkippedEntries)}";
+        if (machine is IDurableStateMachine<TResult>)
+            return "the state is in a database"; // which the replaying instance would share
+        if (CaptureDigest(machine) is null)
+            return $"{machine.GetType().Name} has no digest (override CaptureDigest)";
+        return null;
+    }
+
     private static Action<Stream>? CaptureDigest(IStateMachine<TResult> machine) =>
         machine.CaptureDigest() ?? (machine as INodeBound<TResult>)?.CaptureTestDigest();
 
@@ -186,7 +194,8 @@ internal sealed class DeterminismCheck<TResult>
     private static byte[] Save(IStateMachine<TResult> machine)
     {
         using MemoryStream snapshot = new();
-        (machine.Capture() ?? machine.Save)(snapshot);
+        Action<Stream> write = machine.Capture() ?? machine.Save;
+        write(snapshot);
         return snapshot.ToArray();
     }
 
@@ -212,7 +221,8 @@ internal sealed class DeterminismCheck<TResult>
     private void ReportGaps()
     {
         long firstCommand = _entries.Keys.FirstOrDefault(long.MaxValue);
-        if (_gaps.Count == 0 && !_states.Exists(state => state.Build.Number == 0 && state.Index >= firstCommand))
+        bool CoversFirstBuild(FinalState state) => state.Build.Number == 0 && state.Index >= firstCommand;
+        if (_gaps.Count == 0 && !_states.Exists(CoversFirstBuild))
             _gaps.Add("the first build has applied no command, or has ended without a digest");
 
         if (_gaps.Count == 0)
@@ -251,7 +261,7 @@ internal sealed class DeterminismCheck<TResult>
         // The index of the last entry of a retired version; 0 if there is none.
         long retired = _entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
         if (retired == 0)
-            return Replay(states, newest, newest.Build.Create(newest.Node), after: 0);
+            return ApplyAndCompare(states, newest, newest.Build.Create(newest.Node), after: 0);
 
         // The earlier builds check the retired entries. The newest one continues from a state saved after those.
         List<FinalState> earlier = states.FindAll(state => state.Options.OldestApplicationVersion < oldest);
@@ -267,14 +277,15 @@ internal sealed class DeterminismCheck<TResult>
         }
 
         IStateMachine<TResult>? restored = TryRestore(newest, start);
-        return restored is null ? null : Replay(states, newest, restored, after: start.Index);
+        return restored is null ? null : ApplyAndCompare(states, newest, restored, after: start.Index);
     }
 
     /// <summary>
     /// Applies the entries after an index, and compares with each final state on the way. Then checks that a snapshot
     /// restores the result. Returns the first difference, or null.
     /// </summary>
-    private string? Replay(List<FinalState> states, FinalState newest, IStateMachine<TResult> replayed, long after)
+    private string? ApplyAndCompare(
+        List<FinalState> states, FinalState newest, IStateMachine<TResult> replayed, long after)
     {
         Queue<(LogEntry Entry, int ActiveVersion)> entries = new(_entries.Values.Where(one => one.Entry.Index > after));
         foreach (FinalState state in states.Where(state => state.Index >= after).OrderBy(state => state.Index))
@@ -304,7 +315,7 @@ internal sealed class DeterminismCheck<TResult>
     private bool Differs(FinalState state, FinalState newest, IStateMachine<TResult> replayed)
     {
         bool isComparable =
-            state.Version == replayed.DigestVersion && state.Options.DigestSalt == newest.Options.DigestSalt;
+            state.DigestVersion == replayed.DigestVersion && state.Options.DigestSalt == newest.Options.DigestSalt;
         if (isComparable && DigestOf(replayed) is { } digest && digest != state.Digest)
             return true;
 
@@ -351,9 +362,9 @@ internal sealed class DeterminismCheck<TResult>
         }
     }
 
-    /// <summary>The state of a stopped node. Index is its applied index, and Version is its DigestVersion.</summary>
+    /// <summary>The state of a stopped node. Index is its applied index.</summary>
     private sealed record FinalState(
-        int Node, TestBuild<TResult> Build, RaftNodeOptions Options, long Index, int ActiveVersion, long Version,
+        int Node, TestBuild<TResult> Build, RaftNodeOptions Options, long Index, int ActiveVersion, long DigestVersion,
         UInt128 Digest)
     {
         /// <summary>The state as its own build has saved it; null unless a deploy has followed.</summary>

@@ -104,6 +104,8 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         options = build.Settings?.Invoke(options) ?? options;
         IStateMachine<TResult> machine = build.Create(node);
         _machines[node] = machine;
+
+        // The in-memory network replaces the program's settings for TCP and TLS.
         options = options with
         {
             Transport = _network.At(options.Address),
@@ -223,6 +225,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
             }
         }
 
+        // Otherwise the protocol would be upgraded at the next tick, which a fake clock may never reach.
         for (int node = 0; node < Count; node++)
             this[node].Member.Upgrades.UpdateProtocol();
     }

@@ -24,13 +24,14 @@ internal sealed class RefusalRecord
     private const int HeaderSize = sizeof(uint) + (2 * sizeof(long));
     private const int AppendedSize = 2 * sizeof(long);
     private const int MinPruneCount = 1024;
+    private const long CheckMagic = 0x5246_5452_4546_5553; // "RFTREFUS"
 
     private readonly HashSet<long> _refused = []; // also holds the negated indexes of skipped entries
     private readonly ReplicaFiles _files;
     private readonly ILogger _logger;
     private long _through; // up to this index, an entry that is not listed was applied
     private long _length; // of the file; 0 if it must be written anew
-    private int _pruneAt = MinPruneCount;
+    private int _pruneAt = MinPruneCount; // at this many indexes, those that a snapshot covers are dropped
     private bool _hasWarned;
 
     /// <summary>Reads the record. One that is damaged or belongs to other files is ignored.</summary>
@@ -45,19 +46,16 @@ internal sealed class RefusalRecord
         Span<byte> bytes = new byte[file.Length];
         bytes = bytes[..file.Read(bytes, 0)];
 
-        // Take the appended refusals off the end: each is an index (8 bytes) and its check value (8).
+        // The appended refusals are not covered by the CRC, so take them off the end first.
         List<long> appended = [];
-        for (; bytes.Length >= HeaderSize + AppendedSize && LongAt(bytes[^8..]) == CheckValueOf(LongAt(bytes[^16..]));
-            bytes = bytes[..^AppendedSize])
+        while (EndsWithAppendedRefusal(bytes))
         {
-            appended.Add(LongAt(bytes[^16..]));
+            appended.Add(LongAt(bytes[^AppendedSize..]));
+            bytes = bytes[..^AppendedSize];
         }
 
-        if (bytes.Length < HeaderSize || BinaryPrimitives.ReadUInt32LittleEndian(bytes) != Crc32C.Of(bytes[StoreIdAt..])
-            || LongAt(bytes[StoreIdAt..]) != files.Identity.StoreId)
-        {
+        if (!IsIntact(bytes) || LongAt(bytes[StoreIdAt..]) != files.Identity.StoreId)
             return;
-        }
 
         _through = LongAt(bytes[AppliedIndexAt..]);
         _length = file.Length;
@@ -136,8 +134,22 @@ internal sealed class RefusalRecord
 
     private static long LongAt(ReadOnlySpan<byte> bytes) => BinaryPrimitives.ReadInt64LittleEndian(bytes);
 
+    private static bool IsIntact(ReadOnlySpan<byte> bytes) =>
+        bytes.Length >= HeaderSize && BinaryPrimitives.ReadUInt32LittleEndian(bytes) == Crc32C.Of(bytes[StoreIdAt..]);
+
+    private bool EndsWithAppendedRefusal(ReadOnlySpan<byte> bytes)
+    {
+        if (bytes.Length < HeaderSize + AppendedSize)
+            return false;
+
+        ReadOnlySpan<byte> last = bytes[^AppendedSize..];
+        long index = LongAt(last);
+        long checkValue = LongAt(last[sizeof(long)..]);
+        return checkValue == CheckValueOf(index);
+    }
+
     /// <summary>The value that marks an appended index, and ties it to this directory.</summary>
-    private long CheckValueOf(long index) => ~(index ^ _files.Identity.StoreId) ^ 0x5246_5452_4546_5553;
+    private long CheckValueOf(long index) => ~(index ^ _files.Identity.StoreId) ^ CheckMagic;
 
     private bool WasApplied(long index) => index <= _through && !_refused.Contains(index) && !_refused.Contains(-index);
 

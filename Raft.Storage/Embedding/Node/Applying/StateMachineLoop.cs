@@ -11,6 +11,8 @@ namespace Raft.Storage.Node;
 /// </summary>
 internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, Request? Request, Action? Action = null)
 {
+    public bool IsEntry => Entry.Index != 0;
+
     public bool IsRead => Entry.Index == 0 && Action is null;
 
     public static StateMachineWork Read(Request read) => new(default, default, read);
@@ -137,17 +139,15 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         bool isOvertaken = !keepPlace;
         foreach (Request proposal in proposals.Reverse())
         {
-            if (!proposal.HasToken || !TokenEntry.TryRead(proposal.Entry, out Guid token, out _)
-                || _results.Contains(token))
-            {
+            if (MayHaveTakenEffect(proposal))
                 isOvertaken = true;
-            }
             else if (isOvertaken)
-            {
                 proposal.HasToken = false; // a proposal without a token is not repeated
-            }
         }
     }
+
+    private bool MayHaveTakenEffect(Request proposal) =>
+        !proposal.HasToken || !TokenEntry.TryRead(proposal.Entry, out Guid token, out _) || _results.Contains(token);
 
     /// <summary>Runs the queued reads inline, which here means on this thread of the pool.</summary>
     void IThreadPoolWorkItem.Execute()
@@ -169,7 +169,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             Interlocked.Exchange(ref _answered, null)?.Schedule(); // its caller must not wait for this read
         }
 
-        MeasureEntries(work.Entry.Index != 0 && _limitsReplayTime);
+        // The time spent on entries is what a restart would need to replay them.
+        MeasureEntries(work.IsEntry && _limitsReplayTime);
         if (_isStopped)
         {
             work.Request?.Lose();
@@ -185,24 +186,11 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
         else if (work.IsRead)
         {
-            _durable?.Commit(LastApplied);
-            Watchdog.Enter(StateMachineActivity.Reading);
-            bool isAnswered = work.Request!.TryRead();
-            if (isAnswered && isInline)
-                Volatile.Write(ref _answered, work.Request);
-            else if (isAnswered)
-                work.Request.Schedule();
+            ExecuteRead(work.Request!, isInline);
         }
         else
         {
-            Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
-            Apply(work.Entry, work.Request as Request<TResult>);
-            Snapshots.Proposals.Add(work.Id.Session, work.Id.Sequence);
-            if (work.Entry.Type == EntryType.Configuration)
-                Snapshots.Proposals.ForgetRemoved(ClusterConfiguration.Decode(work.Entry.Payload.Span));
-
-            _results.Expire(work.Entry.Time);
-            PayloadBlock.Release(work.Entry.Payload);
+            ExecuteEntry(work);
         }
 
         return WorkResult.Done;
@@ -276,6 +264,32 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
     }
 
+    private void ExecuteRead(Request read, bool isInline)
+    {
+        _durable?.Commit(LastApplied); // the read must see every applied entry in the database
+        Watchdog.Enter(StateMachineActivity.Reading);
+        bool isAnswered = read.TryRead();
+        if (!isAnswered)
+            return;
+
+        if (isInline)
+            Volatile.Write(ref _answered, read);
+        else
+            read.Schedule();
+    }
+
+    private void ExecuteEntry(in StateMachineWork work)
+    {
+        Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
+        Apply(work.Entry, work.Request as Request<TResult>);
+        Snapshots.Proposals.Add(work.Id.Session, work.Id.Sequence);
+        if (work.Entry.Type == EntryType.Configuration)
+            Snapshots.Proposals.ForgetRemoved(ClusterConfiguration.Decode(work.Entry.Payload.Span));
+
+        _results.Expire(work.Entry.Time);
+        PayloadBlock.Release(work.Entry.Payload);
+    }
+
     private void Apply(in LogEntry entry, Request<TResult>? waiter)
     {
         bool isInDatabase = _durable?.Holds(entry.Id) == true;
@@ -287,7 +301,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
         else if (isInDatabase)
         {
-            Replay(entry);
+            RestoreTokenResult(entry);
+            SetApplied(entry.Id, entry.Time);
         }
         else if (entry.Type != EntryType.Application)
         {
@@ -310,6 +325,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             }
             catch (LostResultException exception)
             {
+                // The entry is a retry whose first result is not available. Only its caller fails.
                 SetApplied(entry.Id, entry.Time);
                 waiter?.Fail(exception);
             }
@@ -324,18 +340,17 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// Handles an entry that the state machine's own database already contains. The entry is not applied again, but its
     /// idempotency token and result are restored, so that retries are still recognized.
     /// </summary>
-    private void Replay(in LogEntry entry)
+    private void RestoreTokenResult(in LogEntry entry)
     {
-        if (entry.Type == EntryType.Application
-            && !Gate.IsSkipped(entry.Index)
-            && TokenEntry.TryRead(entry.Payload, out Guid token, out _)
-            && !_results.TryFind(token, entry.Time, out _)
-            && _durable!.ResultOf(entry.Index) is { } result)
-        {
-            _results.AddEncoded(token, entry.Time, result);
-        }
+        if (entry.Type != EntryType.Application || Gate.IsSkipped(entry.Index))
+            return;
 
-        SetApplied(entry.Id, entry.Time);
+        if (!TokenEntry.TryRead(entry.Payload, out Guid token, out _))
+            return;
+
+        bool isRetry = _results.TryFind(token, entry.Time, out _);
+        if (!isRetry && _durable!.ResultOf(entry.Index) is { } result)
+            _results.AddEncoded(token, entry.Time, result);
     }
 
     /// <summary>

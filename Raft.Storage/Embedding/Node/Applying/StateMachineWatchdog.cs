@@ -32,6 +32,8 @@ internal sealed class StateMachineWatchdog(TimeSpan timeout, ILogger logger)
     private volatile StateMachineActivity _activity;
     private long _index;
     private long _steps;
+
+    // Used only by Check: the count of steps that it saw last, and since when. Times are in milliseconds.
     private long _sampledSteps = -1;
     private long _since;
     private long _nextWarning;

@@ -53,6 +53,8 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
         }
 
         subscription.ObserveCancellation();
+
+        // The subscription has the caller's token already. The one below is replaced by the enumerator's own.
         return subscription.ReadAllAsync(convert, CancellationToken.None);
     }
 

@@ -22,6 +22,6 @@ internal static class CallerTasks
     {
         await task.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await Platform.Yield();
-        await task.ConfigureAwait(false);
+        await task.ConfigureAwait(false); // has completed; only rethrows its failure
     }
 }

@@ -248,7 +248,7 @@ internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
     private ManualResetValueTaskSourceCore<T> _completion;
     private Func<TArgument, T>? _read;
     private TArgument? _argument;
-    private bool _isReusable;
+    private bool _isReusable; // the read has succeeded, and no cancellation callback can still touch it
 
     public override bool IsRead => true;
 

@@ -20,6 +20,9 @@ namespace Raft.Storage.Node;
 /// place in the <see cref="Driver.ProposalForwarder{TWaiter}"/> through outages and elections, until its deadline.
 /// </para>
 /// <para>
+/// Refusals: NotLeader is the general reason for an attempt that had no effect, even if the node is just stopping.
+/// </para>
+/// <para>
 /// Deadlines: all requests have the same timeout, so they expire in the order of arrival, and one timer serves them
 /// all. Submission and expiry both hold this queue's lock. Otherwise a proposal could expire, be reported as not
 /// applied, and still be appended. Lock order: the consensus lock first, then this queue's.
@@ -53,14 +56,14 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
 
     // Why the head of _proposals was not accepted; null if nothing is blocked.
     private ProposeResult? _blockedBy;
-    private int _batchLength;
-    private int _idleCount;
+    private int _batchLength; // the requests added since the last submission
+    private int _idleCount; // in all pools together
     private bool _wasConcurrent; // whether the previous batch had more than one request
     private bool _isSubmitScheduled;
     private bool _isDeadlineTimerSet;
     private bool _isRetryTimerSet;
-    private bool _isClosed;
-    private bool _isStopped;
+    private bool _isClosed; // new requests are refused
+    private bool _isStopped; // queued requests are refused too
 
     /// <param name="member">The replica host to which the requests are submitted.</param>
     /// <param name="options">The node's timeout and clock.</param>
@@ -103,6 +106,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     public Task<TResult> ProposeAsync<TResult>(ReadOnlySpan<byte> payload, Guid? token, CancellationToken cancellation)
     {
         int length = payload.Length + (token is null ? 0 : TokenEntry.HeaderSize);
+
+        // A pooled buffer will do only if the node copies the entry. Otherwise the log may keep this very array.
         byte[]? buffer = _member.Copies(length) ? BufferPool.Rent(length) : null;
         Memory<byte> entry = new(buffer ?? GC.AllocateUninitializedArray<byte>(length), 0, length);
         TokenEntry.Write(entry.Span, token, payload);
@@ -205,11 +210,13 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     {
         lock (_lock)
         {
+            // A read changes nothing, so only a proposal counts as having an unknown outcome.
             bool isUnknown = request is { Verdict: Verdict.Unknown, IsRead: false };
             request.MayBeApplied |= isUnknown;
+
             // A refused proposal is not retried, because later ones have overtaken it. A proposal whose result was lost
             // in a snapshot is retried if it has a token, because the retry then gets the stored result.
-            bool mayRetry = isUnknown ? request.HasToken : request.IsRead;
+            bool mayRetry = request.IsRead || (isUnknown && request.HasToken);
 
             // OnDeadline has taken an expired request out of the list, unless its timer is late.
             bool isExpired = request.DeadlineNode.List is null || request.Deadline <= _time.Elapsed();
@@ -300,9 +307,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         if (request.IsLocal)
             return false;
 
-        (request.IsRead ? _reads : _proposals).Enqueue(request);
+        QueueOf(request).Enqueue(request);
         if (!request.IsRead && _blockedBy is not null)
-            return false; // the retry timer is set
+            return false; // the retry timer submits it, after the blocked proposal
 
         bool isAlone = _byDeadline.Count == 1 && !_wasConcurrent;
         _batchLength++;
@@ -317,6 +324,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
 
         return false;
     }
+
+    private Queue<Request> QueueOf(Request request) => request.IsRead ? _reads : _proposals;
 
     /// <summary>Must run outside the lock, because the caller's function may run on this thread.</summary>
     private void ReadLocally(Request request)
@@ -382,7 +391,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
                 if (request.IsLocal)
                     localReads.Add(request);
                 else
-                    (request.IsRead ? _reads : _proposals).Enqueue(request);
+                    QueueOf(request).Enqueue(request);
             }
 
             DropAnswered(_proposals);

@@ -42,6 +42,7 @@ internal sealed class DurableState<TResult>(
         _files = files;
         if (machine.ReadCheckpoint() is { } stored)
         {
+            // Another directory's checkpoint is ignored if there is a snapshot, which then replaces the database.
             if (TryParse(stored, out EntryId last, out int active))
             {
                 version.Restore(active);
@@ -102,6 +103,7 @@ internal sealed class DurableState<TResult>(
         if (last.Index <= _checkpoint.Index)
             return;
 
+        // The journal comes first, because after a crash it must have the result of every entry in the database.
         if (_journal!.HasUnwritten)
             _journal.Sync(_files!.Snapshots.Id.Last.Index);
 

@@ -20,7 +20,9 @@ namespace Raft.Storage.Node;
 internal sealed class ResultJournal(DataDirectory directory) : IDisposable
 {
     private const string FileName = ReplicaFiles.ResultsName;
-    private const int HeaderSize = sizeof(uint) + sizeof(long) + sizeof(int);
+    private const int IndexAt = sizeof(uint); // after the checksum, which covers everything from here
+    private const int LengthAt = IndexAt + sizeof(long);
+    private const int HeaderSize = LengthAt + sizeof(int);
     private const int Refused = -1;
 
     private readonly string _path = directory.PathOf(FileName);
@@ -42,19 +44,19 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
         byte[] header = new byte[HeaderSize];
         for (long offset = 0; file.Read(header, offset) == HeaderSize;)
         {
-            int length = BinaryPrimitives.ReadInt32LittleEndian(header.AsSpan(HeaderSize - sizeof(int)));
+            int length = BinaryPrimitives.ReadInt32LittleEndian(header.AsSpan(LengthAt));
             offset += HeaderSize;
             if (length < Refused || length > file.Length - offset)
                 return;
 
             byte[] result = new byte[Math.Max(length, 0)];
             offset += file.Read(result, offset);
-            uint checksum = Crc32C.Append(Crc32C.Of(header.AsSpan(sizeof(uint))), result);
+            uint checksum = Crc32C.Append(Crc32C.Of(header.AsSpan(IndexAt)), result);
             if (checksum != BinaryPrimitives.ReadUInt32LittleEndian(header))
                 return;
 
-            _results[BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(sizeof(uint)))] =
-                length == Refused ? null : result;
+            long index = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(IndexAt));
+            _results[index] = length == Refused ? null : result;
         }
     }
 
@@ -82,18 +84,15 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
         {
             _file.Write(_unwritten.WrittenSpan, _length);
             _file.Sync();
+            _length += _unwritten.WrittenCount;
         }
 
-        _length += _unwritten.WrittenCount;
         _unwritten.ResetWrittenCount();
     }
 
     public void Dispose() => _file?.Dispose();
 
-    /// <summary>
-    /// Replaces the file by one with the results after the snapshot. Its whole content stays in the write buffer, and
-    /// the length is left at 0, because Sync then adds the buffer's size as it does after an append.
-    /// </summary>
+    /// <summary>Replaces the file by one with the results after the snapshot.</summary>
     private void Rewrite(long snapshotIndex)
     {
         _unwritten.ResetWrittenCount();
@@ -107,7 +106,7 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
 
         directory.Replace(FileName, _unwritten.WrittenSpan, closeOld: Dispose);
         _file = directory.Disk.Open(_path, DiskOpen.ReadWrite);
-        _length = 0;
+        _length = _unwritten.WrittenCount;
         _compactedThrough = snapshotIndex;
     }
 
@@ -115,8 +114,8 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
     {
         int size = HeaderSize + (result?.Length ?? 0);
         Span<byte> record = _unwritten.GetSpan(size)[..size];
-        new ByteWriter(record[sizeof(uint)..]).Put(index).Put(result?.Length ?? Refused).Put(result.AsSpan()).End();
-        BinaryPrimitives.WriteUInt32LittleEndian(record, Crc32C.Of(record[sizeof(uint)..]));
+        new ByteWriter(record[IndexAt..]).Put(index).Put(result?.Length ?? Refused).Put(result.AsSpan()).End();
+        BinaryPrimitives.WriteUInt32LittleEndian(record, Crc32C.Of(record[IndexAt..]));
         _unwritten.Advance(size);
     }
 }

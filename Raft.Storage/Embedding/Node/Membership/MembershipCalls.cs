@@ -47,7 +47,7 @@ internal sealed class MembershipCalls<TResult>(
             if (!node.IsLeader)
             {
                 if (node.Completion.IsCompleted)
-                    break;
+                    break; // the node has stopped instead, which the exception below reports
 
                 return;
             }
@@ -58,8 +58,8 @@ internal sealed class MembershipCalls<TResult>(
         }
         while (await WaitForRetryAsync(deadline).ConfigureAwait(false));
 
-        throw failures.Unavailable("no other member took over",
-            isTransient: node.Members.Any(other => other.Id != node.NodeId && other.Role == MemberRole.Voter));
+        bool hasOtherVoter = node.Members.Any(other => other.Id != node.NodeId && other.Role == MemberRole.Voter);
+        throw failures.Unavailable("no other member took over", isTransient: hasOtherVoter);
     }
 
     public async Task LeaveAsync(CancellationToken cancellationToken)
@@ -90,15 +90,15 @@ internal sealed class MembershipCalls<TResult>(
         using CallDrain.Scope call = drain.Enter();
         node.EnsureHasState();
         using Deadline deadline = new(options, cancellationToken);
-        bool isMember = false;
+        bool hasBegun = false;
         do
         {
-            if (!isMember)
+            if (!hasBegun)
             {
                 // The callback runs only once the node belongs to a cluster, so retry until it has run.
                 member.Step(server =>
                 {
-                    isMember = true;
+                    hasBegun = true;
                     member.Replica.Digests.WarnIfDiverged();
                     server.RecoverAlone(
                         RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required));
@@ -106,7 +106,7 @@ internal sealed class MembershipCalls<TResult>(
             }
 
             // The new term's first entry is applied after all recovered ones.
-            if (isMember && node.Status is { Role: RaftRole.Leader } status
+            if (hasBegun && node.Status is { Role: RaftRole.Leader } status
                 && member.Replica.Loop.AppliedIndex >= status.Cursors.Last)
             {
                 return;
@@ -114,7 +114,7 @@ internal sealed class MembershipCalls<TResult>(
         }
         while (await WaitForRetryAsync(deadline).ConfigureAwait(false));
 
-        throw isMember ? failures.OutcomeUnknown("The recovery") : failures.Unavailable("the recovery could not begin");
+        throw hasBegun ? failures.OutcomeUnknown("The recovery") : failures.Unavailable("the recovery could not begin");
     }
 
     public async Task RetireVersionsAsync(int version, CancellationToken cancellationToken)
@@ -167,10 +167,7 @@ internal sealed class MembershipCalls<TResult>(
 
         // A leader waits for the program's leader work before it steps down. If that work makes this call, it must be
         // exempt, or it would wait for itself.
-        bool mayEndOwnLeadership = request.NodeId == node.NodeId
-            ? request.TakesVote
-            : request.Change == MembershipChange.TransferLeadership;
-        if (mayEndOwnLeadership)
+        if (MayEndOwnLeadership(request))
             member.Leadership.Work.ExemptCaller();
 
         // The member that the request is about is contacted last, because it may be down.
@@ -209,6 +206,10 @@ internal sealed class MembershipCalls<TResult>(
 
         throw new RaftUnavailableException($"{subject} is refused: {reply.Text}.") { IsTransient = reply.IsTransient };
     }
+
+    /// <summary>Whether a request takes away this node's vote, or makes another node the leader.</summary>
+    private bool MayEndOwnLeadership(MembershipRequest request) =>
+        request.NodeId == node.NodeId ? request.TakesVote : request.Change == MembershipChange.TransferLeadership;
 
     /// <summary>Waits for a read barrier; false if it has timed out, or the leadership has ended first.</summary>
     private async Task<bool> TryCatchUpAsync(RaftLeadership leadership, CancellationToken cancellationToken)

@@ -28,6 +28,9 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     private const int Permanent = 2;
     private const string OldNoMajority = "there would be no majority";
 
+    // The value of Number in the state of a leader that is ready to serve. Other nodes send 0.
+    private const int ReadyLeader = 1;
+
     private static readonly MembershipFrame StateRequest = new(MembershipChange.Remove, "", 0);
 
     public bool CanRequestMove => false;
@@ -53,13 +56,9 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         MembershipStatus.Done,
         (await GetBootstrapStateAsync(address, cancellationToken).ConfigureAwait(false)).Instance);
 
-    /// <summary>
-    /// Whether the node is a leader that is ready to serve. Such a node sets Number to 1 when it replies to a request
-    /// for its state.
-    /// </summary>
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
         await AskAsync(address, StateRequest, static () => { }, cancellationToken).ConfigureAwait(false)
-            is { Reply: NodeReply.State, Number: 1 };
+            is { Reply: NodeReply.State, Number: ReadyLeader };
 
     /// <summary>
     /// Checks that the given node is at the address. Returns false if it replies that this node has been removed, and
@@ -117,11 +116,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
                 NodeReply.VersionRequired => StopBelow(answer.Number),
                 NodeReply.Done => new(MembershipStatus.Done, answer.Text, answer.Number),
                 NodeReply.Redirect => new(MembershipStatus.Redirect, answer.Text),
-                NodeReply.Refused => new(MembershipStatus.Refused, answer.Text)
-                {
-                    IsTransient = answer.Number == 0
-                        ? answer.Text.Contains(OldNoMajority, StringComparison.Ordinal) : answer.Number == Transient,
-                },
+                NodeReply.Refused => new(MembershipStatus.Refused, answer.Text) { IsTransient = IsTransient(answer) },
                 NodeReply.NoCluster => new(MembershipStatus.Retry, "it belongs to no cluster"),
                 _ => new(answer.Text == InDoubt ? MembershipStatus.InDoubt : MembershipStatus.Retry, answer.Text),
             };
@@ -140,7 +135,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             BootstrapState state = membership().BootstrapState;
             string text = string.Join('\n', state.Instance, state.Phase, state.ClusterId, state.ClusterName);
             bool isReadyLeader = membership().Readiness is { Role: RaftRole.Leader, NotReadyReason: null };
-            return new NodeAnswer(NodeReply.State, text, isReadyLeader ? 1 : 0);
+            return new NodeAnswer(NodeReply.State, text, isReadyLeader ? ReadyLeader : 0);
         }
 
         if (CheckCompatibility(question) is { } refusal)
@@ -163,6 +158,10 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             _ => new(NodeReply.Refused, reply.Text, reply.IsTransient ? Transient : Permanent),
         };
     }
+
+    private static bool IsTransient(NodeAnswer refusal) => refusal.Number == 0
+        ? refusal.Text.Contains(OldNoMajority, StringComparison.Ordinal)
+        : refusal.Number == Transient;
 
     /// <summary>
     /// Answers a request about a node that is not a member. A repeated removal succeeds once the original removal is
@@ -201,33 +200,12 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         ProtocolRange protocol = member.Protocol;
         if (question.Change == MembershipChange.Join)
         {
-            MembershipOptions options = membership().Options;
-            if (question.ClusterName != options.ClusterName)
-            {
-                return new(
-                    NodeReply.Refused,
-                    ClusterNames.Mismatch(options.SettingNames, options.ClusterName, question.ClusterName));
-            }
-
-            // Releases 0.1.0 and 0.2.0 both send version 0, so assume the protocol of 0.2.0 (HeadersVersion). A node of
-            // 0.1.0 is refused later, when it connects as a peer.
-            if (protocol.GetRefusalReason(Math.Max(question.Number, NodeCodec.HeadersVersion)) is { } reason)
-                return new(NodeReply.Refused, $"the joining node is refused: {reason}");
-
-            int required =
-                member.Inspect(server => member.Upgrades.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
-            if (question.Offer < required && question.Role != MemberRole.Witness)
-                return new(NodeReply.VersionRequired, Number: required);
+            if (CheckJoiningNode(question, protocol) is { } refusal)
+                return refusal;
         }
-        else
+        else if (IsFromOtherCluster(question.Text, clusterId, protocol))
         {
-            // The cluster id (Text) may differ, or be missing although all members are new enough to send it. This
-            // happens when the sender belongs to another cluster, and this node now has the address of one of its
-            // former members. Node ids repeat between clusters, so the request would affect the wrong node.
-            bool hasClusterId = question.Text.Length > 0;
-            bool isForeign = hasClusterId ? question.Text != clusterId : protocol.Required > NodeCodec.HeadersVersion;
-            if (isForeign)
-                return new(NodeReply.Retry, "it belongs to another cluster");
+            return new(NodeReply.Retry, "it belongs to another cluster");
         }
 
         if (clusterId.Length == 0)
@@ -237,6 +215,42 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             ? new(NodeReply.Retry, "learners and witnesses can be added once all members run this release, without "
                 + nameof(RaftNodeOptions.AllowDowngrade))
             : null;
+    }
+
+    private NodeAnswer? CheckJoiningNode(in MembershipFrame question, ProtocolRange protocol)
+    {
+        MembershipOptions options = membership().Options;
+        if (question.ClusterName != options.ClusterName)
+        {
+            return new(
+                NodeReply.Refused,
+                ClusterNames.Mismatch(options.SettingNames, options.ClusterName, question.ClusterName));
+        }
+
+        // Releases 0.1.0 and 0.2.0 both send version 0, so assume the protocol of 0.2.0 (HeadersVersion). A node of
+        // 0.1.0 is refused later, when it connects as a peer.
+        int joinerProtocol = Math.Max(question.Number, NodeCodec.HeadersVersion);
+        if (protocol.GetRefusalReason(joinerProtocol) is { } reason)
+            return new(NodeReply.Refused, $"the joining node is refused: {reason}");
+
+        int required = member.Inspect(server => member.Upgrades.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
+        if (question.Offer < required && question.Role != MemberRole.Witness)
+            return new(NodeReply.VersionRequired, Number: required);
+
+        return null;
+    }
+
+    /// <summary>
+    /// Another cluster reaches this node if it now has the address of one of that cluster's former members. Node ids
+    /// repeat between clusters, so such a request would affect the wrong node.
+    /// </summary>
+    private static bool IsFromOtherCluster(string senderClusterId, string ownClusterId, ProtocolRange protocol)
+    {
+        if (senderClusterId.Length > 0)
+            return senderClusterId != ownClusterId;
+
+        // Only old releases send no cluster id. The sender is foreign if this cluster has no such members.
+        return protocol.Required > NodeCodec.HeadersVersion;
     }
 
     private async Task<NodeAnswer> AskAsync(

@@ -57,7 +57,7 @@ internal sealed class NodeConnection(Transport transport) : IDisposable
         {
             while (true)
             {
-                int length = PeerCodec.FrameLength(input.Unread.Span);
+                int length = PeerCodec.FrameLength(input.Unread.Span); // 0 until the header has arrived
                 if (length > MaxHandshakeFrame)
                     throw new FormatException($"A handshake frame of {length} bytes.");
 

@@ -45,7 +45,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
                     ? new NodeRemovedException(answer.Text) : new IOException(answer.Text);
             }
 
-            // In the reply to a greeting, Number is the peer's protocol version.
+            // In the reply to a greeting, Number is the peer's protocol version, and Text its application version.
             ProtocolRange protocol = host.Protocol;
             if (protocol.GetRefusalReason(answer.Number) is { } refusal)
                 throw new IOException(refusal);

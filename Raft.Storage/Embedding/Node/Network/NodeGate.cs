@@ -34,7 +34,9 @@ internal static class NodeGate
         // A peer whose removal is committed is told so. Any other peer is accepted, and gets this node's protocol
         // version and application version.
         string offer = member.ApplicationVersion.ToString("#", CultureInfo.InvariantCulture); // empty for 0
-        return member.Inspect(server => server.ConfigurationAt(server.Cursors.Committed).HasRemoved(from), false)
+        bool isRemoved = member.Inspect(
+            server => server.ConfigurationAt(server.Cursors.Committed).HasRemoved(from), otherwise: false);
+        return isRemoved
             ? new NodeAnswer(NodeReply.Removed)
             : new NodeAnswer(NodeReply.Done, offer, member.Protocol.Announced);
     }

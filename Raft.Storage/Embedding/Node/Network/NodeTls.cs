@@ -50,11 +50,12 @@ internal sealed class NodeTls
     public void Poll(ILogger logger)
     {
         string host = RaftNodeOptions.SplitAddress(_options.Address, nameof(_options.Address)).Host;
-        _files?.Poll(_options.Authorities!,
-            pair => TlsRehearsal.FindFault(Server(pair), ClientTo(host, pair)) is { } fault
-                ? $"the other nodes would refuse this one: {fault}" : null,
-            logger, isImmediate: false);
+        _files?.Poll(_options.Authorities!, pair => FindHandshakeFault(host, pair), logger, isImmediate: false);
     }
+
+    private string? FindHandshakeFault(string host, SslStreamCertificateContext pair) =>
+        TlsRehearsal.FindFault(Server(pair), ClientTo(host, pair)) is { } fault
+            ? $"the other nodes would refuse this one: {fault}" : null;
 
     private SslServerAuthenticationOptions Server(SslStreamCertificateContext pair) => new()
     {

@@ -47,16 +47,21 @@ internal sealed class TcpNodeTransport(RaftNodeOptions options) : INodeTransport
     internal static IPAddress ListenAddress(string host, IPAddress[] resolved, string machineName)
     {
         IPAddress first = resolved.Length > 0 ? resolved[0] : throw new SocketException((int)SocketError.HostNotFound);
-        string label = host.Split('.')[0];
-        bool isMachineName = !IPAddress.TryParse(host, out _)
-            && !label.Equals("localhost", StringComparison.OrdinalIgnoreCase)
-            && (label.Equals(machineName.Split('.')[0], StringComparison.OrdinalIgnoreCase)
-                || first.Equals(DebianHostAddress));
-        if (!isMachineName || !IPAddress.IsLoopback(first))
+        if (!IsMachineName(host, first, machineName) || !IPAddress.IsLoopback(first))
             return first;
         if (Socket.OSSupportsIPv6)
             return IPAddress.IPv6Any;
         return IPAddress.Any;
+    }
+
+    private static bool IsMachineName(string host, IPAddress resolved, string machineName)
+    {
+        string shortName = host.Split('.')[0];
+        if (IPAddress.TryParse(host, out _) || shortName.Equals("localhost", StringComparison.OrdinalIgnoreCase))
+            return false;
+
+        return shortName.Equals(machineName.Split('.')[0], StringComparison.OrdinalIgnoreCase)
+            || resolved.Equals(DebianHostAddress);
     }
 
     /// <exception cref="SocketException">The address cannot be bound; the message names it.</exception>

@@ -23,8 +23,9 @@ namespace Raft.Storage.Node;
 internal static class NodeSnapshot
 {
     private const ulong BaseMagic = 0x3130_504E_5354_4652; // "RFTSNP01"; the NodeSnapshotContent is added to the "0"
-    private const int DigitShift = 48;
-    private const int HeaderSize = 8 + Metadata.MaxClusterIdLength + (3 * 8) + 4;
+    private const int DigitShift = 48; // the "0" is the seventh byte
+    private const int MagicSize = 8;
+    private const int HeaderSize = MagicSize + Metadata.MaxClusterIdLength + (3 * 8) + 4;
     private const int ChecksumSize = 8;
     private const int BufferSize = 64 * 1024;
 
@@ -81,11 +82,11 @@ internal static class NodeSnapshot
         if (!hasValidChecksum)
             throw new SnapshotDamagedException(path, "does not have the content that was written");
 
-        string found = Encoding.ASCII.GetString(head, 8, Metadata.MaxClusterIdLength).TrimEnd();
+        string found = Encoding.ASCII.GetString(head, MagicSize, Metadata.MaxClusterIdLength).TrimEnd();
         if (clusterId is not null && found != clusterId)
             throw new ForeignFileException(path, $"cluster '{found}'", $"a node of cluster '{clusterId}'");
 
-        ReadOnlySpan<byte> fields = head.AsSpan(8 + Metadata.MaxClusterIdLength);
+        ReadOnlySpan<byte> fields = head.AsSpan(MagicSize + Metadata.MaxClusterIdLength);
         EntryId last = new(
             BinaryPrimitives.ReadInt64LittleEndian(fields), BinaryPrimitives.ReadInt64LittleEndian(fields[8..]));
         long time = BinaryPrimitives.ReadInt64LittleEndian(fields[16..]);

@@ -2,10 +2,11 @@ namespace Raft.Storage.Node;
 
 /// <summary>Keeps the terms and dictionary versions of a restored or recovered cluster above the lost ones.</summary>
 /// <remarks>
-/// The lost cluster went on after its backup, and the backup may have been restored before. Only the wall clock orders
-/// these histories, so the first term is the Unix time in 1/1024 milliseconds. That grows faster than a cluster counts
-/// terms or versions, and stays below 2^53, up to which JavaScript is exact. Versions follow from the term of their
-/// entry, so the restore need not understand the state.
+/// Programs compare terms (as fencing tokens) and the versions of a RaftDictionary, so neither may fall. A backup
+/// does not show how high they rose: its cluster went on afterwards, and it may have been restored before. The first
+/// term after a restore is therefore the Unix time, in units of 1/1024 ms. That grows faster than a cluster counts
+/// terms or versions, and stays below 2^53, up to which JavaScript is exact. A dictionary derives its lowest version
+/// from the term of an entry (FirstVersion), so the restore need not change the state.
 /// </remarks>
 internal static class RestoredTerms
 {
@@ -17,13 +18,19 @@ internal static class RestoredTerms
     // The distance from the backup's term if the clock cannot be used.
     private const long Margin = 1L << 30;
 
-    /// <summary>The first term after a restore. Release 0.3.0 derives no versions, so it gets a low term.</summary>
+    /// <summary>
+    /// The first term after a restore. Release 0.3.0 does not derive versions from terms, so a cluster that may have
+    /// such members only adds the margin.
+    /// </summary>
     public static long After(long term, TimeProvider time, int protocol)
     {
         long now = Math.Max(Lowest, time.GetUtcNow().ToUnixTimeMilliseconds() * PerMillisecond);
         return now > term && protocol >= NodeCodec.TypedVersion ? now : term + Margin;
     }
 
-    /// <summary>The lowest version of a change in this term; 0 if the cluster was never restored.</summary>
+    /// <summary>
+    /// The lowest dictionary version of a change in this term; 0 if the cluster was never restored. It is rounded down,
+    /// so that it does not move with each election.
+    /// </summary>
     public static long FirstVersion(long term) => term < Lowest ? 0 : term - (term % PerMillisecond);
 }

@@ -44,24 +44,23 @@ internal sealed class StateMachineSnapshots<TResult>(
         if (!isBackup)
             version.InSnapshot = active;
 
-        // Choose the simplest layout that holds all there is to store.
-        NodeSnapshotContent content = active > 0 ? NodeSnapshotContent.VersionProposalsResultsAndState
-            : proposals.Length > 0 ? NodeSnapshotContent.ProposalsResultsAndState
-            : results.HasResults ? NodeSnapshotContent.ResultsAndState
-            : NodeSnapshotContent.State;
+        NodeSnapshotContent content = ChooseLayout(active, hasProposals: proposals.Length > 0);
 
         // If the program has left Save empty, a snapshot would lose the state. So a snapshot that only shortens a
         // restart fails if nothing is written, and the log is kept.
         bool rejectsEmptyState = !isBackup && replica().Snapshots.IsOnlyForReplay
             && machine is not (NoState or WitnessStateMachine<TResult>);
         return new SnapshotCapture(
-            file => NodeSnapshot.Write(
-                file, Files.Identity.ClusterId, new(last, time, members, content, stream => Write(stream, file))),
-            IsConcurrent: view is not null, Release: files is null ? null : files.Dispose);
+            WriteFile, IsConcurrent: view is not null, Release: files is null ? null : files.Dispose);
+
+        ulong WriteFile(Stream file) => NodeSnapshot.Write(
+            file,
+            Files.Identity.ClusterId,
+            new StateCopy(last, time, members, content, stream => WriteContent(stream, file)));
 
         // The stream hashes the content and passes it to the file. It has no position, so the file's is used. Each
         // layout contains all parts of the lower ones.
-        void Write(Stream stream, Stream file)
+        void WriteContent(Stream stream, Stream file)
         {
             if (content == NodeSnapshotContent.VersionProposalsResultsAndState)
                 NodeSnapshot.WriteNumber(stream, active);
@@ -78,6 +77,13 @@ internal sealed class StateMachineSnapshots<TResult>(
                 throw new StorageException("The state machine wrote nothing. If its state is empty, write one byte.");
         }
     }
+
+    /// <summary>Chooses the simplest layout that holds all there is to store.</summary>
+    private NodeSnapshotContent ChooseLayout(int activeVersion, bool hasProposals) =>
+        activeVersion > 0 ? NodeSnapshotContent.VersionProposalsResultsAndState
+            : hasProposals ? NodeSnapshotContent.ProposalsResultsAndState
+            : results.HasResults ? NodeSnapshotContent.ResultsAndState
+            : NodeSnapshotContent.State;
 
     /// <summary>Writes a backup of the current state. Called on the apply loop.</summary>
     /// <returns>

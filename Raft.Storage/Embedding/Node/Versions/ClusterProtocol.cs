@@ -21,6 +21,10 @@ namespace Raft.Storage.Node;
 /// <param name="logger">Reports the upgrade.</param>
 internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger logger)
 {
+    // The first version that a cluster can require, and the last one that changed the form of commands.
+    private const int FirstRequirableVersion = NodeCodec.EscapesVersion;
+    private const int NewestCommandsVersion = NodeCodec.ContentVersion;
+
     // How long a leader may take to hear from all members, and to announce the upgrade.
     private static readonly TimeSpan UpgradeDelay = TimeSpan.FromSeconds(1);
 
@@ -40,7 +44,8 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     /// required version. Even before the first upgrade, a node that speaks entry headers requires them of its peers.
     /// </summary>
     public ProtocolRange Range => new(
-        Math.Max(_required, offered), Math.Max(_required, Math.Min(offered, NodeCodec.HeadersVersion)));
+        Announced: Math.Max(_required, offered),
+        Required: Math.Max(_required, Math.Min(offered, NodeCodec.HeadersVersion)));
 
     /// <summary>
     /// Whether all members understand escaped payloads. A payload is escaped if its first bytes could be mistaken for
@@ -78,8 +83,8 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     public bool IsUpgradeImminent(RaftServer server, bool isBootstrapping, int initialVoters)
     {
         Member[] others = [.. server.Configuration.Members.Where(member => member.Id != server.NodeId)];
-        if (offered < NodeCodec.ContentVersion
-            || others.Any(member => RefreshVersionOf(member.Id) is > 0 and < NodeCodec.ContentVersion))
+        if (offered < NewestCommandsVersion
+            || others.Any(member => RefreshVersionOf(member.Id) is > 0 and < NewestCommandsVersion))
         {
             return false;
         }
@@ -114,6 +119,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
             _notified.ForgetRemoved(server.Configuration);
         }
 
+        // Remember the members' versions, so that IsUpgradeImminent still knows them while a member is down.
         if (_required < offered)
         {
             foreach (Member member in server.Configuration.Members)
@@ -123,13 +129,17 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
         if (_required < offered && server.Role == RaftRole.Leader && !isBootstrapping)
         {
             int common = CommonVersion(server);
-            if (common >= NodeCodec.EscapesVersion)
+            if (common >= FirstRequirableVersion)
                 Require(common);
         }
 
-        if (_required == 0)
-            return;
+        if (_required != 0)
+            SendRequiredVersion(server);
+    }
 
+    /// <summary>Sends the required version on each connection that has not carried it yet.</summary>
+    private void SendRequiredVersion(RaftServer server)
+    {
         foreach (Member member in server.Configuration.Members)
         {
             if (network.LinkTo(member.Id)?.Queue is { } queue && _notified.GetValueOrDefault(member.Id) != queue)

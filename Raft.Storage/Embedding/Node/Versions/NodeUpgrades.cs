@@ -23,7 +23,7 @@ internal enum EntryFit
 /// <summary>
 /// A node's part in rolling upgrades, of both the library's protocol and the application's version. A node's offer is
 /// the newest application version that its build can apply. Methods that take a server are called under the consensus
-/// lock.
+/// lock. Inspect takes that lock itself, and returns its argument "otherwise" while Raft is not running.
 /// </summary>
 internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, ILogger logger)
 {
@@ -47,7 +47,10 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
     /// <summary>Removes the entries of old application versions. Set before the node starts.</summary>
     public VersionRetirement? Retirement { get; set; }
 
-    /// <summary>Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to.</summary>
+    /// <summary>
+    /// Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to. From that version on,
+    /// typed commands can be written as images, the library's binary format.
+    /// </summary>
     public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesVersion
         || member.Inspect(IsUpgradeImminent, otherwise: Protocol.Announced >= NodeCodec.ImagesVersion);
 
@@ -175,8 +178,15 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
     }
 
     /// <summary>Whether a member is known to keep the cluster below a protocol version.</summary>
-    private bool IsUpgradeBlocked(int version) => Protocol.Required < version && member.Inspect(
-        server => _protocol.IsUpgradeBlocked(server.Configuration, version), otherwise: Protocol.Announced < version);
+    private bool IsUpgradeBlocked(int version)
+    {
+        if (Protocol.Required >= version)
+            return false;
+
+        return member.Inspect(
+            server => _protocol.IsUpgradeBlocked(server.Configuration, version),
+            otherwise: Protocol.Announced < version);
+    }
 
     private bool IsUpgradeImminent(RaftServer server) =>
         _protocol.IsUpgradeImminent(server, member.IsBootstrapping, member.IsNew ? options.Members.Count : 0);

@@ -18,16 +18,19 @@ namespace Raft.Storage.Node;
 /// </para>
 /// </remarks>
 /// <param name="options">The node's settings.</param>
-/// <param name="state">The version of this node's state.</param>
+/// <param name="state">This node's versions: Active is applied, and Required is known to be committed.</param>
 /// <param name="offerOf">What a member offers; null while this node has no connection to it.</param>
 /// <param name="reports">Tell which members have replayed their logs.</param>
 /// <param name="logger">Gets the reason why the version cannot be raised yet.</param>
 internal sealed class VersionCoordinator(
     RaftNodeOptions options, VersionState state, Func<int, int?> offerOf, VersionReports reports, ILogger logger)
 {
+    // Takes the place of a member's id if the obstacle is the cluster's protocol.
+    private const int NoMember = 0;
+
     private (long Term, int Version) _proposed;
 
-    // What was last logged as holding the version back. Member is 0 if the obstacle is the cluster's protocol.
+    // What was last logged as holding the version back.
     private (int Member, int? Offer)? _loggedObstacle;
     private volatile string? _waitReason;
     private long? _awaitsReplaysSince;
@@ -70,7 +73,7 @@ internal sealed class VersionCoordinator(
             return 0;
 
         if (protocol < NodeCodec.ApplicationVersionsVersion)
-            return WaitFor(member: 0, offer: null);
+            return Postpone(NoMember, offer: null);
 
         foreach (Member member in server.Configuration.Members)
         {
@@ -79,7 +82,7 @@ internal sealed class VersionCoordinator(
 
             int? offer = offerOf(member.Id);
             if (offer is not { } offered || offered <= current)
-                return WaitFor(member.Id, offer);
+                return Postpone(member.Id, offer);
 
             common = Math.Min(common, offered);
         }
@@ -89,10 +92,11 @@ internal sealed class VersionCoordinator(
         foreach (PeerStatus peer in server.Status().Peers)
         {
             if (peer.Silence > limit && server.Configuration.Find(peer.Id) is { Role: not MemberRole.Witness })
-                return WaitFor(peer.Id, offer: null);
+                return Postpone(peer.Id, offer: null);
         }
 
-        return isNewCluster || HaveAllReplayed(server, common) ? common : 0;
+        bool mayRaise = isNewCluster || HaveAllReplayed(server, common);
+        return mayRaise ? common : 0;
     }
 
     /// <summary>Ends <see cref="DefersCalls"/> for good, because this node will not raise the version soon.</summary>
@@ -119,11 +123,11 @@ internal sealed class VersionCoordinator(
 
         foreach (Member member in server.Configuration.Members)
         {
-            if (member.Id == server.NodeId || member.Role == MemberRole.Witness
-                || reports.Of(member.Id).Replayed >= version || reports.IsEarlierRelease(member.Id))
-            {
+            if (member.Id == server.NodeId || member.Role == MemberRole.Witness)
                 continue;
-            }
+
+            if (reports.Of(member.Id).Replayed >= version || reports.IsEarlierRelease(member.Id))
+                continue;
 
             // Members that were restarted together end their replays at about the same time. Calls wait for a slower
             // member for at most an election timeout.
@@ -141,26 +145,24 @@ internal sealed class VersionCoordinator(
     }
 
     /// <summary>Releases the deferred calls, and logs a new obstacle. Returns 0: no version to append.</summary>
-    private int WaitFor(int member, int? offer)
+    private int Postpone(int member, int? offer)
     {
         ReleaseCalls();
         if (_loggedObstacle != (member, offer))
-        {
-            string awaited;
-            if (member == 0)
-            {
-                awaited = "all members have run this release of Raft.Storage without "
-                    + nameof(RaftNodeOptions.AllowDowngrade);
-            }
-            else
-            {
-                awaited = offer is null ? $"node {member} answers" : $"node {member} offers more than {offer}";
-            }
-
-            LogWait(member, offer, awaited);
-        }
+            LogWait(member, offer, DescribeAwaited(member, offer));
 
         return 0;
+    }
+
+    private static string DescribeAwaited(int member, int? offer)
+    {
+        if (member == NoMember)
+        {
+            return "all members have run this release of Raft.Storage without "
+                + nameof(RaftNodeOptions.AllowDowngrade);
+        }
+
+        return offer is null ? $"node {member} answers" : $"node {member} offers more than {offer}";
     }
 
     private void LogWait(int member, int? offer, string reason)

@@ -17,6 +17,8 @@ internal sealed class VersionRetirement(RaftReplica replica, VersionState state,
 
     // The version in this node's latest snapshot, which is the oldest that it still needs.
     private volatile int _oldest;
+
+    // Some member has asked to retire all versions below this one.
     private volatile int _retiresBefore;
 
     /// <summary>Whether a snapshot would now retire the versions that some member has asked for.</summary>
