@@ -134,7 +134,8 @@ internal sealed partial class EpollTransport : SocketTransport
         _isWatchingWritable = true;
         while (!bytes.IsEmpty)
         {
-            // Reset before the attempt, so that an event during it is not lost.
+            // Reset before the attempt, so that an event during it is not lost. After any progress, set it again,
+            // because epoll reports free space only once the send buffer has been full.
             if (_writable.TryReset())
             {
                 int sent = Send(bytes.Span);

@@ -60,8 +60,10 @@ internal sealed class NameCache(Func<string, Task<IPAddress[]>> lookUp, TimeProv
             if (age >= LookupTimeout)
                 throw new SocketException((int)SocketError.TryAgain);
 
+            TimeSpan untilNextCheck = age < StaleAfter ? StaleAfter - age : StaleAfter;
+
             // A wait of less than a millisecond would end at once, and this loop would spin.
-            double wait = Math.Ceiling((age < StaleAfter ? StaleAfter - age : StaleAfter).TotalMilliseconds);
+            double wait = Math.Ceiling(untilNextCheck.TotalMilliseconds);
             await ((Task)lookup).WaitAsync(TimeSpan.FromMilliseconds(wait), time, cancellation)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();

@@ -39,7 +39,8 @@ internal struct TimeSlice
     /// <inheritdoc cref="YieldIfExpiredAsync(int)"/>
     internal ValueTask YieldIfExpiredAsync(int unread, long now)
     {
-        if (unread < MaxBytes && (_startedAt == 0 || now - _startedAt < Milliseconds))
+        bool hasTimeLeft = _startedAt == 0 || now - _startedAt < Milliseconds;
+        if (unread < MaxBytes && hasTimeLeft)
         {
             if (_startedAt == 0)
                 _startedAt = now;

@@ -26,9 +26,11 @@ public sealed class RenewableCertificate
     private volatile SslStreamCertificateContext _current;
     private volatile string? _refusal;
 
-    // The digests of the content that is loaded, of what the previous poll found, and of what the last warning was for.
+    // The digests of the content that is loaded, and of what the previous poll found.
     private string _loaded;
     private string _seen;
+
+    // The digest and the fault that the last warning was for, so that it is not repeated.
     private string _refused = "";
 
     /// <summary>Loads a pair, whether it is valid at present or not.</summary>
@@ -120,20 +122,27 @@ public sealed class RenewableCertificate
             _refusal = null;
         }
 
-        if (!isImmediate && !(isNew && isSettled))
+        bool shouldLoad = isImmediate || (isNew && isSettled);
+        if (!shouldLoad)
             return;
 
         if (content is not null)
             fault = TryLoad(content, authorities, findFault);
 
         _refusal = isNew ? fault : null;
-        if (isNew && fault is null)
+        if (isNew)
+            LogRenewal(digest, fault, logger);
+    }
+
+    private void LogRenewal(string digest, string? fault, ILogger logger)
+    {
+        if (fault is null)
         {
             X509Certificate2 loaded = _current.TargetCertificate;
             logger.LogInformation("Loaded the renewed certificate '{Subject}' from {File}, valid until {End:u}",
                 loaded.Subject, _certificateFile, loaded.NotAfter.ToUniversalTime());
         }
-        else if (isNew && _refused != digest + fault)
+        else if (_refused != digest + fault)
         {
             _refused = digest + fault;
             logger.LogWarning("The certificate in {File} is not loaded, and the present one stays in use: {Reason}",
