@@ -19,6 +19,7 @@ internal static class PortableExponentials
     private const int LogSteps = 128;
 
     // If |x| exceeds ExponentLimit, e^x overflows or is zero. Above Saturation, e^-x is negligible next to e^x.
+    // Tests of the form !(magnitude < Saturation) are also true for NaN.
     private const double ExponentLimit = 800;
     private const double Saturation = 22;
 
@@ -53,6 +54,7 @@ internal static class PortableExponentials
             return Log(x);
 
         // log10(2^n * m) = n * log10(2) + log(m) / ln(10), where log10(2) is Log2High + Log2Low.
+        // n is rounded towards zero, so that both terms have the same sign and do not cancel.
         int exponent = Math.ILogB(x) + (x < 1 ? 1 : 0);
         return (exponent * Log2Low) + (InverseLn10 * Log(Math.ScaleB(x, -exponent))) + (exponent * Log2High);
     }
@@ -78,6 +80,7 @@ internal static class PortableExponentials
         if (!(magnitude < Saturation))
             return double.IsNaN(x) ? double.NaN : Math.CopySign(RoundedExp(magnitude, scale: -1), x);
 
+        // Both forms equal (e^x - e^-x) / 2, written in terms of t = e^x - 1 to avoid cancellation.
         double t = ExpMinusOne(magnitude);
         return Math.CopySign(0.5 * (magnitude < 1 ? (2 * t) - (t * t / (t + 1)) : t + (t / (t + 1))), x);
     }
@@ -104,6 +107,7 @@ internal static class PortableExponentials
         if (!(magnitude < Saturation))
             return double.IsNaN(x) ? double.NaN : Math.CopySign(1, x);
 
+        // tanh y = t / (t + 2) with t = e^2y - 1. Below 1, this is evaluated at y = -|x| and negated.
         double t = ExpMinusOne(magnitude < 1 ? -2 * magnitude : 2 * magnitude);
         return Math.CopySign(magnitude < 1 ? -t / (t + 2) : 1 - (2 / (t + 2)), x);
     }
@@ -113,9 +117,11 @@ internal static class PortableExponentials
         if (x == 1)
             return 1;
 
-        // Beyond 1e20, even the doubles next to 1 overflow or underflow. So does 2 to the power of 2000 or -2000.
+        // With an exponent beyond 1e20, even the doubles next to 1 overflow or underflow.
         if (x == 0 || double.IsInfinity(x) || Math.Abs(y) > 1e20)
             return (x > 1) == (y > 0) ? double.PositiveInfinity : 0;
+
+        // The clamp only keeps the exponent within an int: 2^2000 still overflows, and 2^-2000 underflows.
         if (double.IsPow2(x) && double.IsInteger(y))
             return Math.ScaleB(1, (int)Math.Clamp(Math.ILogB(x) * y, -2000, 2000));
 
@@ -128,8 +134,8 @@ internal static class PortableExponentials
         if (Math.Abs(x.High) > ExponentLimit)
             return x.High > 0 ? double.PositiveInfinity : 0;
 
-        (DoubleDouble power, DoubleDouble rest, int exponent) = ReduceExp(x);
-        DoubleDouble value = power + (power * rest);
+        (DoubleDouble power, DoubleDouble excess, int exponent) = ReduceExp(x);
+        DoubleDouble value = power + (power * excess);
         exponent += scale;
 
         // The smallest normal double is 2^-1022.
@@ -144,9 +150,9 @@ internal static class PortableExponentials
 
     private static double ExpMinusOne(double x)
     {
-        (DoubleDouble power, DoubleDouble rest, int exponent) = ReduceExp(x);
+        (DoubleDouble power, DoubleDouble excess, int exponent) = ReduceExp(x);
         power *= Math.ScaleB(1, exponent);
-        return (power + -1 + (power * rest)).High;
+        return (power + -1 + (power * excess)).High;
     }
 
     /// <summary>

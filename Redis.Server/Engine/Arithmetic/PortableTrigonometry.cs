@@ -51,7 +51,7 @@ internal static class PortableTrigonometry
     public static double Tan(double x)
     {
         if (Math.Abs(x) < Tiny || !double.IsFinite(x))
-            return Sin(x);
+            return Sin(x); // x itself, or NaN
 
         DoubleDouble angle = Reduce(x, out int quadrant);
         return (Sine(angle, quadrant) / Sine(angle, quadrant + 1)).High;
@@ -144,6 +144,8 @@ internal static class PortableTrigonometry
         double point = Math.Round(angle.High * Steps);
         int index = (int)Math.Abs(point);
         DoubleDouble sine = point < 0 ? -Sines[index] : Sines[index];
+
+        // In an odd quadrant, the function is the cosine. In quadrants 2 and 3, the result is negated at the end.
         (DoubleDouble value, DoubleDouble slope) =
             (quadrant & 1) == 0 ? (sine, Cosines[index]) : (Cosines[index], -sine);
 

@@ -45,6 +45,7 @@ internal static class EvictionPayload
         else
             reader = new ByteReader(payload, 1); // there is no target, so go back to the first key
 
+        // 'prefetched' counts how many of the next keys are prefetched already.
         for (int prefetched = 0; !reader.IsAtEnd && context.Budget.MeasureBytesToEvict(target) > 0; prefetched--)
         {
             if (Prefetch.IsSupported && prefetched == 0)
@@ -111,7 +112,8 @@ internal static class EvictionPayload
 
     /// <summary>
     /// Prefetches the next few keys of one database, and returns their number. Keys to evict are rarely in the
-    /// processor's cache, so their removal is mostly cache misses, which prefetching overlaps.
+    /// processor's cache, so their removal is mostly cache misses, which prefetching overlaps. The reader is a copy,
+    /// so the caller's does not advance.
     /// </summary>
     private static int PrefetchNext(ByteReader reader, Databases databases)
     {

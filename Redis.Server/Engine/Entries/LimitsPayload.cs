@@ -33,8 +33,10 @@ internal static class LimitsPayload
             return ScriptLimits.Default;
 
         ByteReader reader = new(payload, 2);
-        ScriptLimits limits = new(reader.Long(), reader.Long(), payload[1] != 0);
+        ScriptLimits limits = new(Instructions: reader.Long(), Memory: reader.Long(), IsOutOfMemory: payload[1] != 0);
         payload = payload[HeaderSize..];
+
+        // Older group versions lower the default limits, but not if the entry states them.
         return limits with { IsStated = limits == ScriptLimits.Default };
     }
 }

@@ -45,12 +45,13 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
     public int DatabaseAfter(ReadOnlySpan<byte> payload, ReadOnlySpan<byte> reply, int before)
     {
         if (new Envelope(payload).Request[0] != EntryPayload.Transaction
-            || ReplyLength.ParseArrayHeader(reply) is not (int line, _))
+            || ReplyLength.ParseArrayHeader(reply) is not (int headerLength, _))
         {
             return before;
         }
 
-        reply = reply[line..];
+        int database = before;
+        reply = reply[headerLength..];
         payload = FramesIn(payload);
         while (!reply.IsEmpty && TryTake(ref payload, out Command? command, out CommandArgs args))
         {
@@ -59,12 +60,12 @@ internal sealed class PayloadCommands(CommandTable table) : ITransactionReader
 
             bool hasSelected = command?.Has(CommandTraits.SelectsDatabase) == true && reply[0] == '+';
             if (hasSelected && Numbers.TryParseInteger(args[1], out long number) && number is >= 0 and <= int.MaxValue)
-                before = (int)number;
+                database = (int)number;
 
             reply = reply[ReplyLength.Measure(reply)..];
         }
 
-        return before;
+        return database;
     }
 
     /// <summary>Whether any command in the payload matches the predicate.</summary>

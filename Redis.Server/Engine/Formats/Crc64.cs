@@ -16,6 +16,10 @@ internal static class Crc64
     // The bytes in one 128-bit vector.
     private const int Lane = 16;
 
+    // These select which halves of its two operands a carry-less multiplication uses.
+    private const byte LowHalves = 0x00;
+    private const byte HighHalves = 0x11;
+
     private static readonly ulong[] Tables = BuildTables();
 
     // Folding moves a lane forward by 128 bits: its two halves are multiplied by x^192 and x^128, modulo the
@@ -34,8 +38,8 @@ internal static class Crc64
         Vector128<ulong> folded = Vector128.Create(data).AsUInt64() ^ Vector128.CreateScalar(crc);
         for (data = data[Lane..]; data.Length >= Lane; data = data[Lane..])
         {
-            folded = Pclmulqdq.CarrylessMultiply(folded, factors, 0x00) ^ Vector128.Create(data).AsUInt64()
-                ^ Pclmulqdq.CarrylessMultiply(folded, factors, 0x11);
+            folded = Pclmulqdq.CarrylessMultiply(folded, factors, LowHalves) ^ Vector128.Create(data).AsUInt64()
+                ^ Pclmulqdq.CarrylessMultiply(folded, factors, HighHalves);
         }
 
         Span<byte> lane = stackalloc byte[Lane];

@@ -15,6 +15,7 @@ internal struct ListPack
     private const int EmptySize = HeaderSize + 1;
     private const int CountAt = 4;
     private const int MaxUntrimmedBytes = 512;
+    private const int ShrinkSlackBytes = 64;
     private const int CountUnknown = ushort.MaxValue; // the header's count if the real one does not fit
 
     private byte[] _array;
@@ -385,7 +386,7 @@ internal struct ListPack
         int newSize = checked(oldSize + added - removed);
         Span<byte> old = Storage;
         // Reallocate to grow, or to shrink if more than about a third of the capacity would be unused.
-        if (newSize > _capacity || newSize + 64 + newSize / 2 < _capacity)
+        if (newSize > _capacity || newSize + ShrinkSlackBytes + newSize / 2 < _capacity)
         {
             this = new ListPack(GC.AllocateUninitializedArray<byte>(CapacityFor(newSize)));
             old[..position].CopyTo(Storage);

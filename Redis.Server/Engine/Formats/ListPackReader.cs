@@ -22,7 +22,7 @@ internal sealed class ListPackReader : PackedReader
         if (first == End)
         {
             CheckEnd();
-            Position = start;
+            Position = start; // stay on the end byte, so that further calls return false too
             element = default;
             return false;
         }
@@ -69,6 +69,7 @@ internal sealed class ListPackReader : PackedReader
         };
     }
 
+    // From two bytes on, the limits are one lower than 7 bits per byte would allow, as in Redis's format.
     private static int BackLengthSize(int length) => length switch
     {
         <= 127 => 1,

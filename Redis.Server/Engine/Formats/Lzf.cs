@@ -77,9 +77,7 @@ internal sealed class Lzf
         {
             // The item yields 'length' bytes of output, and takes 'size' bytes of input with its control byte.
             int length = control < MaxLiterals ? control + 1 : (control >> 5) + 2;
-            int size = control < MaxLiterals ? 1 + length
-                : length == LongMatch ? 3
-                : 2;
+            int size = control < MaxLiterals ? 1 + length : EncodedSizeOfMatch(length);
             if (size > input.Length)
                 return false;
 
@@ -100,6 +98,8 @@ internal sealed class Lzf
 
         return written == output.Length;
     }
+
+    private static int EncodedSizeOfMatch(int length) => length == LongMatch ? 3 : 2;
 
     private static bool TryRepeat(Span<byte> output, int at, int length, int distance)
     {
@@ -131,9 +131,14 @@ internal sealed class Lzf
 
     /// <summary>
     /// A match ends before the last two bytes of the input, unless it needs them to reach a length of 3 or 19.
+    /// The format does not require this rule. It keeps the output equal to redis-server's.
     /// </summary>
-    private static int MatchLength(ReadOnlySpan<byte> rest, ReadOnlySpan<byte> source) =>
-        rest[..Math.Clamp(rest.Length - 2, rest.Length >= 19 ? 19 : MinMatch, MaxMatch)].CommonPrefixLength(source);
+    private static int MatchLength(ReadOnlySpan<byte> rest, ReadOnlySpan<byte> source)
+    {
+        int alwaysCompared = rest.Length >= 19 ? 19 : MinMatch;
+        int maxLength = Math.Clamp(rest.Length - 2, alwaysCompared, MaxMatch);
+        return rest[..maxLength].CommonPrefixLength(source);
+    }
 
     private static Span<byte> WriteLiterals(Span<byte> free, ReadOnlySpan<byte> literals)
     {

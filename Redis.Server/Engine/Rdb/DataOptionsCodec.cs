@@ -21,6 +21,11 @@ internal static class DataOptionsCodec
         // both are written as 0, to keep those options at their offset.
         long[] memory = options is { MaxMemory: 0, ChangeStream: null }
             ? [] : [options.MaxMemory, options.MaxMemory == 0 ? 0 : (long)options.Eviction];
+
+        // Later options are omitted while they have their defaults. This node then writes the same bytes as older
+        // members, which do not know these options.
+        long[] idempotencyLimits = options.StreamIdmp == new DataOptions().StreamIdmp && memory.Length == 0
+            ? [] : [options.StreamIdmp.Duration, options.StreamIdmp.MaxSize];
         long[] values =
         [
             options.ProtoMaxBulkLen, options.ListMaxListpackSize, options.HashMaxListpackEntries,
@@ -31,10 +36,7 @@ internal static class DataOptionsCodec
             options.IgnoresChecksums ? 1 : 0, options.StreamNodeMaxBytes, options.StreamNodeMaxEntries,
             options.Databases, options.SetMaxListpackEntries, options.SetMaxListpackValue,
             options.OnceRetention,
-            // Later options are omitted while they have their defaults. This node then writes the same bytes as older
-            // members, which do not know these options.
-            .. options.StreamIdmp == new DataOptions().StreamIdmp && memory.Length == 0
-                ? (long[])[] : [options.StreamIdmp.Duration, options.StreamIdmp.MaxSize],
+            .. idempotencyLimits,
             .. memory,
         ];
         byte[] bytes = new byte[values.Length * sizeof(long)];

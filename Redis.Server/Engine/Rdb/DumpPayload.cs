@@ -72,6 +72,7 @@ internal sealed class DumpPayload : IDisposable
         }
         catch (RdbFormatException exception)
         {
+            // A script can store the error, so the reason is given only once all members give it.
             if (exception is RdbUnsupportedException && (RdbType)bytes[0] >= RdbType.Array
                 && groupVersion >= GroupVersion.Redis88Details)
             {

@@ -27,6 +27,7 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
                 RdbFile.OldVersionRejectionMarker.ToArray());
         }
 
+        // Release 0.4.0 expects this field at that version. This release never reads it.
         if (context.Version == GroupVersion.ScriptShortcuts)
             extras.Add(ShortcutsField, "1"u8.ToArray());
     }

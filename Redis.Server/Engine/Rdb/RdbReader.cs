@@ -36,7 +36,7 @@ internal sealed class RdbReader
     private long _keysRead;
     private long _usedMemory;
     private ulong _database;
-    private long _maxKeys;
+    private long _maxKeys; // how many more keys may be presized for, given the file's length
     private Databases? _target;
     private int _version;
     private int? _listFill;
@@ -226,9 +226,9 @@ internal sealed class RdbReader
                 _database = _input.ReadLength();
                 break;
             case RdbOpcode.SlotInfo:
-                _ = _input.ReadLength();
-                _ = _input.ReadLength();
-                _ = _input.ReadLength();
+                _ = _input.ReadLength(); // the slot
+                _ = _input.ReadLength(); // its number of keys
+                _ = _input.ReadLength(); // its number of keys with an expiry
                 break;
             case RdbOpcode.Idle:
                 _ = _input.ReadLength();
@@ -349,6 +349,8 @@ internal sealed class RdbReader
         }
 
         Extras.Add(new(name, value));
+
+        // The keys that follow are stored as an entry at the file's group version would store them.
         if (GroupVersionPart.IsAtLeast(name, value, Formats.GroupVersion.MemoryBudget))
             _target?.ShrinksValues = true;
     }

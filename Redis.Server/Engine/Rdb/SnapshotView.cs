@@ -64,8 +64,8 @@ internal sealed class SnapshotView : IDisposable
     {
         // Old nodes expect the expiry times of hash fields inside the value. For newer nodes, the times are written
         // separately.
-        _walkWriter = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
-        _earlyWriter = new RdbValueWriter(new RdbDialect(IsDump: false, isForOldVersions));
+        _walkWriter = new RdbValueWriter(new RdbDialect(IsDump: false, HasFieldExpiries: isForOldVersions));
+        _earlyWriter = new RdbValueWriter(new RdbDialect(IsDump: false, HasFieldExpiries: isForOldVersions));
         _fieldExpiries = isForOldVersions ? null : new HashFieldExpiries();
         _databases = databases;
         _storedReplies = databases.StoredReplies.Blocks();

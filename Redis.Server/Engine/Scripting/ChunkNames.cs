@@ -11,8 +11,8 @@ internal static class ChunkNames
             return name[1..];
         int end = name.AsSpan().IndexOfAny('\r', '\n');
         string line = end < 0 ? name : name[..end];
-        const int Room = MaxLength - 17; // reserves space for [string "..."], two spaces and the terminating NUL
-        return end < 0 && line.Length <= Room
-            ? $"[string \"{line}\"]" : $"[string \"{line[..Math.Min(line.Length, Room)]}...\"]";
+        const int MaxShown = MaxLength - 17; // reserves space for [string "..."], two spaces and the terminating NUL
+        return end < 0 && line.Length <= MaxShown
+            ? $"[string \"{line}\"]" : $"[string \"{line[..Math.Min(line.Length, MaxShown)]}...\"]";
     }
 }

@@ -21,6 +21,7 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
     private const long MaxWork = 250_000_000;
     private const int ValueCost = 3;
     private const int TableCost = 40;
+    private const int SlotsPerInstruction = 2; // iterating over a table also passes its empty slots
 
     // The writer's length before this reply.
     private readonly int _start = reply.Length;
@@ -174,15 +175,15 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
 
     private void WriteMap(int depth)
     {
-        _work += lua.Capacity(-1) / 2;
+        _work += lua.Capacity(-1) / SlotsPerInstruction;
         int headerOffset = reply.BeginDeferred();
         int count = 0;
         lua.PushNil();
         while (lua.Next(-2))
         {
-            lua.PushCopy(-2);
-            Write(depth);
-            Write(depth);
+            lua.PushCopy(-2); // Write pops, but Next needs the key to stay
+            Write(depth); // the key
+            Write(depth); // the value
             count++;
         }
 
@@ -191,13 +192,13 @@ internal ref struct LuaToReply(LuaThread lua, RespWriter reply, int version, boo
 
     private void WriteSet(int depth)
     {
-        _work += lua.Capacity(-1) / 2;
+        _work += lua.Capacity(-1) / SlotsPerInstruction;
         int headerOffset = reply.BeginDeferred();
         int count = 0;
         lua.PushNil();
         while (lua.Next(-2))
         {
-            lua.Pop();
+            lua.Pop(); // the members are the keys, so drop the value
             lua.PushCopy(-1);
             Write(depth);
             count++;

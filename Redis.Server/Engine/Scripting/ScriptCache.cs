@@ -94,6 +94,8 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     {
         if (sha.Length != DigestLength)
             return null;
+
+        // A cheap hash of the first three digits. A collision only costs a cache miss.
         ref CachedScript? cacheSlot = ref _digestCache[(sha[0] + (17 * sha[1]) + (71 * sha[2])) % DigestSlots];
         CachedScript? script = Volatile.Read(ref cacheSlot);
         if (script is { IsRemoved: false } && Ascii.Equals(sha, script.Sha))

@@ -33,11 +33,12 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
 
     /// <summary>Whether the command or the script's shebang flags declare this call read-only.</summary>
     public bool IsDeclaredReadOnly(Scripts scripts, CommandArgs args) =>
-        isRead(scripts, args)
-            || (Has(CommandTraits.TakesScriptSource) && ScriptHeader.TryRead(args[1], out ScriptHeader header, out _)
-                && (header.Flags & ScriptFlags.NoWrites) != 0);
+        isRead(scripts, args) || (Has(CommandTraits.TakesScriptSource) && DeclaresNoWrites(args[1]));
 
     /// <summary>Whether this call can run as a read, without a log entry.</summary>
     public bool IsRead(Scripts scripts, CommandArgs args) =>
         isRead(scripts, args) || IsInferredRead(scripts, args);
+
+    private static bool DeclaresNoWrites(ReadOnlySpan<byte> source) =>
+        ScriptHeader.TryRead(source, out ScriptHeader header, out _) && (header.Flags & ScriptFlags.NoWrites) != 0;
 }

@@ -34,6 +34,17 @@ internal sealed class ScriptEngine : IDisposable
     private const int ChunkCost = 2000;
     private const int SourceByteCost = 30;
 
+    // Likewise, the fixed costs of registering a function and of finding an error's location.
+    private const long RegistrationCost = 100;
+    private const int LocationCost = 300;
+
+    // In EVAL and FCALL, the keys follow the command, the script and the number of keys.
+    private const int FirstKey = 3;
+
+    // Indexes into _globals.
+    private const int InFunction = 1;
+    private const int InScript = 2;
+
     private readonly CommandContext _context;
     private readonly ScriptMonitor _monitor;
     private readonly LuaMachine _machine;
@@ -97,8 +108,7 @@ internal sealed class ScriptEngine : IDisposable
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         PushHostFunctions(lua);
         lua.PushPointer(_machine.ErrorSentinel);
-        if (_machine.Run(2, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
-            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        RunSetup(lua, arguments: 2);
 
         // Pop the prelude's return values, last one first.
         int prepareDetails = lua.CreateReference();
@@ -122,14 +132,12 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushReference(preparePortable);
         lua.NewTable();
         Add(lua, _math.PortableFunctions);
-        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
-            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        RunSetup(lua, arguments: 1);
         _instantiatePortable = lua.CreateReference();
         _usePortable = lua.CreateReference();
         lua.PushReference(prepareDetails);
         _machine.PushFunction(lua, _json.DecodeArrayWithMetatable);
-        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
-            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        RunSetup(lua, arguments: 1);
         _json.Options.ArrayMetatable = lua.CreateReference();
         _useRedis88Details = lua.CreateReference();
         _toggleShortcuts = PrepareShortcuts(lua);
@@ -183,7 +191,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaThread lua = _machine.Script;
         PushEntryPoint(_startScript, reference, _context.Version);
-        Execute(lua, 1, name, isFunction: false, run, args, keys);
+        Execute(lua, arguments: 1, name, isFunction: false, run, args, keys);
     }
 
     /// <summary>Runs a library function and writes its reply.</summary>
@@ -202,7 +210,7 @@ internal sealed class ScriptEngine : IDisposable
         _registered.Clear();
         PushEntryPoint(isPart ? _startPart : _startFunction, library, _context.Version);
         lua.Push(name);
-        Execute(lua, 2, name, isFunction: true, run, args, keys);
+        Execute(lua, arguments: 2, name, isFunction: true, run, args, keys);
     }
 
     /// <summary>Runs a library's top-level code and returns the functions it registers, or null on error.</summary>
@@ -220,8 +228,8 @@ internal sealed class ScriptEngine : IDisposable
         // restored library first ran with them. So retry at a group version with the opposite setting.
         if (!isRequested && outcome == LuaOutcome.Stopped && !IsMetered)
         {
-            outcome = RunLibrary(library, isRequested, GroupVersion.ScriptShortcuts - (_hasShortcuts ? 1 : 0),
-                out error);
+            int oppositeVersion = GroupVersion.ScriptShortcuts - (_hasShortcuts ? 1 : 0);
+            outcome = RunLibrary(library, isRequested, oppositeVersion, out error);
         }
 
         return outcome == LuaOutcome.Returned ? [.. _registered] : null;
@@ -307,6 +315,13 @@ internal sealed class ScriptEngine : IDisposable
         return isOn;
     }
 
+    /// <summary>Calls a setup function that is on the stack below its arguments, and leaves its results.</summary>
+    private void RunSetup(LuaThread lua, int arguments)
+    {
+        if (_machine.Run(arguments, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
+            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+    }
+
     private void Begin(ScriptRun run)
     {
         if (!IsMetered)
@@ -369,15 +384,15 @@ internal sealed class ScriptEngine : IDisposable
         int keys)
     {
         Begin(run);
-        PushTable(lua, args, 3, keys);
-        PushTable(lua, args, 3 + keys, args.Count - 3 - keys);
+        PushTable(lua, args, FirstKey, keys);
+        PushTable(lua, args, FirstKey + keys, args.Count - FirstKey - keys);
         bool wasInTransaction = _context.Request.IsInTransaction;
         _context.Request.IsInTransaction = true;
         int database = _context.Keyspace.Number;
         ScriptLimits limits = _context.Request.ScriptLimits.In(_context.Version);
         limits = limits with { Memory = _context.Budget.LowerScriptMemory(limits.Memory) };
         _monitor.Begin(this, name, isFunction);
-        LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory);
+        LuaOutcome outcome = _machine.Run(arguments + 2, limits.Instructions, limits.Memory); // with KEYS and ARGV
         _monitor.End();
         _context.Select(database); // SELECT in a script does not affect the caller
         _context.Request.IsInTransaction = wasInTransaction;
@@ -531,7 +546,7 @@ internal sealed class ScriptEngine : IDisposable
     /// <summary>Called from Lua for redis.register_function, with the name, flags and description.</summary>
     private int Register(LuaThread lua)
     {
-        _machine.Spend(100L + lua.Bytes(1).Length + lua.Bytes(2).Length + lua.Bytes(3).Length);
+        _machine.Spend(RegistrationCost + lua.Bytes(1).Length + lua.Bytes(2).Length + lua.Bytes(3).Length);
         string? description = lua.TypeOf(3) == LuaType.String ? Encoding.Latin1.GetString(lua.Bytes(3)) : null;
         ScriptHeader.ParseFlags(
             Encoding.Latin1.GetString(lua.Bytes(2)).Split(' ', StringSplitOptions.RemoveEmptyEntries),
@@ -551,7 +566,7 @@ internal sealed class ScriptEngine : IDisposable
 
     // The source of a loaded chunk may be its whole text.
     private void ChargeLocation(LuaLocation? location, int messageLength) =>
-        _machine.Spend(300 + ((location?.Source.Length ?? 0) + (long)messageLength) / 2);
+        _machine.Spend(LocationCost + ((location?.Source.Length ?? 0) + (long)messageLength) / 2);
 
     /// <summary>
     /// Returns three values for error messages: the "chunk:line: " prefix of the calling script, whether the call used
@@ -625,21 +640,19 @@ internal sealed class ScriptEngine : IDisposable
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         lua.NewTable();
         Add(lua, [.. new StringLibrary(_machine).Functions, ("spend", ChargeInstructions), ("adopt", _machine.Adopt)]);
-        if (_machine.Run(1, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
-            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        RunSetup(lua, arguments: 1);
         return lua.CreateReference();
     }
 
     private void CompleteMetered(LuaThread lua, int complete)
     {
         lua.PushReference(complete);
-        lua.PushReference(_globals[2]);
-        lua.PushReference(_globals[1]);
+        lua.PushReference(_globals[InScript]);
+        lua.PushReference(_globals[InFunction]);
         lua.PushReference(_instantiatePortable);
         lua.NewTable();
         Add(lua, new StringLibrary(_machine).Functions.Where(row => row.Name is "match_at"), isDirect: true);
-        if (_machine.Run(4, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
-            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        RunSetup(lua, arguments: 4);
         _machine.TakeOperators(lua);
 
         // This comes last, because objects that are created after a switch have no fixed addresses.
@@ -663,10 +676,9 @@ internal sealed class ScriptEngine : IDisposable
         AddDirect("", IsMetered ? [.. shortcuts.Functions, .. shortcuts.MeteredFunctions] : shortcuts.Functions);
         lua.NewTable();
         Add(lua, [("fix", FixMessage), ("caught", shortcuts.Caught), ("charge_coroutine", shortcuts.ChargeCoroutine)]);
-        lua.PushReference(_globals[2]);
-        lua.PushReference(_globals[1]);
-        if (_machine.Run(5, SetupInstructions, long.MaxValue) != LuaOutcome.Returned)
-            throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
+        lua.PushReference(_globals[InScript]);
+        lua.PushReference(_globals[InFunction]);
+        RunSetup(lua, arguments: 5);
         _machine.ErrorMetatable = lua.CreateReference();
         return lua.CreateReference();
 

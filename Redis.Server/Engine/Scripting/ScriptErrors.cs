@@ -11,6 +11,9 @@ namespace Redis.Server.Engine.Scripting;
 /// </summary>
 internal static partial class ScriptErrors
 {
+    // Lua 5.1 formats numbers with %.14g.
+    private const int SignificantDigits = 14;
+
     /// <summary>Returns the message that Lua 5.1 would have raised.</summary>
     /// <param name="message">The message as Lua 5.4 raised it.</param>
     /// <param name="scriptLocation">The script location that replaces a location inside the prelude.</param>
@@ -28,21 +31,7 @@ internal static partial class ScriptErrors
                 message = $"{script.ShortSource}:{script.Line}: {message}";
         }
 
-        message = ErrorWithVariableName().Replace(message, match =>
-        {
-            // Hide the names of the prelude's variables.
-            if (isInPrelude)
-            {
-                return $"attempt to {match.Groups["what"].Value} a {match.Groups["type"].Value} value";
-            }
-
-            // Lua 5.1 names the variable first: "attempt to call global 'f' (a nil value)".
-            string name = match.Groups["name"].Value == "integer index" ? "?" : match.Groups["name"].Value;
-            string problem = $"attempt to {match.Groups["what"].Value} ";
-            return match.Groups["kind"].Value is "constant" or "for iterator"
-                ? $"{problem}a {match.Groups["type"].Value} value"
-                : $"{problem}{match.Groups["kind"].Value} '{name}' (a {match.Groups["type"].Value} value)";
-        });
+        message = ErrorWithVariableName().Replace(message, match => RewordVariableError(match, isInPrelude));
         message = ForLoopBoundError().Replace(message, match => $"'for' {match.Groups[1].Value} must be a number");
         message = message.Replace("to 'for iterator'", "to '(for generator)'", StringComparison.Ordinal);
         return QualifiedName().Replace(message, "to '$1'");
@@ -76,10 +65,26 @@ internal static partial class ScriptErrors
         {
             LuaType.String =>
                 ToLua51Message(Encoding.Latin1.GetString(lua.Bytes(-1)), LuaMachine.FindLocation(lua)),
-            LuaType.Number => LuaNumbers.Format(lua.Number(-1), 14),
+            LuaType.Number => LuaNumbers.Format(lua.Number(-1), SignificantDigits),
             LuaType.Boolean => lua.IsTrue(-1) ? "true" : "false",
             _ => lua.TypeName(-1),
         };
+    }
+
+    private static string RewordVariableError(Match match, bool isInPrelude)
+    {
+        // Hide the names of the prelude's variables.
+        if (isInPrelude)
+        {
+            return $"attempt to {match.Groups["what"].Value} a {match.Groups["type"].Value} value";
+        }
+
+        // Lua 5.1 names the variable first: "attempt to call global 'f' (a nil value)".
+        string name = match.Groups["name"].Value == "integer index" ? "?" : match.Groups["name"].Value;
+        string problem = $"attempt to {match.Groups["what"].Value} ";
+        return match.Groups["kind"].Value is "constant" or "for iterator"
+            ? $"{problem}a {match.Groups["type"].Value} value"
+            : $"{problem}{match.Groups["kind"].Value} '{name}' (a {match.Groups["type"].Value} value)";
     }
 
     /// <summary>Matches messages such as "attempt to call a nil value (global 'f')".</summary>

@@ -82,9 +82,16 @@ internal sealed class ScriptMonitor(CommandContext context)
     public ScriptVerdict LastVerdict { get; private set; }
 
     /// <summary>The verdict that this node would give the running script, based on its local state.</summary>
-    public ScriptVerdict LocalVerdict => _isKilled && !_engine!.HasWritten ? ScriptVerdict.Killed
-        : _engine!.IsOverMemory ? ScriptVerdict.OutOfMemory
-        : ScriptVerdict.Continue;
+    public ScriptVerdict LocalVerdict
+    {
+        get
+        {
+            if (_isKilled && !_engine!.HasWritten)
+                return ScriptVerdict.Killed;
+
+            return _engine!.IsOverMemory ? ScriptVerdict.OutOfMemory : ScriptVerdict.Continue;
+        }
+    }
 
     /// <summary>Starts monitoring a script. <paramref name="name"/> is its SHA-1 digest or function name.</summary>
     public void Begin(ScriptEngine engine, string name, bool isFunction)
