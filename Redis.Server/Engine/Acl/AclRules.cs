@@ -65,6 +65,18 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
     /// <summary>Parses rules serialized by <see cref="AclText.Rules(AclRights)"/>.</summary>
     public AclRights Parse(string text)
     {
+        List<string> words = SplitStoredRules(text);
+        List<string> rules =
+            TryJoinSelectors(words, out List<string> merged, out _) ? [.. merged.Select(Unquoted)] : words;
+        if (Apply(NewUser(), rules, out AclRights rights) is { } error)
+            throw new FormatException($"A user's rules cannot be read: {error}");
+
+        return rights;
+    }
+
+    /// <summary>Splits the text at spaces, and repairs what older releases wrote ambiguously.</summary>
+    private static List<string> SplitStoredRules(string text)
+    {
         List<string> words = [];
         foreach (string word in text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
         {
@@ -81,11 +93,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
                 words.Add(word);
         }
 
-        List<string> rules =
-            TryJoinSelectors(words, out List<string> merged, out _) ? [.. merged.Select(Unquoted)] : words;
-        return Apply(NewUser(), rules, out AclRights rights) is { } error
-            ? throw new FormatException($"A user's rules cannot be read: {error}")
-            : rights;
+        return words;
     }
 
     /// <summary>

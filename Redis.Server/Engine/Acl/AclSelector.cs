@@ -91,9 +91,7 @@ internal sealed class AclSelector
     /// <summary>Publishing and subscribing need permission for the channel; unsubscribing is always allowed.</summary>
     private AclDenial CheckChannels(Command command, CommandArgs args)
     {
-        int last = command.Has(CommandTraits.TakesChannels) ? args.Count - 1
-            : command.Has(CommandTraits.TakesChannel) ? 1
-            : 0;
+        int last = ChannelCount(command, args);
         for (int i = 1; i <= last; i++)
         {
             if (!AllowsChannel(args[i], isPattern: command.Has(CommandTraits.TakesChannelPatterns)))
@@ -101,5 +99,14 @@ internal sealed class AclSelector
         }
 
         return default;
+    }
+
+    /// <summary>The number of channels to check. They directly follow the command's name.</summary>
+    private static int ChannelCount(Command command, CommandArgs args)
+    {
+        if (command.Has(CommandTraits.TakesChannels))
+            return args.Count - 1;
+
+        return command.Has(CommandTraits.TakesChannel) ? 1 : 0;
     }
 }

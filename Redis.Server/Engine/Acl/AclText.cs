@@ -49,8 +49,11 @@ internal static class AclText
         Joined(PermissionRules(rights, commands => CommandRules.Canonicalize(commands, table), isStored: false));
 
     /// <summary>Formats a user as a line of an aclfile or configuration file.</summary>
-    public static string Line(string name, AclRights rights) =>
-        $"user {string.Join(' ', List(rights, isStored: true).SelectMany(WordsOf).Prepend(name).Select(word => NeedsNoQuotes(word) ? word : Quoted(word)))}";
+    public static string Line(string name, AclRights rights)
+    {
+        IEnumerable<string> words = List(rights, isStored: true).SelectMany(WordsOf).Prepend(name);
+        return "user " + string.Join(' ', words.Select(QuoteIfNeeded));
+    }
 
     /// <summary>A user's rules as ACL LIST shows them. Each parenthesized selector is one item.</summary>
     public static IEnumerable<string> List(AclRights rights, bool isStored = false) =>
@@ -83,13 +86,15 @@ internal static class AclText
     private static IEnumerable<string> PermissionRules(AclRights rights, Func<CommandSet, IEnumerable<string>> describe,
         bool isStored) =>
     [
-        .. Rules(rights.Selectors[0], describe, isStored),
-        .. rights.Selectors.Skip(1)
-            .Select(selector => $"({string.Join(' ', Rules(selector, describe, isStored).Select(QuoteInSelector))})"),
+        .. RulesOfSelector(rights.Selectors[0], describe, isStored),
+        .. rights.Selectors.Skip(1).Select(selector => Parenthesized(RulesOfSelector(selector, describe, isStored))),
     ];
 
-    private static IEnumerable<string> Rules(AclSelector selector, Func<CommandSet, IEnumerable<string>> describe,
-        bool isStored) =>
+    private static string Parenthesized(IEnumerable<string> rules) =>
+        $"({string.Join(' ', rules.Select(QuoteInSelector))})";
+
+    private static IEnumerable<string> RulesOfSelector(
+        AclSelector selector, Func<CommandSet, IEnumerable<string>> describe, bool isStored) =>
     [
         .. selector.AllKeys ? ["~*"] : selector.Keys.Select(pattern => isStored ? pattern.StoredRule : pattern.Rule),
         .. selector.AllChannels ? ["&*"]
@@ -111,7 +116,8 @@ internal static class AclText
     /// </summary>
     private static string[] WordsOf(string rule) => IsSelector(rule) ? rule.Split(' ') : [rule];
 
-    /// <summary>Whether a word needs no quoting.</summary>
+    private static string QuoteIfNeeded(string word) => NeedsNoQuotes(word) ? word : Quoted(word);
+
     private static bool NeedsNoQuotes(string word) =>
         word.Length > 0 && !HasSpace(word) && !word.AsSpan().ContainsAny('"', '\'');
 

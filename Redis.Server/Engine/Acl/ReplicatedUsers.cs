@@ -182,10 +182,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         StringBuilder text = new();
         foreach ((string name, ReplicatedUser user) in _users)
         {
-            char mark = user.Rights is null ? '-'
-                : user.HidesLocal ? '='
-                : '+';
-            text.Append(name).Append(' ').Append(mark).Append(' ');
+            text.Append(name).Append(' ').Append(MarkerOf(user)).Append(' ');
             text.Append(user.Rights is { } rights ? AclText.Rules(rights) : "").Append('\n');
         }
 
@@ -208,6 +205,11 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         CountChange();
     }
 
+    private static char MarkerOf(ReplicatedUser user) =>
+        user.Rights is null ? '-'
+        : user.HidesLocal ? '='
+        : '+';
+
     /// <summary>Increments the revision, and updates <see cref="LockedAt"/> from the default user's rights.</summary>
     private void CountChange()
     {
@@ -229,7 +231,9 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
             .Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
             string[] parts = line.Split(' ', 3); // the name, the marker and the rules (see Save)
-            users[parts[0]] = new ReplicatedUser(parts[1] == "-" ? null : rules.Parse(parts[2]), parts[1] != "+");
+            string marker = parts[1];
+            AclRights? rights = marker == "-" ? null : rules.Parse(parts[2]);
+            users[parts[0]] = new ReplicatedUser(rights, HidesLocal: marker != "+");
             names.Add(parts[0]);
         }
 

@@ -37,7 +37,11 @@ internal static class UnimplementedCommands
             return false;
 
         string command = name.Split('|')[0];
-        return Names.Contains(name) || (Names.Contains(command) && command[0] != '@')
-            || ModulePrefixes.Any(prefix => command.StartsWith(prefix, StringComparison.OrdinalIgnoreCase));
+        return Names.Contains(name) || IsListedCommand(command) || IsModuleCommand(command);
     }
+
+    private static bool IsListedCommand(string name) => Names.Contains(name) && name[0] != '@';
+
+    private static bool IsModuleCommand(string command) =>
+        ModulePrefixes.Any(prefix => command.StartsWith(prefix, StringComparison.OrdinalIgnoreCase));
 }

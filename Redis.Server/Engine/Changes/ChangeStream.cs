@@ -93,7 +93,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         _isTouched = options is not null; // the length or maxmemory may be lower
         if (!keepsKey)
             Reset("start"u8);
-        else if (options! with { MaxLength = former!.MaxLength } != former)
+        else if (DiffersBeyondLength(options!, former!))
             Reset("selection"u8);
     }
 
@@ -182,6 +182,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         if ((command.Categories & AclCategories.Stream) != 0)
             return false;
 
+        // Commands such as DEL and EXPIRE work on the stream as on any value, so it need not make way for them.
         bool takesAnyType = (command.Categories & AclCategories.Keyspace) != 0 && (flags & KeyFlags.Overwrite) == 0;
         if (!takesAnyType && context.Keyspace.Peek(_key).Type == RedisType.Stream)
         {
@@ -273,6 +274,12 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         _key = ByteText.Encode(options?.Key ?? "");
     }
 
+    private static bool DiffersBeyondLength(ChangeStreamOptions options, ChangeStreamOptions former) =>
+        options with { MaxLength = former.MaxLength } != former;
+
+    private static bool CanAppendTo(StreamValue? stream) =>
+        stream is not null && stream.LastId.Milliseconds != ulong.MaxValue;
+
     private bool IsStream(int database, ReadOnlySpan<byte> key) => database == 0 && key.SequenceEqual(_key);
 
     private bool IsSelected(ReadOnlySpan<byte> key)
@@ -313,7 +320,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         RedisValue value = keyspace.Peek(_key);
         StreamValue? stream = value.Object as StreamValue;
         bool isIntact = !IsStalled && stream?.LastId == _last;
-        IsStalled = !isIntact && !value.IsNone && (stream is null || stream.LastId.Milliseconds == ulong.MaxValue);
+        IsStalled = !isIntact && !value.IsNone && !CanAppendTo(stream);
         if (IsStalled)
             return null;
 

@@ -71,9 +71,10 @@ internal sealed class PendingChanges
         ArgRange name = new(database.Offset + database.Length, _bytes[_readAt + 1]);
         ArgRange key = new(name.Offset + name.Length, BinaryPrimitives.ReadInt32LittleEndian(Frame[(_readAt + 2)..]));
         _readAt = key.Offset + key.Length;
+        ArgRange emptyKey = default;
         ReadOnlySpan<ArgRange> found = name.Length > 0
             ? [DatabaseField, database, KeyField, key, EventField, name]
-            : [DatabaseField, database, KeyField, default, EventField, ResetName, CauseField, key];
+            : [DatabaseField, database, KeyField, emptyKey, EventField, ResetName, CauseField, key];
         found.CopyTo(words);
         return found.Length;
     }

@@ -13,7 +13,7 @@ internal sealed class EngineStep(CommandContext context)
     private readonly ReplicatedState _state = context.State;
     private readonly DeterministicRandom _random = new();
     private bool _isSeeded;
-    private long _seed; // beside the term; the generator is seeded only when it is used
+    private long _seed; // seeds the generator, together with the entry's term, at the step's first use of it
     private long _reads;
     private long _microseconds; // 0 until the step asks for the time
 
@@ -50,7 +50,7 @@ internal sealed class EngineStep(CommandContext context)
     /// Whether the running read may be proposed as a log entry. True only on the leader, and only on the read's first
     /// run (see <see cref="WillRunAgain"/>).
     /// </summary>
-    public bool MayWriteBack => _databases.LeaderClock > 0 && !context.Request.SkipsWriteBack;
+    public bool MayWriteBack => IsFirstRunOfRead && !context.Request.SkipsWriteBack;
 
     /// <summary>
     /// Whether the running read will be discarded and repeated. There are three causes. The read may have found a key
@@ -59,7 +59,10 @@ internal sealed class EngineStep(CommandContext context)
     /// thread, so that the apply thread must build it.
     /// </summary>
     public bool WillRunAgain => context.Reply.ExceedsInlineLimit
-        || (_databases.LeaderClock > 0 && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
+        || (IsFirstRunOfRead && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
+
+    // CommandRunner.Read sets LeaderClock only for that run.
+    private bool IsFirstRunOfRead => _databases.LeaderClock > 0;
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>
     public DeterministicRandom Random
@@ -128,7 +131,7 @@ internal sealed class EngineStep(CommandContext context)
         _microseconds = 0;
         _databases.RecentChanges.BeginEntry(entry.Index, time);
         _databases.ShrinksValues = context.Version >= GroupVersion.MemoryBudget;
-        _databases.StoredReplies.Uncount(time);
+        _databases.StoredReplies.Uncount(time); // expired replies stop counting towards maxmemory
         Effects?.BeginEntry();
         _state.Changes.BeginEntry(entry.Index);
         _state.Waiting.BeginEntry();
@@ -173,7 +176,7 @@ internal sealed class EngineStep(CommandContext context)
         Entry = at;
         IsApplying = IsAbandoned = false;
         _databases.Now = time;
-        _seed = long.MinValue + _reads++;
+        _seed = long.MinValue + _reads++; // far from the seeds of entries
         _isSeeded = false;
         _microseconds = 0;
     }

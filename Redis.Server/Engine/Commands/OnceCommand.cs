@@ -59,7 +59,7 @@ internal static class OnceCommand
     [SuppressMessage("Security", "CA5350", Justification = "Redis names scripts by SHA-1.")]
     public static RequestFingerprint FingerprintOf(CommandContext context, Command command, CommandArgs innerArgs)
     {
-        int rest = 1;
+        int tailStart = 1;
         ulong sum = (ulong)context.Keyspace.Number;
         if (command.Has(CommandTraits.TakesScriptSource) || command.Has(CommandTraits.TakesScriptDigest))
         {
@@ -70,14 +70,14 @@ internal static class OnceCommand
                 _ = Convert.FromHexString(System.Text.Encoding.Latin1.GetString(innerArgs[1]), digest, out _, out _);
 
             sum = Mix(sum, SipHash.Hash(digest));
-            rest = 2;
+            tailStart = 2;
         }
         else
         {
             sum = Mix(sum, command.NameHash);
         }
 
-        ReadOnlySpan<byte> tail = rest < innerArgs.Count ? innerArgs.Tail(rest) : default;
+        ReadOnlySpan<byte> tail = tailStart < innerArgs.Count ? innerArgs.Tail(tailStart) : default;
         return ExtendLegacyFingerprint(context, tail.IsEmpty ? sum : MixEnds(sum, tail), tail,
             command.NeedsCallerRights);
     }
@@ -102,8 +102,7 @@ internal static class OnceCommand
     /// its reply.
     /// </remarks>
     private static RequestFingerprint ExtendLegacyFingerprint(CommandContext context, ulong legacy,
-        ReadOnlySpan<byte> bytes,
-        bool needsCallerRights)
+        ReadOnlySpan<byte> bytes, bool needsCallerRights)
     {
         ulong sum = legacy;
         if (context.Version >= GroupVersion.StrictTokens)

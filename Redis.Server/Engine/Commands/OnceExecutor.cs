@@ -61,11 +61,7 @@ internal sealed class OnceExecutor(CommandContext context)
 
     // Captures the reply that will be stored. A short request such as SRANDMEMBER can produce a reply of gigabytes. The
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
-    private RespWriter CapturedReply => field ??= new RespWriter
-    {
-        MayGrowTo = length => context.Budget.MayBuffer(length - SpareBytes, _bufferLimit)
-            && (!MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory),
-    };
+    private RespWriter CapturedReply => field ??= new RespWriter { MayGrowTo = MayCapture };
 
     private static ReadOnlySpan<byte> TooLong => "ERR it was done, but the answer is too long"u8;
 
@@ -237,6 +233,14 @@ internal sealed class OnceExecutor(CommandContext context)
             reply.Raw(answer);
         else if (!reply.IsMuted)
             ReplyTranslation.Write(answer, reply);
+    }
+
+    private bool MayCapture(long length)
+    {
+        if (!context.Budget.MayBuffer(length - SpareBytes, _bufferLimit))
+            return false;
+
+        return !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory;
     }
 
     private void Store(in OnceRequest request, ReadOnlySpan<byte> answer)

@@ -135,7 +135,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         _changed.Clear();
         ByteReader reader = new(new ReadOnlySpan<byte>(extras.Find(Field)), 0);
         while (!reader.IsAtEnd)
-            Add(reader.Long(), reader.Long(), reader.Take(reader.Int())); // index, deadline, keys
+            Add(index: reader.Long(), deadline: reader.Long(), keys: reader.Take(reader.Int()));
     }
 
     private bool IsProvenUnchanged(in WatchClause clause)

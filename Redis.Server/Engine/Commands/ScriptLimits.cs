@@ -18,7 +18,10 @@ internal readonly record struct ScriptLimits(long Instructions, long Memory, boo
 
     public static ScriptLimits Default { get; } = new(DefaultInstructions, DefaultMemory, false);
 
-    /// <summary>Whether an entry spells out <see cref="Default"/>, which then holds in any version.</summary>
+    /// <summary>
+    /// Whether an entry states the default values explicitly. The flag makes these limits unequal to
+    /// <see cref="Default"/>, so that they are not lowered in an older group version.
+    /// </summary>
     public bool IsStated { get; init; }
 
     /// <summary>The limits that hold in a group version. Earlier releases had a lower default.</summary>

@@ -199,13 +199,11 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         bool isExpired = kind == EventClass.Expired;
+        bool isEvictedOrMigrated = !_isCommandRunning && kind is EventClass.Generic or EventClass.Evicted;
 
         // Record changes that no running command accounts for: expiry, eviction, and keys that migrate between groups.
-        if (_context.Step.IsApplying
-            && (isExpired || (!_isCommandRunning && kind is EventClass.Generic or EventClass.Evicted)))
-        {
+        if (_context.Step.IsApplying && (isExpired || isEvictedOrMigrated))
             RecordValue(database, key);
-        }
     }
 
     /// <summary>BLPOP becomes LPOP, and so on.</summary>
@@ -264,7 +262,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 break;
             case EffectForm.Move:
                 Begin(args.Count - 1, NonBlockingName(command));
-                With(args, 1, args.Count - 1);
+                With(args, 1, args.Count - 1); // all arguments but the timeout
                 break;
             case EffectForm.PopMany:
                 RecordPopMany(command, args);
@@ -422,12 +420,13 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private void RecordFields(CommandArgs args, bool hasValues)
     {
         HashValue? hash = Find<HashValue>(args[1]);
-        _ = FieldBlock.TryFind(args, hasValues ? 2 : 1, out int fields, out int end);
+        int wordsPerField = hasValues ? 2 : 1;
+        _ = FieldBlock.TryFind(args, wordsPerField, out int fields, out int end);
         bool recordsAll = hasValues || _context.Version >= GroupVersion.ReplicatedFieldExpiries;
 
         // The fields follow the word FIELDS and their number. If a field has lost its expiry, the HSET of RecordField
         // clears it on the replica.
-        for (int i = fields + 2; i < end; i += hasValues ? 2 : 1)
+        for (int i = fields + 2; i < end; i += wordsPerField)
         {
             if (hash is null || !hash.Contains(args[i], _context.ExpiryCutoff))
                 Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
@@ -485,10 +484,35 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private void RecordStreamEntry(CommandArgs args)
     {
         StreamValue stream = Find<StreamValue>(args[1])!;
+        int idIndex = SkipXAddOptions(args, out bool isTrimmed, out bool keepsUnacknowledged);
 
-        // Skip the options to find the id argument.
+        // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordRemoved records an XDEL instead.
+        isTrimmed &= !keepsUnacknowledged;
+
+        Begin(2 + (isTrimmed ? 3 : 0) + args.Count - idIndex, "XADD"u8).With(args[1]);
+        if (isTrimmed)
+            With("MAXLEN"u8).With("="u8).With(stream.Count);
+
+        With(stream.LastId);
+        With(args, idIndex + 1, args.Count);
+
+        // If the new entry has an idempotency id (XADD IDMP), replicate that id too.
+        if (stream.Producers?.All is { Count: > 0 } records && records.IdAt(records.Last) == stream.LastId
+            && BeginProducers(args[1], ids: 1))
+        {
+            StreamProducers.IdempotencyRecord last = records.ValueAt(records.Last);
+            StreamStateCommands.Add(Commands, last.Producer, last.Id, stream.LastId);
+        }
+
+        RecordRemoved(args[1]);
+    }
+
+    /// <summary>Returns the position of XADD's id argument, which follows the options.</summary>
+    private static int SkipXAddOptions(CommandArgs args, out bool isTrimmed, out bool keepsUnacknowledged)
+    {
         int idIndex = 2;
-        bool isTrimmed = false, keepsUnacknowledged = false;
+        isTrimmed = false;
+        keepsUnacknowledged = false;
         while (true)
         {
             if (args.Is(idIndex, "nomkstream"u8))
@@ -515,29 +539,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             }
             else
             {
-                break;
+                return idIndex;
             }
         }
-
-        // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordRemoved records an XDEL instead.
-        isTrimmed &= !keepsUnacknowledged;
-
-        Begin(2 + (isTrimmed ? 3 : 0) + args.Count - idIndex, "XADD"u8).With(args[1]);
-        if (isTrimmed)
-            With("MAXLEN"u8).With("="u8).With(stream.Count);
-
-        With(stream.LastId);
-        With(args, idIndex + 1, args.Count);
-
-        // If the new entry has an idempotency id (XADD IDMP), replicate that id too.
-        if (stream.Producers?.All is { Count: > 0 } records && records.IdAt(records.Last) == stream.LastId
-            && BeginProducers(args[1], ids: 1))
-        {
-            StreamProducers.IdempotencyRecord last = records.ValueAt(records.Last);
-            StreamStateCommands.Add(Commands, last.Producer, last.Id, stream.LastId);
-        }
-
-        RecordRemoved(args[1]);
     }
 
     /// <summary>

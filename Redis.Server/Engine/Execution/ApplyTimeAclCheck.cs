@@ -26,8 +26,12 @@ internal sealed class ApplyTimeAclCheck(CommandContext context)
             return null;
 
         string name = AclText.Decode(user.Name);
-        // IsShared means that the user was in the replicated state when the request was first checked.
-        if (!_users.TryFind(name, out AclRights? rights) && (!user.IsShared || name == AclUser.DefaultName))
+        bool isReplicated = _users.TryFind(name, out AclRights? rights);
+
+        // IsShared means that the user was in the replicated state when the request was first checked. If such a user
+        // is missing now, it was deleted, which cannot happen to the default user.
+        bool mayBeDeleted = user.IsShared && name != AclUser.DefaultName;
+        if (!isReplicated && !mayBeDeleted)
             return null; // the user exists only in one node's configuration, so no entry can have changed its rights
 
         if (rights is not null)

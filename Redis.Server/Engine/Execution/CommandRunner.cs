@@ -181,6 +181,8 @@ internal sealed class CommandRunner
 
         UpdateIsFull();
         Run(request, client);
+
+        // A command that has blocked keeps its user, whose permissions are checked again when it is served.
         if (_context.State.Waiting.IsWaiting && _context.Version >= GroupVersion.UsersOfWaiters)
             _context.Databases.Blocked.Find(entry)?.User = AclText.Decode(request.UserName);
     }
@@ -232,7 +234,7 @@ internal sealed class CommandRunner
         // Clock is the time that commands such as TTL see. LeaderClock only turns on the check for keys that have
         // expired since cluster time, which a repeated read skips.
         databases.Clock = now;
-        if (request.Command is null or ScriptCommand)
+        if (request.Command is null or ScriptCommand) // null for a transaction, which may contain a script
             UpdateIsFull(); // a script that does not declare its flags is refused even if it only reads
 
         databases.LeaderClock = isByClusterTime ? 0 : now;
@@ -339,7 +341,7 @@ internal sealed class CommandRunner
         {
             invalidations.RunningClient = null;
             if (!_context.Step.WillRunAgain)
-                client?.Tracking?.HasCachingCommand = false;
+                client?.Tracking?.HasCachingCommand = false; // CLIENT CACHING holds for one request
         }
     }
 
@@ -350,77 +352,94 @@ internal sealed class CommandRunner
         {
             ReadOnlySpan<byte> payload = request.Payload.Span;
             _context.State.Slots?.BeginRequest();
-            switch (payload[0])
-            {
-                // A request passes these checks in order: its command, its permissions, its watched keys, its token,
-                // and then slot and memory. The first check that ends the request also writes the reply.
-                case EntryPayload.Command when request.Command is null:
-                    break; // Decode has written the error
-                case EntryPayload.Command or EntryPayload.Transaction
-                    when request.User is { } user && !_rights.Allows(payload, user):
-                case EntryPayload.Transaction when !request.Watched.IsEmpty && !CheckWatchesAndEvict(request):
-                    break; // the check that failed has written the reply, or set IsUndecided
-                case EntryPayload.Command or EntryPayload.Transaction when request.HasToken && _context.Step.IsApplying:
-                    RunOnce(request, client);
-                    break;
-                case EntryPayload.Command or EntryPayload.Transaction:
-                    if (!IsAdmitted(request))
-                        break;
-
-                    if (_isFull && _context.Step.IsApplying && DeniesOom(request))
-                        RefuseForMemory(request, client);
-                    else
-                        RunRequest(request, client);
-
-                    break;
-                case EntryPayload.Tick:
-                    break;
-                case EntryPayload.Unblock:
-                    (EntryPosition waiter, UnblockReason reason) = UnblockPayload.Read(payload);
-                    if (reason == UnblockReason.Refused)
-                        _context.State.Waiting.Refuse(waiter, UnblockPayload.Error(payload));
-                    else
-                        _context.State.Waiting.Unblock(waiter, reason);
-
-                    break;
-                case EntryPayload.Claim:
-                    BookkeepingEntries++;
-                    ClaimPayload.Apply(payload, _context);
-                    break;
-                // A node has left or restarted. Drop the blocked commands that came from its ended sessions. A session
-                // is one run of the node's process.
-                case EntryPayload.SessionEnded:
-                    (int node, long currentSession) = SessionEndedPayload.Read(payload);
-                    _context.State.Waiting.EndSessions(
-                        node, currentSession, _context.State.Slots is { } guard ? guard.RefusalOf : null);
-                    break;
-                case EntryPayload.ScriptAnswer:
-                    break; // the waiting script read this entry as soon as it was committed
-                case EntryPayload.Options:
-                    DataOptions options = DataOptionsCodec.Decode(payload[1..]);
-                    _once.OnOptionsChanging(options);
-                    _context.Options = options;
-                    _context.State.Changes.Configure(options.ChangeStream);
-                    break;
-                case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
-                    RaiseVersion(payload);
-                    break;
-                case EntryPayload.MemberMemory:
-                    _context.Budget.Members.Apply(payload[1..]);
-                    break;
-                case byte kind when _context.State.EntryKinds.TryGetValue(kind, out EntryKind? added):
-                    if (kind == EntryPayload.Subscribers)
-                        BookkeepingEntries++;
-
-                    added.Apply(payload);
-                    break;
-                default:
-                    throw new UnknownEntryException($"the kind {payload[0]}");
-            }
+            if (payload[0] is EntryPayload.Command or EntryPayload.Transaction)
+                CheckAndRun(request, payload, client);
+            else
+                ApplyInternalEntry(payload);
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
             ReplyInternalError(exception, replyAt);
+        }
+    }
+
+    /// <summary>
+    /// Checks a client's command or transaction, and runs it. A check that ends the request writes the reply.
+    /// </summary>
+    private void CheckAndRun(in PreparedRequest request, ReadOnlySpan<byte> payload, EngineClient? client)
+    {
+        bool isTransaction = payload[0] == EntryPayload.Transaction;
+        if (!isTransaction && request.Command is null)
+            return; // Decode has written the error
+
+        if (request.User is { } user && !_rights.Allows(payload, user))
+            return;
+
+        if (isTransaction && !request.Watched.IsEmpty && !CheckWatchesAndEvict(request))
+            return;
+
+        if (request.HasToken && _context.Step.IsApplying)
+        {
+            RunOnce(request, client); // checks slot and memory itself, unless the request is a duplicate
+            return;
+        }
+
+        if (!IsAdmitted(request))
+            return;
+
+        if (_isFull && _context.Step.IsApplying && DeniesOom(request))
+            RefuseForMemory(request, client);
+        else
+            RunRequest(request, client);
+    }
+
+    private void ApplyInternalEntry(ReadOnlySpan<byte> payload)
+    {
+        switch (payload[0])
+        {
+            case EntryPayload.Tick:
+                break;
+            case EntryPayload.Unblock:
+                (EntryPosition waiter, UnblockReason reason) = UnblockPayload.Read(payload);
+                if (reason == UnblockReason.Refused)
+                    _context.State.Waiting.Refuse(waiter, UnblockPayload.Error(payload));
+                else
+                    _context.State.Waiting.Unblock(waiter, reason);
+
+                break;
+            case EntryPayload.Claim:
+                BookkeepingEntries++;
+                ClaimPayload.Apply(payload, _context);
+                break;
+            // A node has left or restarted. Drop the blocked commands that came from its ended sessions. A session
+            // is one run of the node's process.
+            case EntryPayload.SessionEnded:
+                (int node, long currentSession) = SessionEndedPayload.Read(payload);
+                _context.State.Waiting.EndSessions(
+                    node, currentSession, _context.State.Slots is { } guard ? guard.RefusalOf : null);
+                break;
+            case EntryPayload.ScriptAnswer:
+                break; // the waiting script read this entry as soon as it was committed
+            case EntryPayload.Options:
+                DataOptions options = DataOptionsCodec.Decode(payload[1..]);
+                _once.OnOptionsChanging(options);
+                _context.Options = options;
+                _context.State.Changes.Configure(options.ChangeStream);
+                break;
+            case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
+                RaiseVersion(payload);
+                break;
+            case EntryPayload.MemberMemory:
+                _context.Budget.Members.Apply(payload[1..]);
+                break;
+            case byte kind when _context.State.EntryKinds.TryGetValue(kind, out EntryKind? added):
+                if (kind == EntryPayload.Subscribers)
+                    BookkeepingEntries++;
+
+                added.Apply(payload);
+                break;
+            default:
+                throw new UnknownEntryException($"the kind {payload[0]}");
         }
     }
 

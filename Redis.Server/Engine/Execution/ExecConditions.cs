@@ -33,13 +33,16 @@ internal static class ExecConditions
         for (int i = 1; i < args.Count; i += 1 + OperandCount(args, i))
         {
             RedisValue value = context.Keyspace.Find(args[i + 1]);
-            // This decides XX and NX. For IFEQ and IFNE, the comparison below overwrites it.
-            bool isMet = args.Is(i, "xx"u8) ? !value.IsNone : value.IsNone;
+            bool isMet;
             if (OperandCount(args, i) == 2)
             {
                 ValueCondition.TryParse(args[i], args[i + 2], out ValueCondition condition);
                 if (!condition.TryCompare(context, value, out isMet))
                     return false;
+            }
+            else
+            {
+                isMet = args.Is(i, "xx"u8) ? !value.IsNone : value.IsNone;
             }
 
             if (!isMet)
@@ -53,8 +56,11 @@ internal static class ExecConditions
     }
 
     /// <summary>The number of arguments that follow a condition's keyword; 0 if the keyword is unknown.</summary>
-    private static int OperandCount(CommandArgs args, int index) =>
-        args.Is(index, "ifeq"u8) || args.Is(index, "ifne"u8) ? 2
-        : args.Is(index, "nx"u8) || args.Is(index, "xx"u8) ? 1
-        : 0;
+    private static int OperandCount(CommandArgs args, int index)
+    {
+        if (args.Is(index, "ifeq"u8) || args.Is(index, "ifne"u8))
+            return 2;
+
+        return args.Is(index, "nx"u8) || args.Is(index, "xx"u8) ? 1 : 0;
+    }
 }

@@ -59,7 +59,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         }
 
         request.Payload = payload;
-        if (bytes[0] != EntryPayload.Command || ranges.IsEmpty || known!.Since > context.Version)
+        bool isParsed = bytes[0] == EntryPayload.Command && !ranges.IsEmpty;
+        if (!isParsed || known!.Since > context.Version)
             return DecodeUnparsed(bytes, ref request);
 
         // The caller has parsed the command and looked it up already.
@@ -69,7 +70,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         return bytes.Length < LongPayload && known.IsQuickCall(request.Args);
     }
 
-    [MethodImpl(MethodImplOptions.NoInlining)] // or every caller would have to clear its locals
+    [MethodImpl(MethodImplOptions.NoInlining)] // inlining would make the fast path zero this method's locals
     private bool DecodeUnparsed(ReadOnlySpan<byte> bytes, ref PreparedRequest request)
     {
         switch (bytes[0])

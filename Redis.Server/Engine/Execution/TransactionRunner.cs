@@ -78,31 +78,33 @@ internal sealed class TransactionRunner(
     /// </summary>
     private void RunQueued(Command? command, CommandArgs args, EngineClient? client, long admittedBytes)
     {
-        if (command?.Handler is not null)
-        {
-            runner.RunMeasured(command, args, client, admittedBytes);
-        }
-        else if (command?.FullName == "time" && context.Version >= GroupVersion.ScriptMicroseconds)
-        {
-            RunTime(command, args, client);
-        }
-        else if (command is not null && client is not null)
-        {
-            int errors = context.Reply.ErrorCount;
-            long started = meter?.Start() ?? 0;
-            int replyAt = context.Reply.Length;
-            try
-            {
-                client.ExecuteInTransaction(command, args, context.Reply);
-            }
-            catch (Exception exception) when (exception is not OutOfMemoryException)
-            {
-                // The other nodes run the rest of the transaction, so this node must continue too.
-                runner.ReplyInternalError(exception, replyAt);
-            }
+        if (command is null)
+            return; // Resolve has written the error
 
-            meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client);
+        if (command.Handler is not null)
+            runner.RunMeasured(command, args, client, admittedBytes);
+        else if (command.FullName == "time" && context.Version >= GroupVersion.ScriptMicroseconds)
+            RunTime(command, args, client);
+        else if (client is not null)
+            RunNodeLocal(command, args, client);
+    }
+
+    private void RunNodeLocal(Command command, CommandArgs args, EngineClient client)
+    {
+        int errors = context.Reply.ErrorCount;
+        long started = meter?.Start() ?? 0;
+        int replyAt = context.Reply.Length;
+        try
+        {
+            client.ExecuteInTransaction(command, args, context.Reply);
         }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            // The other nodes run the rest of the transaction, so this node must continue too.
+            runner.ReplyInternalError(exception, replyAt);
+        }
+
+        meter?.OnExecuted(command, args, started, context.Reply.ErrorCount > errors, client);
     }
 
     /// <summary>

@@ -61,6 +61,8 @@ internal static class DatabaseCommands
         to.Set(target, copy);
         if (expiry >= 0)
             to.SetExpiry(target, expiry);
+
+        // Elements that blocked clients have reserved from the old target must not be put back into the copy.
         ReservedKeys.Of(context)?.OnDeleted(database, target);
         to.SignalModified(target, EventClass.Generic, "copy_to"u8);
         to.NotifyReplaced(target, replaced, value.Type);

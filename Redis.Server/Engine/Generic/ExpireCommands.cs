@@ -151,11 +151,7 @@ internal static class ExpireCommands
         condition = Condition.None;
         for (int i = 3; i < args.Count; i++)
         {
-            Condition one = args.Is(i, "nx"u8) ? Condition.IfNone
-                : args.Is(i, "xx"u8) ? Condition.IfAny
-                : args.Is(i, "gt"u8) ? Condition.IfGreater
-                : args.Is(i, "lt"u8) ? Condition.IfLess
-                : Condition.None;
+            Condition one = ConditionAt(args, i);
             if (one == Condition.None)
             {
                 context.Reply.Error("ERR Unsupported option "u8, args[i], default);
@@ -180,6 +176,19 @@ internal static class ExpireCommands
         return true;
     }
 
+    private static Condition ConditionAt(CommandArgs args, int index)
+    {
+        if (args.Is(index, "nx"u8))
+            return Condition.IfNone;
+        if (args.Is(index, "xx"u8))
+            return Condition.IfAny;
+        if (args.Is(index, "gt"u8))
+            return Condition.IfGreater;
+        if (args.Is(index, "lt"u8))
+            return Condition.IfLess;
+        return Condition.None;
+    }
+
     private static void ReplyTtl(CommandContext context, ReadOnlySpan<byte> key, long baseTime, bool isSeconds)
     {
         if (context.Keyspace.Find(key).IsNone)
@@ -196,6 +205,8 @@ internal static class ExpireCommands
         }
 
         long remaining = Math.Max(0, expiry - baseTime);
+
+        // Seconds are rounded to the nearest. The sum is unsigned, so that it cannot overflow.
         context.Reply.Integer(isSeconds ? (long)(((ulong)remaining + 500) / 1000) : remaining);
     }
 }

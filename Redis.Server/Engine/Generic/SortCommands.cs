@@ -14,6 +14,9 @@ internal static class SortCommands
     private const AclCategories Categories =
         AclCategories.Set | AclCategories.SortedSet | AclCategories.List | AclCategories.Dangerous;
 
+    // The Lua instructions that a calling script is charged.
+    private const long WorkPerComparison = 3;
+
     private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;
 
     public static IReadOnlyList<Command> Rows { get; } =
@@ -181,28 +184,14 @@ internal static class SortCommands
         {
             ref SortItem item = ref items[i];
             item.Position = i;
-            if (options.By == null)
-                item.By = item.Element;
-            else if (options.By.TryFind(context, item.Element, out PackedElement weight))
-                item.By = Copy(context, weight);
-            else
-                item.By = null;
-
-            // Without STORE, Redis compares with strcoll, which stops at a NUL.
-            if (options.IsAlphabetic && options.StoreKeyIndex == 0 && item.By != null)
-            {
-                int end = Array.IndexOf(item.By, (byte)0);
-                if (end >= 0)
-                    item.By = Copy(context, PackedElement.FromBytes(item.By.AsSpan(0, end)));
-            }
-
+            item.By = WeightOf(context, options, item.Element);
             if (!options.IsAlphabetic && item.By != null)
                 areAllNumbers &= TryScore(context, item.By, out item.Score);
         }
 
         if (!areAllNumbers)
             return false;
-        context.Request.Work += 3L * items.Length * BitOperations.Log2((uint)items.Length);
+        context.Request.Work += WorkPerComparison * items.Length * BitOperations.Log2((uint)items.Length);
         int direction = options.IsDescending ? -1 : 1;
         Comparison<SortItem> compare = options.IsAlphabetic ? CompareBytes : CompareScores;
         (int start, int count) = wanted.GetOffsetAndLength(items.Length);
@@ -225,6 +214,28 @@ internal static class SortCommands
             int order = direction * compare(a, b);
             return order != 0 ? order : a.Position - b.Position;
         }
+    }
+
+    /// <summary>The value by which an element is sorted; null if the BY pattern finds none.</summary>
+    private static byte[]? WeightOf(CommandContext context, SortOptions options, byte[] element)
+    {
+        byte[] weight;
+        if (options.By == null)
+            weight = element;
+        else if (options.By.TryFind(context, element, out PackedElement found))
+            weight = Copy(context, found);
+        else
+            return null;
+
+        // Without STORE, Redis compares with strcoll, which stops at a NUL.
+        if (options.IsAlphabetic && options.StoreKeyIndex == 0)
+        {
+            int end = Array.IndexOf(weight, (byte)0);
+            if (end >= 0)
+                return Copy(context, PackedElement.FromBytes(weight.AsSpan(0, end)));
+        }
+
+        return weight;
     }
 
     private static int CompareScores(SortItem a, SortItem b)

@@ -53,7 +53,7 @@ internal sealed class SortPattern
         if (value.IsInteger && value.TryGetInteger(out long integer))
             found = new PackedElement(integer);
         else if (value.IsString)
-            found = PackedElement.FromBytes(value.AsSpan([]));
+            found = PackedElement.FromBytes(value.AsSpan([])); // only an integer needs scratch space
         return value.IsString;
     }
 

@@ -21,14 +21,14 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     private const int MemberLength = sizeof(int) + sizeof(long);
 
     // Machines of one size report slightly different memory.
-    private const int ToleranceShare = 32;
+    private const int ToleranceDivisor = 32;
 
     // The state is replaced as a whole. Otherwise another thread could see a member without its record, and would
     // needlessly propose one.
     private volatile State _state = new([], [], []);
 
     /// <summary>The memory that sets the group's limits; 0 while it is not known. Thread-safe.</summary>
-    public long Effective => CountsMajority ? _state.OfMajority : _state.OfAll;
+    public long Effective => CountsMajority ? _state.OfMajority : _state.OfSmallest;
 
     /// <summary>The memory of each member that has a record. Thread-safe.</summary>
     public IReadOnlyDictionary<int, long> ByNode => _state.Memory;
@@ -40,7 +40,7 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         voters.OrderDescending().ElementAtOrDefault(voters.Count / 2);
 
     /// <summary>Whether a node has clearly less memory than the group's limits assume. Thread-safe.</summary>
-    public bool IsTooSmall(long memory) => memory < Effective - (Effective / ToleranceShare);
+    public bool IsTooSmall(long memory) => memory < Effective - (Effective / ToleranceDivisor);
 
     /// <summary>The part of an entry that gives a member's memory.</summary>
     public static byte[] Encode(int node, long bytes)
@@ -123,13 +123,17 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         State known = Build(memoryOf);
         _state = CountsMajority ? Build(node => known.Memory.GetValueOrDefault(node, known.OfMajority)) : known;
 
-        State Build(Func<int, long> memory) => new(
-            members, quorums, new(members.Where(node => memory(node) > 0).ToDictionary(static node => node, memory)));
+        State Build(Func<int, long> memory)
+        {
+            IEnumerable<int> recorded = members.Where(node => memory(node) > 0);
+            SortedList<int, long> records = new(recorded.ToDictionary(static node => node, memory));
+            return new State(members, quorums, records);
+        }
     }
 
     private sealed record State(int[] Members, int[][] Quorums, SortedList<int, long> Memory)
     {
-        public long OfAll { get; } = Memory.Values.DefaultIfEmpty().Min();
+        public long OfSmallest { get; } = Memory.Values.DefaultIfEmpty().Min();
 
         public long OfMajority { get; } = LeastMajority(Quorums, Memory);
 

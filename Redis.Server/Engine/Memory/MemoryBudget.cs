@@ -108,7 +108,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public bool MayBuffer(long length, long limit)
     {
         if (length <= limit)
-            Announce(2 * length);
+            Announce(2 * length); // a buffer grows by doubling
 
         return length <= limit;
     }
@@ -178,6 +178,8 @@ internal sealed class MemoryBudget(CommandContext context)
         long neededBytes = 2 * admittedBytes;
         if (neededBytes > Math.Max(heap, FreeHeap(UsedBytes)))
             return false;
+
+        // New tables must fit below the hard limit, or else at least into the heap beside the arguments.
         return tables <= data || neededBytes <= FreeHeap(UsedBytes + tables);
     }
 
@@ -298,19 +300,15 @@ internal sealed class MemoryBudget(CommandContext context)
     public RedisValue Resize(in RedisValue value, int length)
     {
         // Whether the old buffer has space depends on the node's history, so the charge assumes that it has none.
-        long bytes;
-        if (value.IsNone)
-            bytes = length;
-        else if (length > value.Length)
-            bytes = RedisValue.CapacityFor(length);
-        else
-            bytes = 0;
-
+        long bytes = NewBufferBytes(value, length);
         Take(bytes, dataBytes: value.IsNone ? length : Math.Max(length - value.Length, 0));
 
-        // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node.
+        // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node. Such
+        // entries therefore still grow a string as Redis does.
         bool asRedis = context.Version < GroupVersion.AgreedLocalReplies;
         int capacity = value.Buffer.Length;
+
+        // A long string's next buffer is prepared while the string still grows within its present one.
         if (capacity >= NextStringBuffer.MinLength && length > value.Length && !asRedis)
         {
             if (length <= capacity)
@@ -358,6 +356,15 @@ internal sealed class MemoryBudget(CommandContext context)
 
         _heapLeft -= bytes;
         _dataLeft -= dataBytes;
+    }
+
+    private static long NewBufferBytes(in RedisValue value, int length)
+    {
+        if (value.IsNone)
+            return length;
+        if (length > value.Length)
+            return RedisValue.CapacityFor(length);
+        return 0;
     }
 
     /// <summary>Repeats an allocation that has failed, after the node has freed all that it can.</summary>

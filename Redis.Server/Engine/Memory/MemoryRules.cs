@@ -129,8 +129,11 @@ internal class MemoryRules
 
         // A script passes its arguments on through a buffer.
         long charge = (request.Length * BufferCopies) + (request.Arguments * BytesPerArgument) + BytesPerWrite;
-        long fitting = Math.Max(hardLimit - charge,
-            Math.Min(UsableHeap(heap) - charge, RealSize.Inverse.Of(FreeHeap(heap, 0) - charge)));
+
+        // The charge may be covered by the space below the hard limit, or by the free heap.
+        long fittingLimit = hardLimit - charge;
+        long fittingHeap = Math.Min(UsableHeap(heap) - charge, RealSize.Inverse.Of(FreeHeap(heap, 0) - charge));
+        long fitting = Math.Max(fittingLimit, fittingHeap);
 
         // A request that would displace too much of the cache gets only the usual reserve.
         return fitting < LeastKeptInCache(heap, maxMemory) ? usual : Math.Min(usual, fitting);

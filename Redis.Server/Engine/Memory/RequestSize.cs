@@ -14,7 +14,7 @@ internal readonly record struct RequestSize(long Length, long Arguments)
     /// <summary>Estimates the size from the request or its first part, without parsing it.</summary>
     public static RequestSize Of(ReadOnlySpan<byte> start, long length)
     {
-        ReadOnlySpan<byte> marker = "\r\n$"u8;
+        ReadOnlySpan<byte> marker = "\r\n$"u8; // precedes each argument in RESP
         if (start.Length <= Samples * SampleBytes)
             return new RequestSize(length, start.Count(marker) * length / Math.Max(start.Length, 1));
 

@@ -249,6 +249,7 @@ internal sealed class StoredReplies
             : new StoredReply(records[..(HeaderSize + tokenBytes + replyBytes)], LengthOf(tokenBytes, replyBytes));
     }
 
+    /// <summary>A record's length, rounded up to the alignment.</summary>
     private static int LengthOf(int tokenLength, int replyLength) =>
         checked(HeaderSize + tokenLength + replyLength + StoredReplyBlock.Alignment - 1) & -StoredReplyBlock.Alignment;
 

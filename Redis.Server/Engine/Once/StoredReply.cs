@@ -12,6 +12,12 @@ namespace Redis.Server.Engine.Once;
 /// </remarks>
 internal readonly ref struct StoredReply
 {
+    private const int FingerprintAt = 8;
+    private const int SlotAt = 20;
+    private const int VersionAt = 22;
+    private const int TokenLengthAt = 23;
+    private const int TokenAt = 24;
+
     private readonly ReadOnlySpan<byte> _record;
 
     /// <param name="record">The record's bytes, without padding.</param>
@@ -28,16 +34,16 @@ internal readonly ref struct StoredReply
     public long ExpiresAt => BinaryPrimitives.ReadInt64LittleEndian(_record);
 
     /// <summary>A hash of the request, which detects the reuse of a token for a different request.</summary>
-    public ulong Fingerprint => BinaryPrimitives.ReadUInt64LittleEndian(_record[8..]);
+    public ulong Fingerprint => BinaryPrimitives.ReadUInt64LittleEndian(_record[FingerprintAt..]);
 
     /// <summary>The hash slot of the request's first key; -1 if it has no key.</summary>
-    public int Slot => BinaryPrimitives.ReadInt16LittleEndian(_record[20..]);
+    public int Slot => BinaryPrimitives.ReadInt16LittleEndian(_record[SlotAt..]);
 
     /// <summary>The RESP version of the reply.</summary>
-    public int Version => _record[22];
+    public int Version => _record[VersionAt];
 
-    public ReadOnlySpan<byte> Token => _record.Slice(24, _record[23]);
+    public ReadOnlySpan<byte> Token => _record.Slice(TokenAt, _record[TokenLengthAt]);
 
     /// <summary>The RESP-encoded reply.</summary>
-    public ReadOnlySpan<byte> Reply => _record[(24 + _record[23])..];
+    public ReadOnlySpan<byte> Reply => _record[(TokenAt + _record[TokenLengthAt])..];
 }

@@ -118,6 +118,8 @@ internal sealed class KeyspaceNotifications(Channels channels, Func<EventClass> 
             channels.Publish(Channel("__subkeyspace@"u8, database, key), [.. name, Bar, .. fields]);
         if ((enabled & EventClass.Subkeyevent) != 0)
             channels.Publish(Channel("__subkeyevent@"u8, database, name), [.. WithLength(key), Bar, .. fields]);
+
+        // A newline separates key and field in this channel, so a key that contains one would be ambiguous.
         if ((enabled & EventClass.SubkeyspaceItem) != 0 && !key.Contains(NewLine))
         {
             foreach (byte[] field in _fields)

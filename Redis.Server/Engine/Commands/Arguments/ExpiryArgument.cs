@@ -30,7 +30,7 @@ internal readonly ref struct ExpiryArgument
                 at *= 1000;
             if (!IsAbsolute)
                 at = unchecked(at + context.Now);
-            valid = at > 0;
+            valid = at > 0; // a sum that has overflowed is negative
         }
 
         if (!valid)

@@ -105,11 +105,15 @@ internal sealed class BlockingCommands
         byte[][] keys = new byte[keyCount][];
         for (int i = 0; i < keyCount; i++)
             keys[i] = args[firstKey + i].ToArray();
-        long resumed = _context.Request.ResumedDeadline;
-        _clients.Add(
-            new BlockedClient(_context.Step.Entry, resumed != 0 ? resumed : deadline, type, keys,
-                frame ?? FrameRewriting.ToFrame(args), _context.Keyspace.Number)
-            { IncarnationId = SessionId });
+        if (_context.Request.ResumedDeadline != 0)
+            deadline = _context.Request.ResumedDeadline;
+
+        frame ??= FrameRewriting.ToFrame(args);
+        BlockedClient waiter = new(_context.Step.Entry, deadline, type, keys, frame, _context.Keyspace.Number)
+        {
+            IncarnationId = SessionId,
+        };
+        _clients.Add(waiter);
         return true;
     }
 
@@ -236,7 +240,7 @@ internal sealed class BlockingCommands
         End(client, static reply => reply.Error("UNBLOCKED the same request was sent again"u8));
 
     /// <summary>Fails all waiters, because the state has been replaced.</summary>
-    public void UnblockAll() => Unblock(static _ => true);
+    public void UnblockAll() => ForceUnblock(static _ => true);
 
     /// <summary>
     /// Called at the first entry of a new leader. Suspends the waiters until their nodes confirm them. Waiters without
@@ -249,7 +253,7 @@ internal sealed class BlockingCommands
     /// </remarks>
     public void BeginTerm()
     {
-        Unblock(static client => client.IncarnationId == 0);
+        ForceUnblock(static client => client.IncarnationId == 0);
         if (_clients.Reservations.Count > 0)
             Replies!.OnSuspended(); // a restarted node has to release the reservations of its earlier session
 
@@ -273,9 +277,10 @@ internal sealed class BlockingCommands
     /// </param>
     public void EndSessions(int node, long currentSession, Func<BlockedClient, string?>? getError = null)
     {
-        ReleaseWhere(client => client.IncarnationId != currentSession && client.Node == node);
-        foreach (BlockedClient client in _clients.InArrivalOrder
-            .Where(client => client.IncarnationId != currentSession && client.Node == node).ToArray())
+        bool IsOfEndedSession(BlockedClient client) => client.IncarnationId != currentSession && client.Node == node;
+
+        ReleaseWhere(IsOfEndedSession);
+        foreach (BlockedClient client in _clients.InArrivalOrder.Where(IsOfEndedSession).ToArray())
         {
             _clients.Remove(client);
             Replies!.OnInterrupted(client);
@@ -290,7 +295,7 @@ internal sealed class BlockingCommands
         _clients.Reactivate(_clients.InArrivalOrder.Where(IsConfirmed));
     }
 
-    private void Unblock(Func<BlockedClient, bool> which)
+    private void ForceUnblock(Func<BlockedClient, bool> which)
     {
         IEnumerable<BlockedClient> served = _clients.Reservations.NewestFirst().Select(static one => one.Waiter);
         foreach (BlockedClient client in served.Concat(_clients.InArrivalOrder).Where(which).ToArray())

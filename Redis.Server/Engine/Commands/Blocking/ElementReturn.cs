@@ -38,7 +38,10 @@ internal static class ElementReturn
 
     private static void Push(TakenElements taken, CommandContext context)
     {
+        // If the key is gone, the push creates it anew, without its former expiry.
         bool restoresExpiry = taken.Expiry >= 0 && context.Keyspace.Peek(taken.Key).IsNone;
+
+        // In older group versions, expired elements are dropped only if their key is gone.
         if (taken.HasExpiredAt(context.Now) && (restoresExpiry || context.Version >= GroupVersion.ReservedKeys))
             return;
 

@@ -40,7 +40,7 @@ internal class Command
     /// <summary>Selects every call.</summary>
     public static readonly CallPredicate Always = static _ => true;
 
-    private const KeyFlags Popped = KeyFlags.Access | KeyFlags.Delete;
+    private const KeyFlags ReadAndDeleted = KeyFlags.Access | KeyFlags.Delete;
 
     private static int _lastOrdinal;
 
@@ -65,8 +65,9 @@ internal class Command
         _declaredCategories = categories;
         Handler = handler;
         Keys = keys;
-        bool mayRunPop = MayWrite && (categories & AclCategories.Scripting) != 0;
-        PopsIf = keys.Any(key => mayRunPop || (key.Flags & Popped) == Popped) ? Always : null;
+        bool isWritingScript = MayWrite && (categories & AclCategories.Scripting) != 0;
+        bool pops = keys.Any(key => isWritingScript || (key.Flags & ReadAndDeleted) == ReadAndDeleted);
+        PopsIf = pops ? Always : null;
         SingleKeyPosition =
             keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
     }

@@ -5,6 +5,9 @@ namespace Redis.Server.Engine.Commands;
 /// <summary>Formats a command definition for COMMAND INFO.</summary>
 internal static class CommandInfo
 {
+    private const CommandFlags HiddenFromClients =
+        CommandFlags.MayReplicate | CommandFlags.Local | CommandFlags.Logged | CommandFlags.NoBarrier;
+
     /// <summary>The ACL categories and their names, in declaration order.</summary>
     public static IReadOnlyList<(AclCategories Category, string Name)> Categories { get; } =
         [.. Enum.GetValues<AclCategories>().Where(category => category != 0)
@@ -13,8 +16,7 @@ internal static class CommandInfo
     private static readonly (CommandFlags Flag, byte[] Name)[] FlagNames =
     [
         .. Enum.GetValues<CommandFlags>()
-            .Where(flag => flag is not (CommandFlags.None or CommandFlags.MayReplicate or CommandFlags.Local
-                or CommandFlags.Logged or CommandFlags.NoBarrier))
+            .Where(flag => flag != CommandFlags.None && (flag & HiddenFromClients) == 0)
             .Select(flag => (flag, Encoding.ASCII.GetBytes(SnakeCase(flag)))),
     ];
 
@@ -76,8 +78,7 @@ internal static class CommandInfo
 
     private static void WriteFlags(CommandFlags flags, RespWriter reply)
     {
-        // These flags are internal, and are not shown to clients.
-        flags &= ~(CommandFlags.MayReplicate | CommandFlags.Local | CommandFlags.Logged | CommandFlags.NoBarrier);
+        flags &= ~HiddenFromClients;
         reply.SetHeader(System.Numerics.BitOperations.PopCount((uint)flags));
         foreach ((CommandFlags flag, byte[] name) in FlagNames)
         {
@@ -175,8 +176,8 @@ internal static class CommandInfo
     private static (int First, int Last, int Step) LegacyRange(Command command)
     {
         if (command.Keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range } only])
-            return (only.Position, only.LastKey >= 0 ? only.Position + only.LastKey : only.LastKey, only.Step);
-        // A non-negative LastKey is relative to the first key. A negative one counts from the end of the arguments.
+            return (only.Position, LastPositionOf(only), only.Step);
+
         int first = int.MaxValue, last = 0;
         foreach (KeySpec spec in command.Keys)
         {
@@ -184,13 +185,16 @@ internal static class CommandInfo
             if (spec.Begin != BeginSearch.Index || spec.Find != FindKeys.Range || spec.Step != 1 || !adjoins)
                 continue;
             first = Math.Min(first, spec.Position);
-            int end = spec.LastKey >= 0 ? spec.Position + spec.LastKey : spec.LastKey;
+            int end = LastPositionOf(spec);
             if ((uint)end > (uint)last)
                 last = end; // as unsigned, a negative end is later than any other
         }
 
         return first == int.MaxValue ? (0, 0, 0) : (first, last, 1);
     }
+
+    // A non-negative LastKey is relative to the first key. A negative one counts from the end of the arguments.
+    private static int LastPositionOf(KeySpec spec) => spec.LastKey >= 0 ? spec.Position + spec.LastKey : spec.LastKey;
 
     private static string SnakeCase(CommandFlags flag) => flag switch
     {
