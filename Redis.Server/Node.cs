@@ -21,7 +21,7 @@ internal sealed class Node : INode
     private readonly NodeFrontend _frontend;
     private readonly CleanStop _cleanStop;
     private readonly ClientRegistry _clients;
-    private readonly Completion _ended = new();
+    private readonly Completion _ended = new(); // completed when a shutdown is requested
     private long _ticks;
     // Whether the requested shutdown stops the node without first transferring its leadership.
     private volatile bool _skipsTransfer;
@@ -160,8 +160,9 @@ internal sealed class Node : INode
         // the recorded reply. The error below is used only if the log has no such record.
         Scripts.Of(state.Context).NodeLocalHandlers = static command => command is LocalCommand { RunsInScripts: true }
             ? static (_, reply) => reply.Error("ERR the node is being recovered") : null;
-        return (new RaftHost(options, state.Context, state.Users,
-            (_, _) => throw new IOException("this node is isolated"), loggers, isOffline: true), state.Context);
+        TransportDialer refuseToDial = (_, _) => throw new IOException("this node is isolated");
+        RaftHost host = new(options, state.Context, state.Users, refuseToDial, loggers, isOffline: true);
+        return (host, state.Context);
     }
 
     private void RequestShutdown(bool isHurried)
@@ -191,22 +192,25 @@ internal sealed class Node : INode
             CommandTable logCommands =
                 new([.. table.Commands, .. userEntries.Rows, .. RefusalCommand.Rows,
                     UnblockEntry.CreateRow(ClientCommands.Unblock)]);
-            CommandContext context = EngineState.Create(logCommands, users.Replicated, created =>
-            {
-                created.Version = GroupVersion.Oldest;
-                created.State.SnapshotParts.Add(DataReplacement.Of(created));
-                created.State.EntryKinds[EntryPayload.Skip] = new EntryKind(static _ => { });
-                GroupOptionState groupOptions = GroupOptionState.Of(created);
-                created.State.SnapshotParts.Add(groupOptions);
-                created.State.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(groupOptions.ApplyLegacy);
-                created.State.EntryKinds[EntryPayload.OptionChanges] = new EntryKind(groupOptions.Apply);
-                foreach (ServerModule module in ModuleList.All)
-                    module.AddState(created);
-
-                created.State.SnapshotParts.Add(PopReplies.Of(created));
-                created.State.SnapshotParts.Add(new AppliedProposalsPart(AppliedProposalsPart.Of(created)));
-            });
+            CommandContext context = EngineState.Create(logCommands, users.Replicated, AddHostState);
             return new State(table, users, userEntries, context);
+        }
+
+        /// <summary>Registers the entry kinds and snapshot parts of the host and the modules.</summary>
+        private static void AddHostState(CommandContext context)
+        {
+            context.Version = GroupVersion.Oldest;
+            context.State.SnapshotParts.Add(DataReplacement.Of(context));
+            context.State.EntryKinds[EntryPayload.Skip] = new EntryKind(static _ => { });
+            GroupOptionState groupOptions = GroupOptionState.Of(context);
+            context.State.SnapshotParts.Add(groupOptions);
+            context.State.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(groupOptions.ApplyLegacy);
+            context.State.EntryKinds[EntryPayload.OptionChanges] = new EntryKind(groupOptions.Apply);
+            foreach (ServerModule module in ModuleList.All)
+                module.AddState(context);
+
+            context.State.SnapshotParts.Add(PopReplies.Of(context));
+            context.State.SnapshotParts.Add(new AppliedProposalsPart(AppliedProposalsPart.Of(context)));
         }
     }
 }

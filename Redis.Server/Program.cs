@@ -86,6 +86,8 @@ internal static class Program
     {
         using EarlyStop stop = new();
         ServerOptions options = CommandLine.Parse(ModuleList.All, args, input);
+
+        // A re-executed process could not read a configuration from standard input a second time.
         ContainerHeap.Apply(options, ModuleList.All, mayReexecute: input.Text.Length == 0);
         foreach (ServerModule module in ModuleList.All)
             module.OnOptionsLoaded(options);
