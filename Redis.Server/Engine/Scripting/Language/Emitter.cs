@@ -46,7 +46,9 @@ internal sealed class Emitter
         if (_inserts.Count == 0)
             return _text.ToString();
         _inserts.Sort();
-        string plain = _text.ToString(); // a range of a StringBuilder is searched from its end
+
+        // Copy the ranges from a string, because a StringBuilder would walk its chunks to find each of them.
+        string plain = _text.ToString();
         StringBuilder all = new(_text.Length + _inserts.Count * 16);
         int done = 0;
         foreach ((int position, int _, string text) in _inserts)

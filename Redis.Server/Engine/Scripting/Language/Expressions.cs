@@ -64,6 +64,8 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     {
         int start = Output.PositionOn(tokens.Current.Line);
         LuaOperand bound = Parse();
+
+        // A step always goes through the helper, because Lua 5.4 rejects a step of zero and Lua 5.1 does not.
         if (bound.Kind == OperandKind.Number && !isStep)
             return;
         Output.InsertAt(start, Translator.BoundFunction + "(");
@@ -389,7 +391,10 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         Output.Write(",", tokens.Current.Line);
         tokens.Advance();
         LuaOperand right = Parse(limit);
-        if (isPower && foldsPowers && line == tokens.LastLine && left.Literal is { } x && right.Literal is { } y)
+
+        // Folding removes the operands from the output, which is possible only within the current line.
+        bool mayFold = isPower && foldsPowers && line == tokens.LastLine;
+        if (mayFold && left.Literal is { } x && right.Literal is { } y)
         {
             double power = PortableExponentials.Pow(x, y);
             Output.RemoveFrom(left.Start);

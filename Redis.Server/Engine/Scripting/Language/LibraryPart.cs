@@ -102,9 +102,9 @@ internal sealed class LibraryPart
         // local x, or local x = value
         if (Is(first, "local"))
         {
-            return last == first + 1 || (Is(first + 2, "=") && IsUnaliased(first + 3, last))
-                ? _tokens[first + 1].Text
-                : null;
+            bool hasNoValue = last == first + 1;
+            bool onlyDefines = hasNoValue || (Is(first + 2, "=") && IsUnaliased(first + 3, last));
+            return onlyDefines ? _tokens[first + 1].Text : null;
         }
 
         if (Is(first, "function"))
@@ -234,8 +234,7 @@ internal sealed class LibraryPart
     {
         ILookup<string?, Statement> definitions =
             _statements.Where(statement => statement.Defines is not null).ToLookup(statement => statement.Defines);
-        Stack<Statement> kept = new(_statements.Where(statement =>
-            statement.Registers is { } name ? name == function : statement.Defines is null));
+        Stack<Statement> kept = new(_statements.Where(statement => IsAlwaysKept(statement, function)));
         HashSet<string> needed = [];
         while (kept.TryPop(out Statement statement))
         {
@@ -248,11 +247,21 @@ internal sealed class LibraryPart
             }
         }
 
-        return
-        [
-            .. _statements.Where(statement => statement.Registers is { } name ? name != function
-                : statement.Defines is { } variable && !needed.Contains(variable)),
-        ];
+        return [.. _statements.Where(statement => IsRemovable(statement, function, needed))];
+    }
+
+    private static bool IsAlwaysKept(Statement statement, string function)
+    {
+        if (statement.Registers is { } registered)
+            return registered == function;
+        return statement.Defines is null;
+    }
+
+    private static bool IsRemovable(Statement statement, string function, HashSet<string> neededNames)
+    {
+        if (statement.Registers is { } registered)
+            return registered != function;
+        return statement.Defines is { } variable && !neededNames.Contains(variable);
     }
 
     /// <summary>Returns the source with the statements blanked out, or null if there are none.</summary>
@@ -264,7 +273,8 @@ internal sealed class LibraryPart
         char[] part = _source.ToCharArray();
         foreach (Statement statement in statements)
         {
-            for (int i = statement.Start > 0 ? _ends[statement.Start - 1] : 0; i < _ends[statement.End - 1]; i++)
+            int endOfPrevious = statement.Start > 0 ? _ends[statement.Start - 1] : 0;
+            for (int i = endOfPrevious; i < _ends[statement.End - 1]; i++)
             {
                 if (part[i] is not ('\n' or '\r'))
                     part[i] = ' ';

@@ -27,8 +27,11 @@ internal sealed class Translator
     /// <summary>The identity helper, which is wrapped around a call to prevent a tail call.</summary>
     public const string ReturnFunction = GeneratedPrefix + "r";
 
+    /// <summary>The helper that packs a variadic function's arguments into a table.</summary>
+    private const string ArgFunction = GeneratedPrefix + "a";
+
     /// <summary>Declares the implicit 'arg' table that Lua 5.1 gives a variadic function.</summary>
-    private const string ArgTable = $"local arg={GeneratedPrefix}a(...);";
+    private const string ArgTable = $"local arg={ArgFunction}(...);";
 
     private readonly Expressions _expressions;
 
@@ -54,7 +57,7 @@ internal sealed class Translator
     {
         Translator translator = new(source, chunk, isPortable, foldsPowers);
         Emitter output = translator.Output;
-        output.Append($"local {ConcatFunction},{BoundFunction},{GeneratedPrefix}a,{ReturnFunction},{ModuloFunction}");
+        output.Append($"local {ConcatFunction},{BoundFunction},{ArgFunction},{ReturnFunction},{ModuloFunction}");
         output.Append($"{(isPortable ? "," + PowerFunction : "")}=... return function(...)");
         translator.Block(new FunctionScope(null, isVariadic: true));
         if (translator.Tokens.Current.Kind != TokenKind.End)
@@ -183,7 +186,9 @@ internal sealed class Translator
                 return true;
             case "break":
                 Copy();
-                return Scope.LoopDepth > 0 ? true : throw Tokens.Error("no loop to break");
+                if (Scope.LoopDepth <= 0)
+                    throw Tokens.Error("no loop to break");
+                return true;
             default:
                 ExpressionStatement();
                 return false;

@@ -12,7 +12,10 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// others are charged here, by their arguments and the size of their values. Removing elements is free, because the
 /// charge for adding them covers it.
 /// </summary>
-/// <remarks>The figures decide where a script stops, so a change needs a group version.</remarks>
+/// <remarks>
+/// The figures are in instructions, and a divisor is the number of bytes or elements for one instruction. They decide
+/// where a script stops, so a change needs a group version.
+/// </remarks>
 internal sealed class CommandCost(CommandContext context)
 {
     private readonly List<KeyPosition> _keys = [];
@@ -36,9 +39,8 @@ internal sealed class CommandCost(CommandContext context)
         context.Request.Work = command.Name switch
         {
             "bitop" or "digest" => OfStrings(command, args) * 2,
-            "delex" when args.Count > 3 && (args.Is(2, "ifdeq"u8) || args.Is(2, "ifdne"u8)) =>
-                OfStrings(command, args),
-            "set" when args.Count > 4 && (args.Is(3, "ifdeq"u8) || args.Is(3, "ifdne"u8)) => OfStrings(command, args),
+            "delex" when args.Count > 3 && IsDigestCondition(args, 2) => OfStrings(command, args),
+            "set" when args.Count > 4 && IsDigestCondition(args, 3) => OfStrings(command, args),
             "keys" => context.Keyspace.Count * (4L + args[1].Length / 4),
             "scan" => Scan(args, firstOption: 2, context.Keyspace.Count),
             "hscan" or "sscan" or "zscan" => Scan(args, firstOption: 3, CountOf(context.Keyspace.Peek(args[1]))),
@@ -60,6 +62,9 @@ internal sealed class CommandCost(CommandContext context)
         return command.Name is "zrangestore" ? cost + OfValue(context.Keyspace.Peek(args[1]), SortedElement) : cost;
     }
 
+    private static bool IsDigestCondition(CommandArgs args, int position) =>
+        args.Is(position, "ifdeq"u8) || args.Is(position, "ifdne"u8);
+
     private static bool MayGrowString(Command command) => command.Name is "setbit" or "setrange" or "bitfield";
 
     private static long CountOf(RedisValue value) => value.Object?.Count ?? 0;
@@ -73,10 +78,10 @@ internal sealed class CommandCost(CommandContext context)
     {
         "sunion" or "sunionstore" => OfSources(command, args, SetElement),
         "zunion" or "zunionstore" => OfSources(command, args, SortedElement),
-        "sinter" or "sinterstore" or "sintercard" => Filter(command, args, SetElement, isOfFirst: false),
-        "zinter" or "zinterstore" or "zintercard" => Filter(command, args, SortedElement, isOfFirst: false),
-        "sdiff" or "sdiffstore" => Filter(command, args, SetElement, isOfFirst: true),
-        "zdiff" or "zdiffstore" => Filter(command, args, SortedElement, isOfFirst: true),
+        "sinter" or "sinterstore" or "sintercard" => Filter(command, args, SetElement, isDifference: false),
+        "zinter" or "zinterstore" or "zintercard" => Filter(command, args, SortedElement, isDifference: false),
+        "sdiff" or "sdiffstore" => Filter(command, args, SetElement, isDifference: true),
+        "zdiff" or "zdiffstore" => Filter(command, args, SortedElement, isDifference: true),
         "sort" or "sort_ro" => Sort(args),
         "copy" or "dump" => OfValue(context.Keyspace.Peek(args[1]), SetElement) * 2,
         "restore" or "restore-asking" => args[3].Length * 4L,
@@ -129,7 +134,7 @@ internal sealed class CommandCost(CommandContext context)
     /// The cost of a difference or an intersection, which looks up the elements of its first or smallest source in the
     /// other sources.
     /// </summary>
-    private long Filter(Command command, CommandArgs args, int perElement, bool isOfFirst)
+    private long Filter(Command command, CommandArgs args, int perElement, bool isDifference)
     {
         FindSources(command, args);
         RedisValue walked = default;
@@ -138,19 +143,21 @@ internal sealed class CommandCost(CommandContext context)
         {
             RedisValue source = context.Keyspace.Peek(args[_keys[i].Position]);
             total += CountOf(source);
-            if (i == 0 || (!isOfFirst && CountOf(source) < CountOf(walked)))
+            if (i == 0 || (!isDifference && CountOf(source) < CountOf(walked)))
                 walked = source;
         }
 
-        return OfValue(walked, perElement) + Math.Min(CountOf(walked) * _keys.Count, total * 2) * Lookup;
+        long lookups = Math.Min(CountOf(walked) * _keys.Count, total * 2);
+        return OfValue(walked, perElement) + lookups * Lookup;
     }
 
     /// <summary>The cost of SORT, in which each BY or GET pattern looks up a key for each element.</summary>
     private long Sort(CommandArgs args)
     {
         RedisValue value = context.Keyspace.Peek(args[1]);
-        return OfValue(value, SetElement + 3 * BitOperations.Log2((ulong)CountOf(value)))
-            + CountOf(value) * (args.Count - 2) * Lookup;
+        int comparisonsPerElement = BitOperations.Log2((ulong)CountOf(value));
+        int optionArguments = args.Count - 2;
+        return OfValue(value, SetElement + 3 * comparisonsPerElement) + CountOf(value) * optionArguments * Lookup;
     }
 
     private static long Scan(CommandArgs args, int firstOption, long size)

@@ -45,9 +45,10 @@ internal static class FloatFormat
     {
         length = 0;
         double magnitude = Math.Abs(value);
-        if (digits > MaxPlainDigits || !(magnitude < Numbers.PowersOfTen[digits]))
+        if (digits > MaxPlainDigits || double.IsNaN(value) || magnitude >= Numbers.PowersOfTen[digits])
             return false;
-        if (double.IsInteger(value) && (value != 0 || !double.IsNegative(value)))
+        bool isNegativeZero = value == 0 && double.IsNegative(value);
+        if (double.IsInteger(value) && !isNegativeZero)
         {
             length = Numbers.FormatInteger((long)value, destination);
             return true;
@@ -67,7 +68,8 @@ internal static class FloatFormat
         // Keep one bit of the fraction to round half up. A tie has that bit set, and no lower one.
         long rounded = ((long)(scaled >> (shift - 1)) + 1) >> 1;
         bool isTie = (int)UInt128.TrailingZeroCount(scaled) == shift - 1;
-        if (isTie || rounded == Numbers.PowersOfTen[digits])
+        bool hasGainedDigit = rounded == Numbers.PowersOfTen[digits];
+        if (isTie || hasGainedDigit)
             return false;
         for (; decimals > 0 && rounded % 10 == 0; decimals--)
             rounded /= 10;
@@ -86,10 +88,7 @@ internal static class FloatFormat
         int width = ParseOrZero(dot < 0 ? sizes : sizes[..dot]);
         int precision = dot < 0 ? DefaultPrecision : ParseOrZero(sizes[(dot + 1)..]);
 
-        string sign = double.IsNegative(value) || double.IsNaN(value) ? "-"
-            : flags.Contains('+') ? "+"
-            : flags.Contains(' ') ? " "
-            : "";
+        string sign = SignOf(value, flags);
         string body;
         if (double.IsFinite(value))
             body = Body(Math.Abs(value), char.ToLowerInvariant(specification[^1]), precision, flags.Contains('#'));
@@ -106,6 +105,15 @@ internal static class FloatFormat
         if (flags.Contains('0') && double.IsFinite(value))
             return sign + body.PadLeft(Math.Max(0, width - sign.Length), '0');
         return (sign + body).PadLeft(width);
+    }
+
+    private static string SignOf(double value, ReadOnlySpan<char> flags)
+    {
+        if (double.IsNegative(value) || double.IsNaN(value))
+            return "-";
+        if (flags.Contains('+'))
+            return "+";
+        return flags.Contains(' ') ? " " : "";
     }
 
     private static int ParseOrZero(ReadOnlySpan<char> digits) =>

@@ -17,6 +17,9 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
     private const int ParsedBytes = 5;
     private const int LegacyBytes = 4;
 
+    // The instructions for each part of a string that ends at an escape or at the closing quote.
+    private const int StringPartCost = 3;
+
     private static readonly SearchValues<byte> NumberCharacters =
         SearchValues.Create("+-.0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"u8);
 
@@ -125,7 +128,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
             {
                 text.Write(_rest[..plain]);
                 _rest = _rest[plain..];
-                machine.Spend(3);
+                machine.Spend(StringPartCost);
                 machine.Reserve(text.Length);
                 if (TrySkip("\""u8))
                     return text.Written;
@@ -191,7 +194,10 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
             bool isNotDecimal = Begins(magnitude, "0x"u8) || Begins(magnitude, "inf"u8) || Begins(magnitude, "nan"u8);
             bool isExtension = word.StartsWith((byte)'+') || hasLeadingZero || isNotDecimal;
             bool isAllowed = isExtension ? options.DecodeInvalidNumbers : beginsAsJson;
-            for (; isAllowed && !word.IsEmpty; word = word[..^1])
+            if (!isAllowed)
+                throw Error(expected, beginsAsJson ? "invalid number" : "invalid token", Position);
+
+            for (; !word.IsEmpty; word = word[..^1])
             {
                 machine.Spend(2 + word.Length);
                 if (TryParse(word, out double value))
@@ -201,7 +207,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                 }
             }
 
-            throw Error(expected, isAllowed || beginsAsJson ? "invalid number" : "invalid token", Position);
+            throw Error(expected, "invalid number", Position);
         }
 
         /// <summary>Skips white space and returns the next character, or zero at the end.</summary>

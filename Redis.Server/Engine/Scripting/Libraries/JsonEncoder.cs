@@ -119,16 +119,16 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         {
             double key = lua.TypeOf(-2) == LuaType.Number ? lua.Number(-2) : 0;
             lua.Pop();
-            if (!(key >= 1) || key != Math.Floor(key))
+            bool isPositiveInteger = key >= 1 && key == Math.Floor(key);
+            if (!isPositiveInteger)
             {
                 lua.Pop();
                 return -1;
             }
 
+            // lua-cjson keeps the maximum in a C int. A larger key overflows to a negative number, and the table is
+            // then encoded as an object.
             if (key > max)
-
-                // lua-cjson keeps the maximum in a C int. A larger key overflows to a negative number, and the table is
-                // then encoded as an object.
                 max = key > int.MaxValue ? int.MinValue : key;
             items++;
         }
@@ -195,12 +195,16 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
         }
 
         machine.Spend(UnusualNumberCost);
+        _output.Write(Encoding.ASCII.GetBytes(FormatUnusualNumber(value)));
+    }
+
+    private string FormatUnusualNumber(double value)
+    {
         if (!double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.Refused)
             throw Unsupported("number", "must not be NaN or Inf");
-        string text = !double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.AsNull ? "null"
-            : double.IsNaN(value) ? "nan"
-            : LuaNumbers.Format(value, options.NumberPrecision);
-        _output.Write(Encoding.ASCII.GetBytes(text));
+        if (!double.IsFinite(value) && options.InvalidNumbers == InvalidNumberEncoding.AsNull)
+            return "null";
+        return double.IsNaN(value) ? "nan" : LuaNumbers.Format(value, options.NumberPrecision);
     }
 
     private void AppendString(ReadOnlySpan<byte> text)

@@ -49,7 +49,7 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         Periodic("tan", PortableTrigonometry.Tan), Unary("asin", PortableTrigonometry.Asin),
         Unary("acos", PortableTrigonometry.Acos), Unary("atan", PortableTrigonometry.Atan),
         Binary("atan2", PortableTrigonometry.Atan2), ("pow", Power),
-        Binary("ldexp", static (x, e) => Math.ScaleB(x, (int)Math.Clamp(LuaNumbers.Truncate(e), -5000, 5000))),
+        Binary("ldexp", ScaleByPowerOfTwo),
         ("number_text", NumberText), ("format_float", FormatFloat),
     ];
 
@@ -109,10 +109,7 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         value = 0;
         foreach (byte c in text)
         {
-            // Letters of either case count from 10. Any other character gets an invalid value.
-            int digit = char.IsAsciiDigit((char)c) ? c - '0'
-                : char.IsAsciiLetter((char)c) ? (c | 0x20) - 'a' + 10
-                : radix;
+            int digit = DigitValue(c, invalid: radix);
             if (digit >= radix)
                 return false;
             UInt128 next = ((UInt128)sum * (ulong)radix) + (ulong)digit;
@@ -123,6 +120,15 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         ulong wrapped = isNegative ? unchecked(0UL - sum) : sum;
         value = isTooLarge ? ulong.MaxValue : wrapped;
         return !text.IsEmpty;
+    }
+
+    /// <summary>Letters of either case count from 10.</summary>
+    private static int DigitValue(byte c, int invalid)
+    {
+        const int LowerCaseBit = 0x20;
+        if (char.IsAsciiDigit((char)c))
+            return c - '0';
+        return char.IsAsciiLetter((char)c) ? (c | LowerCaseBit) - 'a' + 10 : invalid;
     }
 
     // The next five functions do not validate their arguments, because their wrappers in Prelude.lua have done so.
@@ -174,6 +180,13 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
         lua.Push(function(LuaArguments.Number(lua, 1, name)));
         return 1;
     };
+
+    private static double ScaleByPowerOfTwo(double value, double exponent)
+    {
+        // At this exponent, every result has already overflowed or underflowed.
+        const long MaxExponent = 5000;
+        return Math.ScaleB(value, (int)Math.Clamp(LuaNumbers.Truncate(exponent), -MaxExponent, MaxExponent));
+    }
 
     private static int SplitExponent(LuaThread lua)
     {

@@ -5,13 +5,15 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
 /// The cmsgpack library, compatible with Redis's lua-cmsgpack 0.4.0. The hexadecimal constants are the format bytes of
-/// the MessagePack specification. <c>machine.Charge</c> counts the work against the script's instruction limit, and
-/// <c>lua.TryReserve</c> reserves slots on the Lua stack.
+/// the MessagePack specification. <c>machine.Charge</c> counts work against the script's instruction limit, and
+/// <c>machine.Spend</c> does so only from GroupVersion.ScriptCosts on. <c>lua.TryReserve</c> reserves stack slots.
 /// </summary>
 internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxNesting = 16;
     private const int MaxUnpackDepth = 1000;
+    private const int ResultBytesPerInstruction = 16;
+    private const int CopiedBytesPerInstruction = 32;
 
     private readonly ResultBuffer _output = new(machine);
 
@@ -33,7 +35,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
             lua.Pop();
         }
 
-        machine.Charge(lua, _output.Length / 16);
+        machine.Charge(lua, _output.Length / ResultBytesPerInstruction);
         _output.MoveTo(lua);
         return 1;
     }
@@ -78,7 +80,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private void AppendText(ReadOnlySpan<byte> text)
     {
-        machine.Spend(text.Length / 32);
+        machine.Spend(text.Length / CopiedBytesPerInstruction);
         if (text.Length < 32)
             Byte(0xA0 | text.Length);
         else if (text.Length <= 0xFF)

@@ -19,6 +19,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     private const int MaxCaptures = 32;
     private const int MaxComplexity = 199;
     private const int StepsPerCharge = 256;
+    private const int GreedyBytesPerStep = 16;
     private const int ScannedBytesPerInstruction = 64;
 
     // The length of the capture "()".
@@ -88,14 +89,22 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
             case PatternItemKind.One:
                 return TryConsume(RunLength(item, rest, max: 1) == 1 ? 1 : -1);
             case PatternItemKind.Optional:
-                return RunLength(item, rest, max: 1) == 0 || TryChoose(item, ref choices, first: 1, last: 0);
+                if (RunLength(item, rest, max: 1) != 0)
+                    PushChoice(item, ref choices, first: 1, last: 0);
+                return true;
             case PatternItemKind.ZeroOrMore or PatternItemKind.OneOrMore:
                 int min = item.Kind == PatternItemKind.OneOrMore ? 1 : 0;
                 int run = RunLength(item, rest, rest.Length);
-                _unchargedSteps += (run - min) / 16;
-                return run >= min && TryChargeStep() && TryChoose(item, ref choices, first: run, last: min);
+                _unchargedSteps += (run - min) / GreedyBytesPerStep;
+                if (run < min || !TryChargeStep())
+                    return false;
+                PushChoice(item, ref choices, first: run, last: min);
+                return true;
             case PatternItemKind.Lazy:
-                return TryChargeStep() && TryChoose(item, ref choices, first: 0, last: rest.Length);
+                if (!TryChargeStep())
+                    return false;
+                PushChoice(item, ref choices, first: 0, last: rest.Length);
+                return true;
             case PatternItemKind.Open or PatternItemKind.Close or PatternItemKind.Position:
                 Mark(item.Kind);
                 return true;
@@ -112,15 +121,14 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
 
     /// <summary>
     /// Consumes the first length of a repetition, and pushes a choice so that backtracking can try the other lengths,
-    /// up to the last. Always returns true.
+    /// up to the last.
     /// </summary>
-    private bool TryChoose(in PatternItem item, scoped ref ChoiceStack choices, int first, int last)
+    private void PushChoice(in PatternItem item, scoped ref ChoiceStack choices, int first, int last)
     {
         AddComplexity();
         int limit = _state.Text + last;
         _state.Text += first;
         choices[_choiceCount++] = (_state, item.Kind, _state.Pattern - item.Length, limit);
-        return true;
     }
 
     /// <summary>Resumes after the latest repetition that has another length to try.</summary>
@@ -128,10 +136,13 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     {
         for (; _choiceCount > 0; _choiceCount--)
         {
-            (_state, PatternItemKind kind, int item, int limit) = choices[_choiceCount - 1];
+            (_state, PatternItemKind kind, int itemStart, int limit) = choices[_choiceCount - 1];
             bool isLazy = kind == PatternItemKind.Lazy;
-            machine.Spend(isLazy ? _state.Pattern - item : 1);
-            if (_state.Text == limit || (isLazy && !PatternItem.Parse(_pattern[item..]).Contains(_text[_state.Text])))
+            int itemLength = _state.Pattern - itemStart;
+            machine.Spend(isLazy ? itemLength : 1);
+            if (_state.Text == limit)
+                continue;
+            if (isLazy && !PatternItem.Parse(_pattern[itemStart..]).Contains(_text[_state.Text]))
                 continue;
 
             _state.Text += isLazy ? 1 : -1; // a lazy repetition grows, and the others shrink

@@ -11,6 +11,8 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// Each function returns the number of results that it has pushed. To raise a Lua error, it pushes two results:
 /// <see cref="LuaMachine.ErrorSentinel"/> and the error. Every replica runs the script and must get the same results,
 /// so newer behavior depends on <c>context.Version</c>, the feature level that all members support.
+/// <c>machine.Charge</c> counts work against the script's instruction limit, and <c>machine.Spend</c> does so only from
+/// GroupVersion.ScriptCosts on.
 /// </remarks>
 internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, Action<int, string> log) : IDisposable
 {
@@ -74,15 +76,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         CommandArgs args = new(_frame.Written, _ranges.AsSpan(0, lua.Top));
         _reply.Clear();
         if (AdmitCall(args, out Command? command) is { } refusal)
-        {
-            machine.Spend(CallCost);
-            context.Observers.OnCallRejected(command, Encoding.Latin1.GetBytes(refusal));
-            lua.Top = 0;
-            if (raises)
-                lua.PushPointer(machine.ErrorSentinel);
-            ReplyToLua.PushError(lua, Encoding.Latin1.GetBytes(refusal));
-            return raises ? 2 : 1;
-        }
+            return Reject(lua, command, refusal, raises);
 
         lua.Top = 0;
         _cost?.Begin(command!, args);
@@ -90,12 +84,28 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         long work = _cost?.End(command!, args) ?? 0;
         _frame.Clear(); // a long buffer must not outlive the call
         machine.Spend(work);
+        return PushReply(lua, command!, raises);
+    }
+
+    private int Reject(LuaThread lua, Command? command, string refusal, bool raises)
+    {
+        machine.Spend(CallCost);
+        context.Observers.OnCallRejected(command, Encoding.Latin1.GetBytes(refusal));
+        lua.Top = 0;
+        if (raises)
+            lua.PushPointer(machine.ErrorSentinel);
+        ReplyToLua.PushError(lua, Encoding.Latin1.GetBytes(refusal));
+        return raises ? 2 : 1;
+    }
+
+    private int PushReply(LuaThread lua, Command command, bool raises)
+    {
         bool isTooLong = IsTooLong(_reply);
         machine.Charge(lua, CallCost + (isTooLong ? _maxLength : _reply.Length) / 16);
         if (isTooLong)
         {
             _reply.Clear();
-            return Fail(lua, $"the reply to '{command!.Name}' is longer than the {_maxLength} bytes that the script may hold", raises);
+            return Fail(lua, $"the reply to '{command.Name}' is longer than the {_maxLength} bytes that the script may hold", raises);
         }
 
         machine.Reserve(_reply.Length);
@@ -107,6 +117,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         return raises && isError ? 2 : 1;
     }
 
+    /// <summary>The reply to a script that this node abandons, because it installs a snapshot or stops.</summary>
     private static ReadOnlySpan<byte> Abandoned => "ERR this node gets a snapshot instead"u8;
 
     private void Execute(Command command, CommandArgs args)
@@ -195,7 +206,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return "ERR Wrong number of args calling Redis command from script";
         bool isForScripts = !command.Has(CommandFlags.NoScript)
             && (context.Version >= command.InScriptsSince || context.Options.ScriptsMayBlock);
-        if (!isForScripts || (command.Handler == null && !KeylessCommands.Has(command) && !IsNodeLocal(command)))
+        if (!isForScripts || !HasImplementation(command))
             return "ERR This Redis command is not allowed from script";
         if (context.Request.Caller?.CheckScriptCall(command, args) is { } forbidden)
             return $"ERR {forbidden}";
@@ -213,6 +224,9 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             Run = Run with { HasWritten = true };
         return null;
     }
+
+    private bool HasImplementation(Command command) =>
+        command.Handler != null || KeylessCommands.Has(command) || IsNodeLocal(command);
 
     private bool IsNodeLocal(Command command) =>
         context.Version >= GroupVersion.ScriptNodeQueries && Scripts.Of(context).NodeLocalHandlers(command) is not null;

@@ -58,8 +58,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         ("bit.rol", Shift(static (x, n) => (int)BitOperations.RotateLeft((uint)x, n))),
         ("bit.ror", Shift(static (x, n) => (int)BitOperations.RotateRight((uint)x, n))),
         ("math.sqrt", static lua => TryNumber(lua, 1, out double x) && x >= 0 ? Return(lua, Math.Sqrt(x)) : 0),
-        ("math.fmod", static lua => TryNumber(lua, 1, out double x) && TryNumber(lua, 2, out double y)
-            && x is >= 0 and < MaxExact && y >= 1 ? Return(lua, x % y) : 0),
+        ("math.fmod", Remainder),
         ("string.len", static lua => lua.TypeOf(1) == LuaType.String ? Return(lua, lua.Bytes(1).Length) : 0),
         ("string.byte", Byte), ("string.char", Character), ("table.remove", RemoveLast),
     ];
@@ -105,6 +104,13 @@ internal sealed class Shortcuts(LuaMachine machine)
     private static LuaFunction Binary(Func<double, double, double> function) => lua =>
         lua.Top == 2 && TryNumber(lua, 1, out double x) && TryNumber(lua, 2, out double y)
             ? Return(lua, function(x, y)) : 0;
+
+    private static int Remainder(LuaThread lua)
+    {
+        if (!TryNumber(lua, 1, out double x) || !TryNumber(lua, 2, out double y))
+            return 0;
+        return x is >= 0 and < MaxExact && y >= 1 ? Return(lua, x % y) : 0;
+    }
 
     private static bool TryBits(LuaThread lua, int index, out int bits)
     {
@@ -186,11 +192,10 @@ internal sealed class Shortcuts(LuaMachine machine)
     private static int Substring(LuaThread lua)
     {
         double to = -1;
-        if (lua.TypeOf(1) != LuaType.String || !TryNumber(lua, 2, out double from)
-            || !(lua.IsNoneOrNil(3) || TryNumber(lua, 3, out to)))
-        {
+        if (lua.TypeOf(1) != LuaType.String || !TryNumber(lua, 2, out double from))
             return 0;
-        }
+        if (!lua.IsNoneOrNil(3) && !TryNumber(lua, 3, out to))
+            return 0;
 
         ReadOnlySpan<byte> text = lua.Bytes(1);
         long first = LuaNumbers.Truncate(from), last = LuaNumbers.Truncate(to);
@@ -219,7 +224,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         if (count > MaxLength)
             return 0;
         machine.Charge(lua, count);
-        machine.Spend(count * 3);
+        machine.Spend(count * 3); // only a metered machine adds this charge
         _length = 0;
         for (long i = 1; i <= count; i++)
         {
@@ -243,21 +248,36 @@ internal sealed class Shortcuts(LuaMachine machine)
         int argument = 1;
         while (rest.IndexOf((byte)'%') is >= 0 and int at)
         {
-            int length = 2;
-            bool isWritten = TryWrite(rest[..at]) && rest[(at + 1)..] switch
-            {
-                [(byte)'s', ..] => TryWriteValue(lua, ++argument) && !lua.Bytes(argument).Contains((byte)0),
-                [(byte)'d', ..] => TryNumber(lua, ++argument, out double value)
-                    && TryAdvance(Numbers.FormatInteger(LuaNumbers.Truncate(value), _text.AsSpan(_length))),
-                [(byte)'%', ..] => TryWrite("%"u8),
-                _ => machine.IsMetered && TryWriteNumber(lua, ++argument, rest[at..], out length),
-            };
-            if (!isWritten)
+            if (!TryWrite(rest[..at]) || !TryWriteSpecification(lua, rest[at..], ref argument, out int length))
                 return 0;
             rest = rest[(at + length)..];
         }
 
         return TryWrite(rest) ? ReturnText(lua) : 0;
+    }
+
+    /// <summary>
+    /// Writes the text for the specification at the start of the format, and finds that specification's length. The
+    /// argument is the stack index of the last value that was used.
+    /// </summary>
+    private bool TryWriteSpecification(LuaThread lua, ReadOnlySpan<byte> format, ref int argument, out int length)
+    {
+        length = 2;
+        if (format is [_, (byte)'%', ..])
+            return TryWrite("%"u8);
+
+        argument++;
+
+        // Lua 5.1 may cut a string at a zero byte, so such a string is left to the prelude.
+        if (format is [_, (byte)'s', ..])
+            return TryWriteValue(lua, argument) && !lua.Bytes(argument).Contains((byte)0);
+        if (format is [_, (byte)'d', ..])
+        {
+            return TryNumber(lua, argument, out double value)
+                && TryAdvance(Numbers.FormatInteger(LuaNumbers.Truncate(value), _text.AsSpan(_length)));
+        }
+
+        return machine.IsMetered && TryWriteNumber(lua, argument, format, out length);
     }
 
     /// <summary>Writes a number for a specification such as %05d, %02x or %.2f, whose length it finds.</summary>

@@ -8,7 +8,8 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <remarks>
 /// Scripts are written in Lua 5.1 but run on Lua 5.4. Prelude.lua, which sets up the scripts' environment, builds the
 /// string library from these functions. As in Lua's C API, each function returns the number of results that it pushed.
-/// <c>machine.Charge</c> counts work towards the script's instruction limit, at one instruction per 16 bytes.
+/// <c>machine.Charge</c> counts work towards the script's instruction limit, and <c>machine.Spend</c> does so only from
+/// GroupVersion.ScriptCosts on. The divisor in such a call is the number of bytes that count as one instruction.
 /// </remarks>
 internal sealed class StringLibrary(LuaMachine machine)
 {
@@ -35,8 +36,9 @@ internal sealed class StringLibrary(LuaMachine machine)
         init = init < 0 ? Math.Max(text.Length + init, 0) : Math.Max(init - 1, 0);
         if (init > text.Length)
             init = text.Length; // Lua 5.1 clamps the start position
-        // Search for a substring if the fourth argument ("plain") is set or the pattern has no special characters.
         machine.Spend(pattern.Length / 32);
+
+        // Search for a substring if the fourth argument ("plain") is set or the pattern has no special characters.
         if (isFind && (lua.IsTrue(4) || pattern.IndexOfAny(Specials) < 0))
         {
             int at = Search(lua, text[(int)init..], pattern);

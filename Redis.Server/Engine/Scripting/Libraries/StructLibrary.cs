@@ -11,6 +11,9 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     private const int MaxIntegerSize = 32;
     private const int MaxAlign = 8;
 
+    // machine.Spend counts work against the script's instruction limit.
+    private const int CopiedBytesPerInstruction = 32;
+
     private readonly ResultBuffer _output = new(machine);
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
@@ -143,7 +146,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                     int size = format.Size == 0 ? text.Length : format.Size;
                     if (text.Length < size)
                         throw LuaErrorException.Argument(argument, "pack", "string too short");
-                    machine.Spend(size / 32);
+                    machine.Spend(size / CopiedBytesPerInstruction);
                     _output.Write(text[..size]);
                     if (format.Option == 's')
                         Zero();
@@ -163,10 +166,13 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     /// <summary>
     /// Casts to an unsigned 64-bit integer as C compilers for x86-64 do: NaN gives 2^63, and 2^64 or more gives 0.
     /// </summary>
-    private static ulong Unsigned(double value) =>
-        double.IsNaN(value) ? 1UL << 63
-        : value >= 18446744073709551616.0 ? 0
-        : (ulong)value;
+    private static ulong Unsigned(double value)
+    {
+        const double TwoToThe64 = 18446744073709551616.0;
+        if (double.IsNaN(value))
+            return 1UL << 63;
+        return value >= TwoToThe64 ? 0 : (ulong)value;
+    }
 
     private void WriteInteger(ulong value, int size, bool isBigEndian)
     {

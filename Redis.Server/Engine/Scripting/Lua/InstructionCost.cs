@@ -153,12 +153,14 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     /// </summary>
     private void Insert(LuaTable* table, LuaSlot key)
     {
-        if (table->LastFree != null && MainNode(table, Normalize(key))->Value.Type == LuaType.Nil)
+        bool hasNodes = table->LastFree != null;
+        if (hasNodes && MainNode(table, Normalize(key))->Value.Type == LuaType.Nil)
             return;
         for (LuaNode* node = table->LastFree; node > table->Nodes;)
         {
             node--;
-            if (node->KeyTag == 0)
+            bool isFree = node->KeyTag == 0;
+            if (isFree)
                 return;
         }
 
@@ -178,6 +180,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
             _cost += 1 + links / ScannedSlots;
         }
 
+        // Only next, rawequal, rawget and rawset are retraced. Their arguments follow the function on the stack.
         nint code = function->NativeCode;
         if (code == internals.Next && arguments == 1 && function[1].Type == LuaType.Table)
             Advance(function[1].Table, default);
@@ -198,6 +201,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     /// <summary>Adds the cost of 'next', which must skip the slots of removed keys.</summary>
     private void Advance(LuaTable* table, LuaSlot key)
     {
+        // Positions count the slots of the array first, and then the nodes.
         long size = table->ArraySize, start = 0;
         if (key.Type != LuaType.Nil)
         {
@@ -244,6 +248,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         key.IsFloat && double.IsInteger(key.Float) && key.Float is >= long.MinValue and < -(double)long.MinValue
             ? new LuaSlot(LuaSlot.IntegerTag, (long)key.Float) : key;
 
+    /// <summary>The node at which the search for a key begins, computed as in mainpositionTV of ltable.c.</summary>
     private LuaNode* MainNode(LuaTable* table, LuaSlot key)
     {
         ulong mask = (ulong)table->NodeCount - 1;

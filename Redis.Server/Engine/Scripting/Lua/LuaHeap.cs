@@ -212,6 +212,11 @@ internal sealed unsafe class LuaHeap : IDisposable
             state->Charged += (long)size;
         if (!isLongString || size < LargeString || state->MayRefuse == 0)
             return true;
+        return MayAllocateLargeString(state, size);
+    }
+
+    private static bool MayAllocateLargeString(State* state, nuint size)
+    {
         Attempt attempt = state->Attempt;
         state->Attempt = Attempt.First;
         if (attempt == Attempt.Refused)

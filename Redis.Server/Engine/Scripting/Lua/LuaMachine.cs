@@ -84,6 +84,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private readonly Func<bool> _shouldContinue;
     private readonly Func<bool> _pause;
     private LuaThread _script;
+
     // The Lua thread in which the count hook last ran.
     private nint _hookThread;
     private long _instructionsLeft;
@@ -194,7 +195,10 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public bool StopsByErrors { get; set; }
 
-    /// <summary>Whether the group has reached <see cref="Formats.GroupVersion.ActualWork"/>.</summary>
+    /// <summary>
+    /// Whether work that can end early is charged for what it did, instead of for its worst case
+    /// (<see cref="Formats.GroupVersion.ActualWork"/>).
+    /// </summary>
     public bool ChargesActualWork { get; set; }
 
     /// <summary>Whether <see cref="MaxResultLength"/> is enforced.</summary>
@@ -317,6 +321,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     public void Reset()
     {
         _heap.EndScript();
+
+        // Both paths set AllowsHook again, because Lua leaves it at 0 if an error from a hook has ended the thread.
         if (_meter is not null)
         {
             _script.State->AllowsHook = 1;
@@ -643,7 +649,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     private static void OnCount(nint state, nint activation)
     {
         LuaMachine machine = FromState(state);
-        if (machine._meter?.OnCount((LuaStack*)state) ?? machine.CountInterval(state))
+        bool mayContinue = machine._meter?.OnCount((LuaStack*)state) ?? machine.CountInterval(state);
+        if (mayContinue)
             return;
 
         // Stop the script by yielding. Lua cannot yield everywhere, so from now on try after every instruction.

@@ -89,8 +89,12 @@ internal readonly unsafe struct LuaSlot
 {
     public const byte IntegerTag = (byte)LuaType.Number;
 
-    // The low four bits of a tag are the type. The next bit marks a float among numbers, and a long one among strings.
-    private const int Variant = 16;
+    // The low four bits of a tag are the type. The next two are its variant, whose meaning depends on the type.
+    private const int TypeMask = 15;
+    private const int FloatVariant = 1 << 4;
+    private const int LongVariant = 1 << 4; // a string that is not interned
+    private const int LightFunctionVariant = 1 << 4; // a C function without upvalues
+    private const int NativeClosureVariant = 2 << 4;
     private const int Collectable = 64;
 
     // The offsets of shrlen, lnglen and contents in TString.
@@ -120,9 +124,9 @@ internal readonly unsafe struct LuaSlot
 
     public LuaTable* Table => (LuaTable*)_object;
 
-    public bool IsLongString => _tag == ((int)LuaType.String | Variant | Collectable);
+    public bool IsLongString => _tag == ((int)LuaType.String | LongVariant | Collectable);
 
-    public bool IsNativeClosure => _tag == ((int)LuaType.Function | 2 * Variant | Collectable);
+    public bool IsNativeClosure => _tag == ((int)LuaType.Function | NativeClosureVariant | Collectable);
 
     /// <summary>The address of a C function's code, or 0 for any other value.</summary>
     public nint NativeCode
@@ -131,15 +135,15 @@ internal readonly unsafe struct LuaSlot
         {
             if (IsNativeClosure)
                 return ((LuaClosure*)_object)->NativeCode;
-            if (_tag == ((int)LuaType.Function | Variant))
+            if (_tag == ((int)LuaType.Function | LightFunctionVariant))
                 return (nint)_object;
             return 0;
         }
     }
 
-    public LuaType Type => (LuaType)(_tag & (Variant - 1));
+    public LuaType Type => (LuaType)(_tag & TypeMask);
 
-    public bool IsFloat => _tag == ((int)LuaType.Number | Variant);
+    public bool IsFloat => _tag == ((int)LuaType.Number | FloatVariant);
 
     public double Float => _float;
 
@@ -147,6 +151,7 @@ internal readonly unsafe struct LuaSlot
     public ReadOnlySpan<byte> Text
     {
         [MethodImpl(MethodImplOptions.AggressiveInlining)]
-        get => new(_object + Contents, (_tag & Variant) == 0 ? _object[ShortLength] : *(int*)(_object + LongLength));
+        get => new(_object + Contents,
+            (_tag & LongVariant) == 0 ? _object[ShortLength] : *(int*)(_object + LongLength));
     }
 }

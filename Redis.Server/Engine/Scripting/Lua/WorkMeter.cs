@@ -16,8 +16,8 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// A script can see a collection: it turns removed keys into dead ones, so a key that is set again lands elsewhere.
 /// Lua's own schedule, which depends on earlier scripts, is therefore off. Each block ends with the number of the
 /// script that allocated it, which separates the running script's memory from all other. Whether a short string or a
-/// CallInfo needs a block depends on earlier scripts, so these count only in the leader's verdict
-/// (<see cref="IsOverMemory"/>).
+/// CallInfo needs a block depends on earlier scripts, so these count only when the script pauses and the leader
+/// decides whether it may continue (<see cref="IsOverMemory"/>).
 /// </para>
 /// </remarks>
 internal sealed unsafe class WorkMeter : IDisposable
@@ -34,9 +34,13 @@ internal sealed unsafe class WorkMeter : IDisposable
     private const long MaxEstimate = 100_000;
     private const int HookCost = 6;
 
+    // These three intervals are in instructions.
     private const int CheckInterval = 1000;
     private const long MaxPauseInterval = 5_000_000;
     private const long MinCollectionInterval = 1_000_000;
+
+    // With a small memory limit, a script pauses sooner: after one instruction for this many bytes of the limit.
+    private const int LimitBytesPerInstruction = 50;
 
     // The cost of allocating and freeing a block, of a collection, and of each block that survives it.
     private const int BlockCost = 8;
@@ -68,9 +72,9 @@ internal sealed unsafe class WorkMeter : IDisposable
     private LuaStack* _script;
     private long _stackSize;
 
-    // The owner of new blocks, and the number of the last script.
+    // The owner of new blocks, and the number of the script that started last.
     private long _owner;
-    private long _scripts;
+    private long _scriptNumber;
 
     private long _limit;
     private long _nextCheck;
@@ -96,10 +100,13 @@ internal sealed unsafe class WorkMeter : IDisposable
     // The size of the allocation that Lua is expected to retry after a collection, or 0.
     private nuint _refusedSize;
 
-    // The real size of the heap: at the script's start, and after the last collection of each kind.
+    // The real size of the heap: at the script's start, after its last collection, and after the last one between
+    // scripts.
     private long _heapAtStart;
     private long _heapAfterCollection;
     private long _heapAfterStep;
+
+    // An estimate of the bytes that outlive scripts, from the last full collection between them.
     private long _permanentHeap;
 
     /// <param name="heap">Supplies the blocks.</param>
@@ -150,8 +157,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         _main = main.Handle;
         _script = script.State;
         _internals = new LuaInternals(main);
-        _costs = new InstructionCost(_internals,
-            text => OwnerOf((nint)text.Bits, (nuint)(sizeof(LuaText) + text.Text.Length + 1)) == _scripts);
+        _costs = new InstructionCost(_internals, IsOwnString);
         _ = LuaApi.lua_gc(_main, LuaApi.StopCollector);
     }
 
@@ -165,7 +171,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     {
         // Without a preceding Begin, this is setup code, whose blocks belong to the state.
         if (_owner != OfState)
-            _owner = ++_scripts;
+            _owner = ++_scriptNumber;
 
         Used = 0;
         _limit = instructions;
@@ -174,7 +180,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         _heldBlocks = 0;
         _memoryLimit = Math.Min(memory, long.MaxValue / 2);
         _refusedSize = 0;
-        _pauseInterval = Math.Min(MaxPauseInterval, memory / 50);
+        _pauseInterval = Math.Min(MaxPauseInterval, memory / LimitBytesPerInstruction);
         _nextPause = _pauseInterval;
         _random = 0;
         _interval = SampleInterval;
@@ -198,7 +204,6 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// <summary>Gives the script thread its initial stack, and collects as Lua would have done meanwhile.</summary>
     public void Reset(bool hasReturned)
     {
-        const long MinGarbage = 64 << 10;
         LuaThread script = new((nint)_script);
         if (!hasReturned || _script->Size != _stackSize)
         {
@@ -210,8 +215,17 @@ internal sealed unsafe class WorkMeter : IDisposable
         }
 
         script.Top = 0;
+        CollectBetweenScripts();
+    }
+
+    /// <summary>Runs a minor collection if the heap has grown by a fifth, and a full one if it has doubled.</summary>
+    private void CollectBetweenScripts()
+    {
+        const long MinGarbage = 64 << 10;
         if (_heap.Used - _heapAfterStep < Math.Max(MinGarbage, _permanentHeap / 5) && _heap.Used < 2 * _permanentHeap)
             return;
+
+        // The collector is generational only on Linux (LuaMachine.CompleteSetup).
         if (OperatingSystem.IsLinux())
             _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0);
         if (_heap.Used >= 2 * _permanentHeap)
@@ -355,7 +369,9 @@ internal sealed unsafe class WorkMeter : IDisposable
         long least = Math.Clamp(_memoryLimit / 16, 256 << 10, 4 << 20);
         long garbage = Math.Max(least, Math.Min(_heldBytes, _memoryLimit / 4));
         _collectAtBytes = _heldBytes + garbage;
-        _collectAtWork = Used + Math.Max(MinCollectionInterval, garbage / 2); // stands for the short strings
+
+        // _heldBytes leaves out short strings, so work alone must also lead to a collection.
+        _collectAtWork = Used + Math.Max(MinCollectionInterval, garbage / 2);
         _heapAfterCollection = _heap.Used;
     }
 
@@ -372,6 +388,12 @@ internal sealed unsafe class WorkMeter : IDisposable
             thread->HookCountdown = 1;
             thread = (nint)thread->Bottom == movingStack ? null : _internals.ResumedBy(thread);
         }
+    }
+
+    private bool IsOwnString(LuaSlot text)
+    {
+        int blockSize = sizeof(LuaText) + text.Text.Length + 1; // with the terminating zero
+        return OwnerOf((nint)text.Bits, (nuint)blockSize) == _scriptNumber;
     }
 
     private static ref long OwnerOf(nint block, nuint size) => ref *(long*)(block + (nint)size);
@@ -396,7 +418,7 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     private void Release(long owner, nuint size)
     {
-        if (owner != _scripts || owner == OfState)
+        if (owner != _scriptNumber || owner == OfState)
             return;
         _heldBytes -= (long)size;
         _heldBlocks--;
@@ -420,9 +442,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     private nint Resize(nint block, nuint oldSize, nuint newSize)
     {
         long before = OwnerOf(block, oldSize);
-        long owner = before == OfState ? OfState
-            : IsCompiling ? Uncounted
-            : _owner;
+        long ownerOfNewBlocks = IsCompiling ? Uncounted : _owner;
+        long owner = before == OfState ? OfState : ownerOfNewBlocks;
         if (_owner > 0 && newSize > oldSize)
             OnGrowing(block, newSize);
         long alreadyCounted = before == owner ? (long)oldSize : 0;
@@ -440,12 +461,14 @@ internal sealed unsafe class WorkMeter : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private bool TryCount(nint block, nuint size, long growth)
     {
-        if ((_heldBytes + growth > Ceiling || _refusedSize != 0) && growth > 0 && !MayExceed(block, size, growth))
+        bool isAtLimit = _heldBytes + growth > Ceiling || _refusedSize != 0;
+        if (isAtLimit && growth > 0 && !MayExceed(block, size, growth))
             return false;
         _heldBytes += (long)size;
         _heldBlocks++;
         Used += BlockCost + ((long)size < LargeBlock ? (long)size / CopiedBytes : (long)size / FreshBytes);
-        if (growth > 0 && (_heldBytes >= _collectAtBytes || Used - _nextCheck > MinCollectionInterval))
+        bool isCheckUrgent = _heldBytes >= _collectAtBytes || Used - _nextCheck > MinCollectionInterval;
+        if (growth > 0 && isCheckUrgent)
             Interrupt(block);
         return true;
     }
@@ -475,13 +498,31 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// </summary>
     private void OnGrowing(nint block, nuint size)
     {
+        LuaStack* thread = FindThreadWithStack(block);
+        if (thread == null)
+            return;
+        Used += (long)size / 4; // also covers the thread's CallInfos, whose blocks are not counted
+
+        long links = CountCallLinks(thread, block);
+        if (links < MaxCallHandlers)
+            return;
+        Used += links * links / 16; // each link has moved all arguments
+        _internals.HideCallHandlers(true);
+        Interrupt(block);
+    }
+
+    /// <summary>Returns the running thread whose stack is this block, or null.</summary>
+    private LuaStack* FindThreadWithStack(nint block)
+    {
         LuaStack* thread = _script;
         for (int depth = 0; thread != null && (nint)thread->Bottom != block; depth++)
             thread = depth < MaxNestedCoroutines ? _internals.ResumedBy(thread) : null;
-        if (thread == null)
-            return;
-        Used += (long)size / 4; // stands for the frames too
+        return thread;
+    }
 
+    /// <summary>Counts the tables in the current frame that are the __call of the value after them.</summary>
+    private long CountCallLinks(LuaStack* thread, nint block)
+    {
         // While a stack moves, Lua keeps offsets in place of the pointers into it.
         LuaSlot* slot = (LuaSlot*)(block + (nint)thread->Call->Function);
         LuaSlot* top = (LuaSlot*)(block + (nint)thread->Free);
@@ -495,10 +536,6 @@ internal sealed unsafe class WorkMeter : IDisposable
             }
         }
 
-        if (links < MaxCallHandlers)
-            return;
-        Used += links * links / 16;
-        _internals.HideCallHandlers(true);
-        Interrupt(block);
+        return links;
     }
 }
