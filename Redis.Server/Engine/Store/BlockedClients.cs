@@ -135,8 +135,7 @@ internal sealed class BlockedClients
     /// The next time at which a waiter times out or may be able to claim a pending stream entry. When the leader's
     /// clock passes this time, the leader proposes a log entry, which advances cluster time on all replicas.
     /// </summary>
-    public long NextDueTime => _byWake.Count == 0 ? NextTimeoutCheck
-        : Math.Min(NextTimeoutCheck, Math.Max(_byWake.Min.Time, _lastWakeCheck + MinWakeInterval));
+    public long NextDueTime => _byWake.Count == 0 ? NextTimeoutCheck : Math.Min(NextTimeoutCheck, NextWakeCheck);
 
     /// <summary>How many waiters have a deadline.</summary>
     public int CountWithDeadline => _byDeadline.Count;
@@ -144,6 +143,9 @@ internal sealed class BlockedClients
     /// <summary>How many keys are waited for.</summary>
     public int KeyCount => _byKey.Values.Sum(static byKey => byKey.Count);
 
+    private long NextWakeCheck => Math.Max(_byWake.Min.Time, _lastWakeCheck + MinWakeInterval);
+
+    /// <summary>The earliest deadline, rounded up to the resolution without overflowing.</summary>
     private long NextTimeoutCheck => EarliestDeadline > long.MaxValue - TimeoutResolution
         ? long.MaxValue : (EarliestDeadline + TimeoutResolution - 1) / TimeoutResolution * TimeoutResolution;
 

@@ -332,6 +332,12 @@ internal sealed class Databases
         }
 
         _modifiedKeyspaces.Clear();
+        DefragmentAsRequested();
+    }
+
+    /// <summary>Does the work that ReleaseSpare has requested.</summary>
+    private void DefragmentAsRequested()
+    {
         while (_bytesToDefragment > 0)
         {
             if (TryDefragment(isMemoryShort: true))
@@ -365,6 +371,9 @@ internal sealed class Databases
         TryDefragment(isMemoryShort: false);
     }
 
+    /// <summary>
+    /// Takes one step in one database. If memory is short, a database with less free space (IsLoose) also qualifies.
+    /// </summary>
     private bool TryDefragment(bool isMemoryShort)
     {
         Keyspace? fragmented = Array.Find(_keyspaces, static keyspace => keyspace.IsFragmented);

@@ -105,31 +105,31 @@ internal sealed class DigestView
         {
             _strings.Add(text);
             _pendingWork.Enqueue(AddString(key, text));
+            return 0;
         }
-        else if (outOfLine.Object is { MemoryBytes: > LargeValueBytes } large)
+
+        if (outOfLine.Object is { MemoryBytes: > LargeValueBytes } large)
         {
             _pendingWork.Enqueue(AddCollection(key, large.Freeze()));
+            return 0;
+        }
+
+        RedisValue value = keys.ValueAt(index);
+        if (value.Object is { } small)
+        {
+            using IEnumerator<int> parts = AddCollection(key, small);
+            while (parts.MoveNext())
+            {
+                // Each step hashes one piece.
+            }
         }
         else
         {
-            RedisValue value = keys.ValueAt(index);
-            if (value.Object is { } small)
-            {
-                using IEnumerator<int> parts = AddCollection(key, small);
-                while (parts.MoveNext())
-                {
-                }
-            }
-            else
-            {
-                value.AddTo(ref key);
-                _sum.AddUnordered(key);
-            }
-
-            return value.MemoryBytes;
+            value.AddTo(ref key);
+            _sum.AddUnordered(key);
         }
 
-        return 0;
+        return value.MemoryBytes;
     }
 
     /// <summary>

@@ -363,6 +363,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private static RedisValue OpenLong(byte[] block, RecordHeader header, int start)
     {
+        // The value begins with a prefix: the length of a string, or the shape and size of a hash's table.
         const int skip = RecordHeader.PrefixSize;
         long prefix = MemoryMarshal.Read<long>(block.AsSpan(start));
         return header.Kind == RecordKind.LongText
@@ -388,13 +389,15 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             return;
         }
 
+        // A string in a short record is copied, because that record may be overwritten or freed.
+        RedisValue owned = value.IsInShortRecord ? value.Clone() : value;
         if (!entry.IsOutOfLine)
         {
-            SetOutOfLine(ref entry, index, value.IsInShortRecord ? value.Clone() : value, NominalBytesOf(in entry));
+            SetOutOfLine(ref entry, index, owned, NominalBytesOf(in entry));
             return;
         }
 
-        _outOfLine[entry.OutOfLineIndex].Value = value.IsInShortRecord ? value.Clone() : value;
+        _outOfLine[entry.OutOfLineIndex].Value = owned;
         MarkModified(entry.OutOfLineIndex);
     }
 
@@ -452,12 +455,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
                     _records.SetHeader(former, wanted);
                 packed.CopyTo(_records.ValueAt(former));
                 if (entry.IsOutOfLine)
-                {
-                    _outOfLine[entry.OutOfLineIndex].Record = RecordArena.NullAddress;
-                    RemoveOutOfLine(entry.OutOfLineIndex);
-                    entry.Record = former;
-                }
-
+                    MoveBackToRecord(ref entry, former);
                 return true;
             }
         }
@@ -472,6 +470,14 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             _records.Free(entry.Record);
         entry = changed;
         return true;
+    }
+
+    private void MoveBackToRecord(ref KeyEntry entry, uint record)
+    {
+        // Detach the record first, because RemoveOutOfLine would free it.
+        _outOfLine[entry.OutOfLineIndex].Record = RecordArena.NullAddress;
+        RemoveOutOfLine(entry.OutOfLineIndex);
+        entry.Record = record;
     }
 
     private int AddOutOfLine(in RedisValue value, uint record, byte[]? name, int index)
@@ -512,7 +518,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (item.KeyIndex < 0)
             return; // the value was removed or has already been repacked
         if (shrinks && item.Value.Object is { IsSparse: true })
-            item.Value = item.Value.Clone();
+            item.Value = item.Value.Clone(); // frees the excess capacity of a value that has shrunk
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
         if (item.Value.Pack(scratch) is { FitsRecord: true } packed && TrySetRecord(ref EntryAt(item.KeyIndex), packed))
             return;

@@ -70,6 +70,7 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
     /// <summary>Returns a key's usage after an access.</summary>
     public int OnAccess(int usage, int database, uint hash, bool isWrite)
     {
+        // "Least recently modified" ignores reads.
         if (order == EvictionOrder.Lrm)
             return isWrite ? databases.AccessSeconds : usage;
         if (order != EvictionOrder.Lfu)

@@ -581,10 +581,11 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public void RestoreUsage(ReadOnlySpan<byte> key, long idleSeconds, long frequency)
     {
+        const int usageMask = 0xFFFFFF; // an access time has 24 bits, and wraps around
         if (_databases.Frequencies is { } usage && frequency >= 0)
             _keys.Find(key, out _).Usage = usage.WithCount((int)frequency);
         else if (_databases.Frequencies is null && idleSeconds >= 0)
-            _keys.Find(key, out _).Usage = (int)((_databases.AccessSeconds - idleSeconds) & 0xFFFFFF);
+            _keys.Find(key, out _).Usage = (int)((_databases.AccessSeconds - idleSeconds) & usageMask);
     }
 
     /// <summary>Estimates the bytes used by an existing key, its value and its table entries (MEMORY USAGE).</summary>
@@ -774,15 +775,16 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// also set Databases.SawExpiredKey.
     /// </summary>
     private bool AppearsAbsent(in KeyEntry entry, int index) =>
-        IsExpired(entry.ExpirySlot)
-            || (_fieldExpiries.Count > 0 && _keys.OutOfLineValueAt(index).Object is { } value
-                && AreAllFieldsExpired(value));
+        IsExpired(entry.ExpirySlot) || (_fieldExpiries.Count > 0 && AreAllFieldsExpired(index));
 
     // The field with the earliest expiry may have expired by the leader's wall clock, but not yet by cluster time. In
     // that case this method sets SawExpiredKey, so that the read is repeated after a new entry has advanced cluster
     // time.
-    private bool AreAllFieldsExpired(RedisObject value)
+    private bool AreAllFieldsExpired(int index)
     {
+        // A hash with expiring fields is never packed into a record.
+        if (_keys.OutOfLineValueAt(index).Object is not { } value)
+            return false;
         _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock
             && value.EarliestExpiry >= _databases.Now;
         return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
@@ -825,7 +827,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
     private void Expire(int index)
     {
-        ReadOnlySpan<byte> key = _keys.KeyAt(index);
+        ReadOnlySpan<byte> key = _keys.KeyAt(index); // stays valid after the removal, until the log entry ends
         int slot = _keys.EntryAt(index).ExpirySlot;
 
         // A hash also expires when all its fields have. If a write finds such a hash before ExpireFields does, the

@@ -127,7 +127,7 @@ internal sealed class RecentChanges : ISnapshotPart
             return false;
 
         ReadOnlySpan<int> changed = _hashes.AsSpan(CountThrough(index).._count);
-        HashSet<int>? remaining = null;
+        HashSet<int>? remaining = null; // the keys after the first MaxSearches
         ByteReader reader = new(keys, 0);
         for (int number = 0; !reader.IsAtEnd; number++)
         {
@@ -138,16 +138,7 @@ internal sealed class RecentChanges : ISnapshotPart
                 return false;
         }
 
-        if (remaining is null)
-            return true;
-
-        for (int i = 0; i < changed.Length; i++)
-        {
-            if (remaining.Contains(changed[i]))
-                return false;
-        }
-
-        return true;
+        return remaining is null || !ContainsAny(remaining, changed);
     }
 
     /// <summary>Saves the header, each change's distance from the previous index, and then the hashes.</summary>
@@ -207,6 +198,17 @@ internal sealed class RecentChanges : ISnapshotPart
 
         for (; _count < count; _count++)
             _hashes[_count] = reader.Int();
+    }
+
+    private static bool ContainsAny(HashSet<int> watched, ReadOnlySpan<int> changed)
+    {
+        foreach (int hash in changed)
+        {
+            if (watched.Contains(hash))
+                return true;
+        }
+
+        return false;
     }
 
     private static int CapacityOf(byte bits) =>

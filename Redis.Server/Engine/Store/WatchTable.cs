@@ -59,19 +59,21 @@ internal sealed class WatchTable(int database)
             watches.MarkDirty();
     }
 
+    public void OnExpired(ReadOnlySpan<byte> key) => MarkDirtyIfExisted(key);
+
     /// <summary>
-    /// Marks the watches of an expired key dirty, except where the key was already absent or expired at the time of
-    /// WATCH.
+    /// Marks the watches of a key that disappears dirty, except where the key was already absent or expired at the time
+    /// of WATCH.
     /// </summary>
-    public void OnExpired(ReadOnlySpan<byte> key)
+    private void MarkDirtyIfExisted(ReadOnlySpan<byte> key)
     {
         int index = _watchers.IndexOf(key);
         if (index < 0)
             return;
         foreach (WatchSet watches in _watchers.ValueAt(index))
         {
-            // Find returns the stored flag: whether the key existed at the time of WATCH.
-            if (watches.GetKeys(database)!.Keys.Find(key))
+            bool existedAtWatch = watches.GetKeys(database)!.Keys.Find(key);
+            if (existedAtWatch)
                 watches.MarkDirty();
         }
     }
@@ -80,7 +82,7 @@ internal sealed class WatchTable(int database)
     public void OnFlushed()
     {
         for (int index = 0; index < _watchers.Count; index++)
-            OnExpired(_watchers.KeyAt(index));
+            MarkDirtyIfExisted(_watchers.KeyAt(index));
     }
 
     /// <summary>
@@ -93,7 +95,7 @@ internal sealed class WatchTable(int database)
         {
             ReadOnlySpan<byte> key = _watchers.KeyAt(index);
             if (next.Peek(key).IsNone)
-                OnExpired(key);
+                MarkDirtyIfExisted(key);
             else
                 OnModified(key);
         }

@@ -138,9 +138,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             ReadOnlySpan<byte> key = args[position.Position];
             long before = _table.Bytes;
 
-            // A key that is larger than the table's own share is invalidated instead of being tracked.
+            // A key that is larger than the table's own share is invalidated instead of being tracked. On a full node,
+            // it would displace all other keys and still not fit.
             if (TrackingTable.BytesOf(key.Length) > _ownBytes)
-                SendOrDefer(session, key.ToArray()); // on a full node it would displace all other keys, and not fit
+                SendOrDefer(session, key.ToArray());
             else
                 _table.Add(key, session);
 
@@ -282,8 +283,13 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     {
         ISubscriber? receiver = ReceiverOf(session);
         if (receiver is not null)
+        {
             Send(receiver, isRedirected: session.Redirect != 0, keys, session.Client.ProtocolVersion, beforeReply);
-        else if (session.Relay?.Invoke(keys) != true)
+            return;
+        }
+
+        bool isRelayed = session.Relay?.Invoke(keys) ?? false;
+        if (!isRelayed)
             BreakRedirect(session);
     }
 

@@ -55,7 +55,9 @@ internal sealed class TrackingSession(ISubscriber client)
     public bool Has(TrackingModes modes) => (Modes & modes) == modes;
 
     /// <summary>Whether the keys of the client's current command must be tracked.</summary>
-    public bool TracksReads => !Has(TrackingModes.Broadcast)
-        && !(Has(TrackingModes.OptIn) && !HasCachingCommand)
-        && !(Has(TrackingModes.OptOut) && HasCachingCommand);
+    public bool TracksReads => !Has(TrackingModes.Broadcast) && !LacksOptIn && !HasOptedOut;
+
+    private bool LacksOptIn => Has(TrackingModes.OptIn) && !HasCachingCommand;
+
+    private bool HasOptedOut => Has(TrackingModes.OptOut) && HasCachingCommand;
 }
