@@ -40,14 +40,7 @@ internal static class BitCombination
             case BitOperation.One:
                 return InExactlyOne(context, args, length);
             case BitOperation.Diff or BitOperation.Diff1 or BitOperation.AndOr:
-                // With X as the first source and Y as the OR of the other sources: DIFF is X AND NOT Y, DIFF1 is Y AND
-                // NOT X, and ANDOR is X AND Y.
-                byte[] others = Fold(context, args, BitOperation.Or, FirstSource + 1, length);
-                byte[] first = Fold(context, args, BitOperation.Or, FirstSource, length, count: 1, isTemporary: true);
-                if (operation == BitOperation.Diff1)
-                    (first, others) = (others, first);
-                Bitmap.Combine(operation == BitOperation.AndOr ? BitOperation.And : BitOperation.Diff, first, others);
-                return first;
+                return CombineFirstWithOthers(context, args, operation, length);
             case BitOperation.Not:
                 byte[] inverted = Fold(context, args, BitOperation.Or, FirstSource, length);
                 Bitmap.Invert(inverted);
@@ -78,6 +71,25 @@ internal static class BitCombination
         }
 
         return result;
+    }
+
+    /// <summary>
+    /// With X as the first source and Y as the OR of the other sources: DIFF is X AND NOT Y, DIFF1 is Y AND NOT X, and
+    /// ANDOR is X AND Y.
+    /// </summary>
+    private static byte[] CombineFirstWithOthers(
+        CommandContext context, CommandArgs args, BitOperation operation, int length)
+    {
+        byte[] others = Fold(context, args, BitOperation.Or, FirstSource + 1, length);
+        byte[] first = Fold(context, args, BitOperation.Or, FirstSource, length, count: 1, isTemporary: true);
+        if (operation == BitOperation.Diff1)
+        {
+            Bitmap.Combine(BitOperation.Diff, others, first);
+            return others;
+        }
+
+        Bitmap.Combine(operation == BitOperation.AndOr ? BitOperation.And : BitOperation.Diff, first, others);
+        return first;
     }
 
     /// <summary>BITOP ONE: the bits that are set in exactly one source.</summary>

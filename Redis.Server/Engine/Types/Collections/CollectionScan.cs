@@ -15,13 +15,14 @@ internal static class CollectionScan
     public static List<int> Collect(in ScanOptions options, Step step, out ulong cursor)
     {
         List<int> found = [];
-        long steps = options.Count > long.MaxValue / 10 ? long.MaxValue : options.Count * 10;
+        long stepsLeft = options.Count > long.MaxValue / 10 ? long.MaxValue : options.Count * 10;
         cursor = options.Cursor;
         do
         {
             cursor = step(cursor, found);
+            stepsLeft--;
         }
-        while (cursor != 0 && steps-- > 0 && found.Count < options.Count);
+        while (cursor != 0 && stepsLeft >= 0 && found.Count < options.Count);
         return found;
     }
 

@@ -52,7 +52,9 @@ internal readonly ref struct ScanOptions
     {
         cursor = 0;
         bool isInt64 = Numbers.TryParseInteger(text, out long number);
-        bool isRedis70 = context.Reply.UsesRedis70Format; // Redis 7.0's strtoul accepts a sign or an empty text
+
+        // Scripts in old log entries follow Redis 7.0, which accepts an empty or negative cursor, but no spaces.
+        bool isRedis70 = context.Reply.UsesRedis70Format;
         ReadOnlySpan<byte> digits = isRedis70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
         bool isNegative = digits.Length > 0 && digits[0] == '-';
         if (digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+')

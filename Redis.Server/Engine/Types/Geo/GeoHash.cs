@@ -60,9 +60,14 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     /// </summary>
     public static void WriteText(GeoPoint point, Span<byte> text)
     {
-        ulong bits = Encode(point, MaxStep, 90).Bits;
+        const int bitsPerCharacter = 5;
+        const int characterMask = (1 << bitsPerCharacter) - 1;
+        ulong bits = Encode(point, MaxStep, maxLatitude: 90).Bits;
         for (int i = 0; i < TextLength - 1; i++)
-            text[i] = Alphabet[(int)(bits >> (52 - ((i + 1) * 5))) & 31];
+        {
+            int lowerBits = (2 * MaxStep) - ((i + 1) * bitsPerCharacter);
+            text[i] = Alphabet[(int)(bits >> lowerBits) & characterMask];
+        }
 
         text[TextLength - 1] = Alphabet[0];
     }

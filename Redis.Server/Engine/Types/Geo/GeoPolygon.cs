@@ -38,7 +38,9 @@ internal sealed class GeoPolygon(GeoPoint[] vertices)
         foreach (GeoPoint vertex in vertices)
         {
             // The ray runs east. It can cross only an edge whose ends lie on opposite sides of the point's latitude.
-            if (vertex.Latitude > point.Latitude != previous.Latitude > point.Latitude)
+            bool endsNorth = vertex.Latitude > point.Latitude;
+            bool beginsNorth = previous.Latitude > point.Latitude;
+            if (endsNorth != beginsNorth)
             {
                 double offset = (previous.Longitude - vertex.Longitude) * (point.Latitude - vertex.Latitude)
                     / (previous.Latitude - vertex.Latitude);

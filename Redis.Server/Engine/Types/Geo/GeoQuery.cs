@@ -66,9 +66,17 @@ internal ref struct GeoQuery
     /// <summary>The length of the distance unit in metres.</summary>
     public double Unit { get; private set; }
 
-    public readonly GeoShape Shape => _polygon is not null ? GeoShape.FromPolygon(_polygon)
-        : _isBox ? GeoShape.Rectangle(_centre, _width * Unit, _height * Unit)
-        : GeoShape.Circle(_centre, _width * Unit);
+    public readonly GeoShape Shape
+    {
+        get
+        {
+            if (_polygon is not null)
+                return GeoShape.FromPolygon(_polygon);
+            if (_isBox)
+                return GeoShape.Rectangle(_centre, _width * Unit, _height * Unit);
+            return GeoShape.Circle(_centre, _width * Unit);
+        }
+    }
 
     private readonly bool IsSearch => _kind is GeoQueryKind.Search or GeoQueryKind.SearchStore;
 
@@ -158,6 +166,13 @@ internal ref struct GeoQuery
             return 2;
         }
 
+        return TryReadCentreOrShape(at, following);
+    }
+
+    /// <summary>Parses a FROM… or BY… option of GEOSEARCH. The result is as for TryReadOption.</summary>
+    private int TryReadCentreOrShape(int at, int following)
+    {
+        ReadOnlySpan<byte> word = _args[at];
         if (_polygon is not null)
         {
             _context.Reply.Error(Errors.Syntax); // a polygon excludes any other centre or shape
@@ -172,7 +187,8 @@ internal ref struct GeoQuery
         if (IsSearch && !_isFromPoint && following >= 1 && Ascii.EqualsIgnoreCase(word, "frommember"u8))
         {
             _isFromMember = true;
-            return _source == null || TryFindMember(at + 1) ? 2 : 0;
+            bool isValid = _source == null || TryFindMember(at + 1);
+            return isValid ? 2 : 0;
         }
 
         if (IsSearch && !_isFromMember && following >= 2 && Ascii.EqualsIgnoreCase(word, "fromlonlat"u8))

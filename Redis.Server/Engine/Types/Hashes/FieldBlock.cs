@@ -15,8 +15,8 @@ internal static class FieldBlock
     /// <param name="wordsPerField">1, or 2 where each field has a value.</param>
     public static CommandHandler WithOptionsFirst(CommandHandler handler, int wordsPerField) => (context, args) =>
     {
-        if (context.Version < GroupVersion.Redis88Details || !TryFind(args, wordsPerField, out int start, out int end)
-            || end == args.Count || !IsOption(args, end))
+        if (context.Version < GroupVersion.Redis88Details
+            || !HasOptionsAfterBlock(args, wordsPerField, out int start, out int end))
         {
             handler(context, args);
             return;
@@ -51,6 +51,9 @@ internal static class FieldBlock
         end = firstField + ((int)count * wordsPerField);
         return true;
     }
+
+    private static bool HasOptionsAfterBlock(CommandArgs args, int wordsPerField, out int start, out int end) =>
+        TryFind(args, wordsPerField, out start, out end) && end != args.Count && IsOption(args, end);
 
     private static void WriteArguments(RespWriter frame, CommandArgs args, int start, int end)
     {

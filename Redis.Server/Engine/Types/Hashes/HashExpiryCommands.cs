@@ -13,6 +13,10 @@ internal static class HashExpiryCommands
     /// <summary>The latest time a field may expire, in milliseconds (Redis's HFE_MAX_ABS_TIME_MSEC).</summary>
     public const long MaxExpiryTime = 0xFFFF_FFFF_FFFE >> 2;
 
+    // The units of times, in milliseconds.
+    private const long Milliseconds = 1;
+    private const long Seconds = 1000;
+
     // The reply codes for each field, as Redis defines them.
     private const long NoField = -2;
     private const long NoExpiry = -1;
@@ -49,7 +53,7 @@ internal static class HashExpiryCommands
 
     private static Command ExpireRow(string name, CommandHandler handler) =>
         new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
-            FieldBlock.WithOptionsFirst(handler, 1),
+            FieldBlock.WithOptionsFirst(handler, wordsPerField: 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
         {
             Effect = EffectForm.FieldExpiries,
@@ -57,23 +61,29 @@ internal static class HashExpiryCommands
             Traits = CommandTraits.MayGrow,
         };
 
-    private static void HExpire(CommandContext context, CommandArgs args) => Expire(context, args, context.Now, 1000);
+    private static void HExpire(CommandContext context, CommandArgs args) =>
+        Expire(context, args, from: context.Now, unit: Seconds);
 
-    private static void HPExpire(CommandContext context, CommandArgs args) => Expire(context, args, context.Now, 1);
+    private static void HPExpire(CommandContext context, CommandArgs args) =>
+        Expire(context, args, from: context.Now, unit: Milliseconds);
 
-    private static void HExpireAt(CommandContext context, CommandArgs args) => Expire(context, args, 0, 1000);
+    private static void HExpireAt(CommandContext context, CommandArgs args) =>
+        Expire(context, args, from: 0, unit: Seconds);
 
-    private static void HPExpireAt(CommandContext context, CommandArgs args) => Expire(context, args, 0, 1);
+    private static void HPExpireAt(CommandContext context, CommandArgs args) =>
+        Expire(context, args, from: 0, unit: Milliseconds);
 
     private static void HTtl(CommandContext context, CommandArgs args) =>
-        ReplyTimes(context, args, context.Step.LeaderClockNow, 1000);
+        ReplyTimes(context, args, from: context.Step.LeaderClockNow, unit: Seconds);
 
     private static void HPTtl(CommandContext context, CommandArgs args) =>
-        ReplyTimes(context, args, context.Step.LeaderClockNow, 1);
+        ReplyTimes(context, args, from: context.Step.LeaderClockNow, unit: Milliseconds);
 
-    private static void HExpireTime(CommandContext context, CommandArgs args) => ReplyTimes(context, args, 0, 1000);
+    private static void HExpireTime(CommandContext context, CommandArgs args) =>
+        ReplyTimes(context, args, from: 0, unit: Seconds);
 
-    private static void HPExpireTime(CommandContext context, CommandArgs args) => ReplyTimes(context, args, 0, 1);
+    private static void HPExpireTime(CommandContext context, CommandArgs args) =>
+        ReplyTimes(context, args, from: 0, unit: Milliseconds);
 
     private static void HPersist(CommandContext context, CommandArgs args)
     {
@@ -88,14 +98,10 @@ internal static class HashExpiryCommands
         context.Reply.ArrayHeader(args.Count - 4);
         for (int index = 4; index < args.Count; index++)
         {
-            bool exists = hash != null && hash.Contains(args[index], context.ExpiryCutoff);
-            bool isCleared = exists && hash!.ClearExpiry(args[index]);
-            context.Keyspace.AddChangedField(args[index], isCleared);
-            isChanged |= isCleared;
-            context.Reply.Integer(
-                !exists ? NoField
-                : isCleared ? Updated
-                : NoExpiry);
+            long outcome = hash == null ? NoField : PersistField(context, hash, args[index]);
+            context.Keyspace.AddChangedField(args[index], outcome == Updated);
+            isChanged |= outcome == Updated;
+            context.Reply.Integer(outcome);
         }
         if (isChanged)
             HashAccess.OnFieldsChanged(context, args[1], hash!, "hpersist"u8);
@@ -131,6 +137,13 @@ internal static class HashExpiryCommands
             HashAccess.OnFieldsChanged(context, args[1], hash!, "hexpire"u8);
         if (isDeleted)
             HashAccess.OnFieldsRemoved(context, args[1], hash!, "hdel"u8);
+    }
+
+    private static long PersistField(CommandContext context, HashValue hash, ReadOnlySpan<byte> field)
+    {
+        if (!hash.Contains(field, context.ExpiryCutoff))
+            return NoField;
+        return hash.ClearExpiry(field) ? Updated : NoExpiry;
     }
 
     private static long ExpireField(CommandContext context, HashValue hash, ReadOnlySpan<byte> field, long time,

@@ -13,11 +13,11 @@ internal static class HashFieldCommands
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete))
         { Effect = EffectForm.FieldExpiries, Since = GroupVersion.HashFieldCommands },
         new("hgetex", -5, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
-            FieldBlock.WithOptionsFirst(HGetEx, 1),
+            FieldBlock.WithOptionsFirst(HGetEx, wordsPerField: 1),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update))
         { Effect = EffectForm.FieldExpiries, Since = GroupVersion.HashFieldCommands, Traits = CommandTraits.MayGrow },
         new("hsetex", -6, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.Hash,
-            FieldBlock.WithOptionsFirst(HSetEx, 2),
+            FieldBlock.WithOptionsFirst(HSetEx, wordsPerField: 2),
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
         { Effect = EffectForm.FieldValues, Since = GroupVersion.HashFieldCommands },
     ];
@@ -68,9 +68,12 @@ internal static class HashFieldCommands
             return;
 
         // The index of the FIELDS keyword, which is followed by numfields and the fields.
-        int fields = expires ? 4
-            : persists ? 3
-            : 2;
+        int fields = 2;
+        if (expires)
+            fields += 2;
+        else if (persists)
+            fields++;
+
         if (!HashExpiryCommands.TryFields(context, args, fields))
             return;
         bool isChanged = false;
@@ -148,10 +151,14 @@ internal static class HashFieldCommands
     /// <summary>Whether HSETEX's condition holds: FNX (none of the fields exists) or FXX (all exist).</summary>
     private static bool IsMet(CommandContext context, HashValue? hash, CommandArgs args, SetOptions options)
     {
-        for (int index = options.First; options.Condition != Condition.None && index < args.Count; index += 2)
+        if (options.Condition == Condition.None)
+            return true;
+
+        bool mustExist = options.Condition == Condition.AllExist;
+        for (int index = options.First; index < args.Count; index += 2)
         {
             bool exists = hash != null && hash.Contains(args[index], context.ExpiryCutoff);
-            if (exists != (options.Condition == Condition.AllExist))
+            if (exists != mustExist)
                 return false;
         }
 
@@ -166,8 +173,9 @@ internal static class HashFieldCommands
     {
         bool isAbsolute = args.Is(at, "exat"u8) || args.Is(at, "pxat"u8);
         from = isAbsolute ? 0 : context.Now;
-        unit = args.Is(at, "ex"u8) || args.Is(at, "exat"u8) ? 1000 : 1;
-        return isAbsolute || unit > 1 || args.Is(at, "px"u8);
+        bool isInSeconds = args.Is(at, "ex"u8) || args.Is(at, "exat"u8);
+        unit = isInSeconds ? 1000 : 1;
+        return isAbsolute || isInSeconds || args.Is(at, "px"u8);
     }
 
     /// <summary>

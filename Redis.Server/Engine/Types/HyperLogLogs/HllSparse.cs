@@ -179,19 +179,28 @@ internal static class HllSparse
             if (_position >= _bytes.Length || _first > HyperLogLog.Registers)
                 return false;
 
-            byte b = _bytes[_position];
-            Current = b switch
-            {
-                // 1vvvvvxx
-                >= ValuesOpcode => new Run(_position, 1, _first, (b & LengthMask) + 1, (byte)(((b >> 2) & 31) + 1)),
-                // 01xxxxxx xxxxxxxx. A missing second byte counts as 0.
-                >= LongZerosOpcode => new Run(_position, 2, _first,
-                    (((b & 63) << 8) | (_position + 1 < _bytes.Length ? _bytes[_position + 1] : 0)) + 1, 0),
-                _ => new Run(_position, 1, _first, b + 1, 0),
-            };
+            Current = Decode(_bytes[_position]);
             _position += Current.Size;
             _first += Current.Length;
             return true;
+        }
+
+        private readonly Run Decode(byte opcode)
+        {
+            if (opcode >= ValuesOpcode) // 1vvvvvxx
+            {
+                byte value = (byte)(((opcode & ~ValuesOpcode) >> 2) + 1);
+                return new Run(_position, Size: 1, _first, Length: (opcode & LengthMask) + 1, value);
+            }
+
+            if (opcode >= LongZerosOpcode) // 01xxxxxx xxxxxxxx
+            {
+                int high = opcode & ~LongZerosOpcode;
+                int low = _position + 1 < _bytes.Length ? _bytes[_position + 1] : 0;
+                return new Run(_position, Size: 2, _first, Length: ((high << 8) | low) + 1, Value: 0);
+            }
+
+            return new Run(_position, Size: 1, _first, Length: opcode + 1, Value: 0);
         }
     }
 }

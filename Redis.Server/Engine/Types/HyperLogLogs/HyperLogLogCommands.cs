@@ -55,6 +55,7 @@ internal static class HyperLogLogCommands
             isCorrupt = change == HllChange.Corrupt;
         }
 
+        // Registers that were raised before corrupt data was found stay raised.
         if (isChanged && !isCorrupt)
             HyperLogLog.Invalidate(editor.Value);
         if (isChanged)

@@ -197,7 +197,9 @@ internal static class ListCommands
                 cursor = isForward ? cursor.Next() : cursor.Previous();
                 continue;
             }
-            context.Budget.Announce(0); // a node that a snapshot shares is copied
+
+            // A removal adds no data, but may need memory: it copies a list node that a snapshot still shares.
+            context.Budget.Announce(0);
             cursor = list.Remove(cursor, isForward);
             removed++;
             left--;

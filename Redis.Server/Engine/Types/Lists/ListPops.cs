@@ -112,7 +112,9 @@ internal static class ListPops
         if (!context.TryWrite(destination, out QuickList? target))
             return true;
         byte[] element = list.At(from).Element.ToArray();
-        context.Budget.Announce(element.Length); // a snapshot keeps the element in its old place too
+
+        // The move may need memory, because a snapshot in progress keeps the element in its old place too.
+        context.Budget.Announce(element.Length);
         list.Remove(list.At(from));
         if (target == null)
         {

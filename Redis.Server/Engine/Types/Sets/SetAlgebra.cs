@@ -6,6 +6,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>SINTER, SUNION, SDIFF, and the forms that store or count the result.</summary>
+/// <remarks>Request.Work counts towards the instruction limit of a calling script, and Budget limits memory.</remarks>
 internal static class SetAlgebra
 {
     public static void SInter(CommandContext context, CommandArgs args)
@@ -166,28 +167,38 @@ internal static class SetAlgebra
         // As in Redis, choose the cheaper algorithm: look up each member in every other set, or copy the first set and
         // remove the others' members.
         if ((long)first.Count * present / 2 <= total)
+            SubtractByLookup(context, sets, first, result);
+        else
+            SubtractByRemoval(context, sets, first, result);
+        return result;
+    }
+
+    private static void SubtractByLookup(CommandContext context, SetValue?[] sets, SetValue first, SetValue result)
+    {
+        // Try the largest sets first, because they are the most likely to contain a member.
+        Array.Sort(sets, 1, sets.Length - 1,
+            Comparer<SetValue?>.Create((a, b) => (b?.Count ?? 0).CompareTo(a?.Count ?? 0)));
+        for (int index = 0; index < first.Count; index++)
         {
-            // Try the largest sets first, because they are the most likely to contain a member.
-            Array.Sort(sets, 1, sets.Length - 1,
-                Comparer<SetValue?>.Create((a, b) => (b?.Count ?? 0).CompareTo(a?.Count ?? 0)));
-            for (int index = 0; index < first.Count; index++)
-            {
-                if (!IsInAnyOther(context, sets, first[index]))
-                    Add(context, result, first[index]);
-            }
-            return result;
+            if (!IsInAnyOther(context, sets, first[index]))
+                Add(context, result, first[index]);
         }
+    }
+
+    private static void SubtractByRemoval(CommandContext context, SetValue?[] sets, SetValue first, SetValue result)
+    {
         for (int index = 0; index < first.Count; index++)
             Add(context, result, first[index]);
         for (int other = 1; other < sets.Length && result.Count > 0; other++)
         {
-            for (int index = 0; index < sets[other]?.Count; index++)
+            if (sets[other] is not { } subtracted)
+                continue;
+            for (int index = 0; index < subtracted.Count; index++)
             {
-                context.Request.Work += WorkCost.Of(WorkCost.Lookup, sets[other]![index].Text);
-                result.Remove(sets[other]![index]);
+                context.Request.Work += WorkCost.Of(WorkCost.Lookup, subtracted[index].Text);
+                result.Remove(subtracted[index]);
             }
         }
-        return result;
     }
 
     private static void Add(CommandContext context, SetValue result, PackedElement member)

@@ -6,6 +6,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>ZUNION, ZINTER, ZDIFF, and the forms that store or count the result.</summary>
+/// <remarks>Request.Work counts towards the instruction limit of a calling script, and Budget limits memory.</remarks>
 internal static class SortedSetAlgebra
 {
     private delegate SortedSetTable Operation(SortedSetAlgebraQuery query, CommandContext context);
@@ -61,20 +62,22 @@ internal static class SortedSetAlgebra
 
     private static void Store(CommandContext context, CommandArgs args, Operation operation, ReadOnlySpan<byte> name)
     {
-        if (SortedSetAlgebraQuery.Parse(context, args, 2, AlgebraForm.Store, operation == Subtract) is not { } query)
+        bool isDifference = operation == Subtract;
+        if (SortedSetAlgebraQuery.Parse(context, args, at: 2, AlgebraForm.Store, isDifference) is not { } query)
             return;
         context.Budget.OnReplacing(context.Keyspace, args[1]);
         SortedSetValue result = SortedSetValue.FromTable(operation(query, context), context.Options);
 
         // A Redis replica may not know AGGREGATE COUNT, so it receives the whole result. Charge that memory.
-        if (operation != Subtract && SortedSetAlgebraQuery.UsesAggregateCount(args))
+        if (!isDifference && SortedSetAlgebraQuery.UsesAggregateCount(args))
             context.Budget.ChargeEffect(result.CountedBytes);
         Store(context, args[1], result, name);
     }
 
     private static void Reply(CommandContext context, CommandArgs args, Operation operation)
     {
-        if (SortedSetAlgebraQuery.Parse(context, args, 1, AlgebraForm.Reply, operation == Subtract) is not { } query)
+        bool isDifference = operation == Subtract;
+        if (SortedSetAlgebraQuery.Parse(context, args, at: 1, AlgebraForm.Reply, isDifference) is not { } query)
             return;
         SortedSetTable result = operation(query, context);
         SortedSetReplies.Header(context.Reply, result.Count, query.HasScores);

@@ -175,6 +175,8 @@ internal static class SortedSetCommands
     private static bool TryParseWithScore(CommandContext context, CommandArgs args, bool isReverse, out bool hasScore)
     {
         hasScore = args.Count == 4 && args.Is(3, "withscore"u8);
+
+        // Only scripts in old log entries get Redis 7.0's format, so this error is the one for scripts.
         if (args.Count > 3 && context.Reply.UsesRedis70Format)
             context.Reply.Error("ERR Wrong number of args calling Redis command from script"u8);
         else if (args.Count > 4)

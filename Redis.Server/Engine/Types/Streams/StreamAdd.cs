@@ -149,17 +149,16 @@ internal static class StreamAdd
     private static bool TryId(CommandContext context, ReadOnlySpan<byte> text, out StreamId id, out Given given)
     {
         id = default;
-        given = text is [(byte)'*'] ? Given.Nothing
-            : text.EndsWith("-*"u8) ? Given.Milliseconds
-            : Given.All;
-        return given switch
-        {
-            Given.Nothing => true,
-            // The part before "-*" must not contain a sequence.
-            Given.Milliseconds when !text[..^2].Contains((byte)'-') =>
-                StreamArguments.TryId(context, text[..^2], out id),
-            _ => StreamArguments.TryId(context, text, out id),
-        };
+        given = Given.Nothing;
+        if (text is [(byte)'*'])
+            return true;
+
+        given = text.EndsWith("-*"u8) ? Given.Milliseconds : Given.All;
+        if (given == Given.Milliseconds && !text[..^2].Contains((byte)'-'))
+            return StreamArguments.TryId(context, text[..^2], out id);
+
+        // This also rejects "ms-seq-*".
+        return StreamArguments.TryId(context, text, out id);
     }
 
     /// <summary>

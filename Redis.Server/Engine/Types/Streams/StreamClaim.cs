@@ -8,7 +8,7 @@ internal struct StreamClaim
 {
     private const long UnchangedCount = -1;
     private const long DefaultAutoClaimCount = 100;
-    private const long MaxAutoClaimCount = long.MaxValue / 16;
+    private const long MaxAutoClaimCount = long.MaxValue / 16; // Redis's limit
 
     private long _minIdle;
     private long _deliveryTime;
@@ -103,7 +103,7 @@ internal struct StreamClaim
         if (!isClaimable)
             return false;
         if (!isPending)
-            pending = new PendingEntry(id, consumer, context.Now, 1);
+            pending = new PendingEntry(id, consumer, context.Now, 1); // a forced entry starts with one delivery
 
         // The delivery count is RETRYCOUNT if given. Otherwise it is incremented, except with JUSTID.
         long deliveryCount = _deliveryCount;

@@ -178,28 +178,32 @@ internal static class StreamCommands
             {
                 if (!context.TryInteger(args[i + 1], out added))
                     return false;
-                if (added >= 0)
-                    continue;
-                context.Reply.Error("ERR entries_added must be positive"u8);
+                if (added < 0)
+                    return Fail(context, "ERR entries_added must be positive"u8);
             }
             else if (hasValue && args.Is(i, "maxdeletedid"u8))
             {
                 if (!StreamArguments.TryId(context, args[i + 1], out maxDeleted))
                     return false;
-                if (maxDeleted <= last)
-                    continue;
-                context.Reply.Error(
-                    "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"u8);
+                if (last < maxDeleted)
+                {
+                    return Fail(context,
+                        "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"u8);
+                }
             }
             else
             {
-                context.Reply.Error(Errors.Syntax);
+                return Fail(context, Errors.Syntax);
             }
-
-            return false;
         }
 
         return true;
+    }
+
+    private static bool Fail(CommandContext context, ReadOnlySpan<byte> error)
+    {
+        context.Reply.Error(error);
+        return false;
     }
 
     private static StreamId LastEntryOf(StreamValue stream)

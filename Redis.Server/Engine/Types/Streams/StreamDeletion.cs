@@ -25,6 +25,8 @@ internal static class StreamDeletion
             return stream.Trim(rule);
         List<StreamId> removed = [];
         long count = stream.Trim(rule, removed);
+
+        // Replicas repeat a trim by the stream's new length. ACKED can leave gaps, so its deletions are reported too.
         foreach (StreamId id in removed)
         {
             if (rule.References == StreamReferences.Delete)

@@ -58,10 +58,14 @@ internal static class StreamDelivery
                 ReplyDelivered(context.Reply, ref cursor, idle: 0, deliveries: 0);
             else
                 context.Reply.Entry(ref cursor);
+
+            // The bookmark lets the group's next read continue here without a search.
             group.LastDeliveredBookmark = stream.Bookmark(ref cursor);
             count++;
         }
         while (count < read.MaxCount && cursor.MoveNext());
+
+        // A consumer counts as active only when it gains pending entries.
         if (!read.IsNoAck || claimed.Count > 0)
             consumer.ActiveTime = context.Now;
         context.Step.Effects?.OnGroupAdvanced(key, group);

@@ -94,6 +94,7 @@ internal static class StreamInfoCommands
         reply.Id("recorded-first-entry-id"u8, stream.FirstId);
         if (includesNewFields)
         {
+            // A stream without producers reports the default settings.
             WriteProducers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()),
                 context.Step.LeaderClockNow);
         }

@@ -12,6 +12,10 @@ internal static class StreamPendingCommands
     // XAUTOCLAIM examines at most COUNT times this many entries. That bounds its time when few are idle long enough.
     private const int AttemptsPerClaim = 10;
 
+    // The Lua instructions that a calling script is charged for a step in the pending list, and a lookup in the stream.
+    private const int PendingStepCost = 2;
+    private const int EntryLookupCost = 50;
+
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("xpending", -3, CommandFlags.ReadOnly, AclCategories.Stream, XPending,
@@ -26,18 +30,18 @@ internal static class StreamPendingCommands
 
     private static void XPending(CommandContext context, CommandArgs args)
     {
+        // XPENDING key group [[IDLE min-idle-time] start end count [consumer]]
         if (args.Count != 3 && args.Count is < 6 or > 9)
         {
             context.Reply.Error(Errors.Syntax);
             return;
         }
 
-        // XPENDING key group [[IDLE min-idle-time] start end count [consumer]]. "at" is the index of start.
         long idle = 0, count = 0;
         StreamId from = StreamId.Min, to = StreamId.Max;
         bool hasRange = args.Count > 3;
         bool hasIdle = hasRange && args.Is(3, "idle"u8);
-        int at = hasIdle ? 5 : 3;
+        int at = hasIdle ? 5 : 3; // the index of start
         if (hasIdle && !context.TryInteger(args[4], out idle))
             return;
         if (hasIdle && args.Count < at + 3)
@@ -101,7 +105,7 @@ internal static class StreamPendingCommands
         int count = 0;
         while (count < maxCount && at.MoveNext())
         {
-            context.Request.Work += 2; // a step in the pending list
+            context.Request.Work += PendingStepCost;
             PendingEntry entry = at.Current;
             if (!entry.IsIdle(context.Step.LeaderClockNow, idle))
                 continue;
@@ -139,7 +143,8 @@ internal static class StreamPendingCommands
         StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, args[1], group, args[3]);
         int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
-        for (int i = 5; i < idsEnd; i++)
+        const int firstId = 5; // XCLAIM key group consumer min-idle-time id ...
+        for (int i = firstId; i < idsEnd; i++)
         {
             StreamId.TryParse(args[i], 0, out StreamId id); // StreamClaim.TryParse has validated it
             StreamCursor entry = stream!.Range(id, id);
@@ -187,7 +192,7 @@ internal static class StreamPendingCommands
         {
             if (claimed.Count + deleted.Count >= maxCount || !cursor.MoveNext())
                 break;
-            context.Request.Work += 50; // a lookup in the stream
+            context.Request.Work += EntryLookupCost;
             StreamId id = cursor.Current.Id;
             if (stream!.Contains(id))
             {
@@ -198,7 +203,7 @@ internal static class StreamPendingCommands
                 continue;
             }
 
-            group.Acknowledge(id);
+            group.Acknowledge(id); // the entry was deleted, so drop it from the pending list
             context.Step.Effects?.OnPendingEntryDropped(args[1], group, id);
             deleted.Add(id);
             cursor = group.Pending(id, StreamId.Max); // the pending list has changed, so seek again

@@ -181,21 +181,22 @@ internal readonly struct StreamReadArguments
     /// <summary>Returns the index of an option that has a value, or 0 if it is absent.</summary>
     private static int IndexOfOption(CommandArgs args, ReadOnlySpan<byte> option)
     {
-        int step;
-        for (int i = 1; i + 1 < args.Count; i += step)
+        for (int i = 1; i + 1 < args.Count; i += 1 + CountValuesOfOption(args, i))
         {
             if (args.Is(i, option))
                 return i;
             if (args.Is(i, "streams"u8))
                 break;
-
-            // Skip the option and its values: GROUP has two, NOACK has none, and the others have one.
-            step = args.Is(i, "group"u8) ? 3
-                : args.Is(i, "noack"u8) ? 1
-                : 2;
         }
 
         return 0;
+    }
+
+    private static int CountValuesOfOption(CommandArgs args, int index)
+    {
+        if (args.Is(index, "group"u8))
+            return 2;
+        return args.Is(index, "noack"u8) ? 0 : 1;
     }
 
     private static bool Fail(CommandContext context, ReadOnlySpan<byte> error)

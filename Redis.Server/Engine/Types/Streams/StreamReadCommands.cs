@@ -76,17 +76,7 @@ internal static class StreamReadCommands
             case [(byte)'$']:
                 return true;
             case [(byte)'+']:
-                if (stream is not null)
-                {
-                    StreamCursor last = stream.ReverseRange(StreamId.Min, StreamId.Max);
-                    if (last.MoveNext())
-                        after = last.Id; // the last live entry
-                }
-
-                // "+" asks for the last entry itself, so start after the id just before it.
-                _ = after.TryPrevious(out StreamId previous);
-                if (after != StreamId.Min)
-                    after = previous;
+                after = IdBeforeLastEntry(stream); // "+" asks for the last entry itself
                 return true;
             case [(byte)'>']:
                 context.Reply.Error(
@@ -97,10 +87,23 @@ internal static class StreamReadCommands
         }
     }
 
+    private static StreamId IdBeforeLastEntry(StreamValue? stream)
+    {
+        if (stream is null)
+            return StreamId.Min;
+
+        // The entry with the stream's LastId may have been deleted.
+        StreamCursor newest = stream.ReverseRange(StreamId.Min, StreamId.Max);
+        StreamId last = newest.MoveNext() ? newest.Id : stream.LastId;
+        return last.TryPrevious(out StreamId previous) ? previous : StreamId.Min;
+    }
+
     private static void XReadGroup(CommandContext context, CommandArgs args)
     {
         if (!StreamReadArguments.TryParse(context, args, isGroup: true, out StreamReadArguments read))
             return;
+
+        // Validate all keys, groups and ids before the reply begins, so that the second loop cannot fail.
         StreamValue? stream = null;
         StreamGroup? group = null;
         for (int i = 0; i < read.KeyCount; i++)

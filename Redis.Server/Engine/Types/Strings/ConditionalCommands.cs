@@ -21,7 +21,7 @@ internal static class ConditionalCommands
         new("delex", -2, CommandFlags.Write | CommandFlags.Fast, AclCategories.String, DelEx,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Delete | KeyFlags.VariableFlags))
         {
-            Effect = EffectForm.Expiry,
+            Effect = EffectForm.Expiry, // Redis replicas get a DEL if the key is gone
             Since = GroupVersion.Redis88,
             KeyFlagsOf = static args => (args.Count > 2 ? KeyFlags.ReadWrite : KeyFlags.Remove) | KeyFlags.Delete,
         },

@@ -35,7 +35,7 @@ internal static class LongestCommonSubsequence
         }
 
         uint[] table = Fill(a, b, context.Budget.NewArray<uint>((int)cells));
-        context.Request.Work += cells / 2;
+        context.Request.Work += cells / 2; // a calling script is charged one instruction for two cells
         if (options.WantsRanges)
             ReplyRanges(context.Reply, a, b, table, options);
         else if (options.WantsLength)
@@ -145,7 +145,8 @@ internal static class LongestCommonSubsequence
             }
 
             // A mismatch or the start of either string ends the current range.
-            if (length == 0 || (isMatch && i > 0 && j > 0))
+            bool endsRange = !isMatch || i == 0 || j == 0;
+            if (length == 0 || !endsRange)
                 continue;
             if (length >= options.ShortestRange)
             {

@@ -18,6 +18,8 @@ internal static class StringCommands
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update | KeyFlags.VariableFlags))
         {
             Effect = EffectForm.String, Traits = CommandTraits.MayRunInline, KeyFlagsOf = KeyFlagsOfSet,
+
+            // With GET, the reply is the only copy of the old value, like the reply to a pop.
             PopsIf = static args => args.Count > 3 && (KeyFlagsOfSet(args) & KeyFlags.Access) != 0,
         },
         new("setnx", 3, CommandFlags.Write | CommandFlags.DenyOom | CommandFlags.Fast, AclCategories.String, SetNx,
