@@ -10,7 +10,7 @@ namespace Raft.Storage.Limping;
 /// <param name="processor">Learns how punctually the timer fires.</param>
 internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
 {
-    private const double GoldenRatio = 0.6180339887498949;
+    private const double GoldenRatioFraction = 0.6180339887498949;
 
     private static readonly TimeSpan ShortInterval = TimeSpan.FromMilliseconds(100);
 
@@ -84,7 +84,7 @@ internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
 
         // A fixed interval could stay in phase with the period of a CPU quota. Adding the golden ratio each time
         // spreads the intervals evenly.
-        _jitter = (_jitter + GoldenRatio) % 1;
+        _jitter = (_jitter + GoldenRatioFraction) % 1;
         TimeSpan mean = now - _suspectedAt > TimeUntilLongInterval ? LongInterval : ShortInterval;
         TimeSpan interval = mean * (0.5 + _jitter);
         _runningTimer = (now, interval);

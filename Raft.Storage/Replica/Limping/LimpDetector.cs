@@ -43,7 +43,7 @@ internal sealed class LimpDetector
     private readonly LeaderReplacement _replacement;
 
     // Shared with other threads
-    private volatile bool _isTooSlow;
+    private volatile bool _isUnready;
     private volatile bool _isHandOverDue;
     private volatile bool _replacesLeader = true;
 
@@ -74,8 +74,11 @@ internal sealed class LimpDetector
     /// <summary>The members that limp, which may include this one. Thread-safe.</summary>
     public IReadOnlyList<LimpingMember> Members => _limping.Current;
 
-    /// <summary>Whether this member's requests wait much longer than those of the others. Thread-safe.</summary>
-    public bool IsTooSlow => _isTooSlow;
+    /// <summary>
+    /// Whether this member reports itself as unready, so that load balancers send its clients to faster members.
+    /// UpdateReadiness decides this. Thread-safe.
+    /// </summary>
+    public bool IsTooSlow => _isUnready;
 
     /// <summary>Whether this member leads, and is to hand over. Thread-safe.</summary>
     public bool IsHandOverDue => _isHandOverDue;
@@ -164,7 +167,7 @@ internal sealed class LimpDetector
     public void Stop()
     {
         _schedule.Stop();
-        _isTooSlow = false;
+        _isUnready = false;
         _isHandOverDue = false;
     }
 
@@ -179,7 +182,7 @@ internal sealed class LimpDetector
             return;
 
         _comparison.Judge(now);
-        _self.Measure(server, _isTooSlow, now);
+        _self.Measure(server, wasUnready: _isUnready, now);
 
         UpdateOwnReport(server, now);
         LimpVerdict verdict = LimpVerdict.Of(CollectEvidence(server, now));
@@ -228,18 +231,27 @@ internal sealed class LimpDetector
         int leader = _replacement.Leader;
         bool wasIgnored = _replacement.Ignores(leader);
         _replacement.Update(verdict, server.Term, server.Options.ElectionTimeout, now);
-        bool beginsElection = !wasIgnored && _replacement.Ignores(leader);
-        if (beginsElection && leader != server.NodeId)
-        {
-            _options.Logger.LogWarning(
-                "Node {NodeId} is slow and has not handed over, so another leader is elected", leader);
-            _replica.Steps.AdvanceTime(server); // timeouts that begin here must count from now
-            server.PeerDisconnected(leader);
-        }
+
+        // The slow leader tracks the stages of its own replacement too, but only the others force the election.
+        bool isNewlyIgnored = !wasIgnored && _replacement.Ignores(leader);
+        if (isNewlyIgnored && leader != server.NodeId)
+            ForceElection(server, leader);
 
         _isHandOverDue = server.Role == RaftRole.Leader && _replacement.IsUnderWay;
     }
 
+    /// <summary>Makes Raft act as if the connection to the leader had broken.</summary>
+    private void ForceElection(RaftServer server, int leader)
+    {
+        _options.Logger.LogWarning(
+            "Node {NodeId} is slow and has not handed over, so another leader is elected", leader);
+        _replica.Steps.AdvanceTime(server); // timeouts that begin here must count from now
+        server.PeerDisconnected(leader);
+    }
+
+    /// <summary>
+    /// A verdict covers the waits of one round. The member turns unready only when they have been too long for seconds.
+    /// </summary>
     private void UpdateReadiness(RaftServer server, LimpVerdict verdict, TimeSpan now)
     {
         if (SelfMonitor.ServesRequests(server))
@@ -247,7 +259,8 @@ internal sealed class LimpDetector
 
         // A load balancer may know only the leader, so a slow leader stays ready until an election is forced.
         bool mustStayReady = server.Role == RaftRole.Leader && !_replacement.IsElectionForced;
-        _isTooSlow = _self.Waits.IsTooSlow && !mustStayReady;
+        bool hasLastingWaits = _self.Waits.IsTooSlow;
+        _isUnready = hasLastingWaits && !mustStayReady;
     }
 
     private void SendEchoes(RaftServer server, TimeSpan now)
@@ -270,7 +283,7 @@ internal sealed class LimpDetector
     {
         TimeSpan workLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
         bool mayReplaceLeader = _replacesLeader && !_replacement.IsInCooldown;
-        _self.UpdateReport(server, workLimit, isUnready: _isTooSlow, mayReplaceLeader, now);
+        _self.UpdateReport(server, workLimit, _isUnready, mayReplaceLeader, now);
     }
 
     private void NoteNewRequests(RaftServer server, TimeSpan now)
@@ -296,8 +309,10 @@ internal sealed class LimpDetector
     private void OnStateChanged(RaftChange change)
     {
         _replacement.OnStateChanged(change.Term, change.Leader, Now);
+
+        // A new leader is ready at once, and a former leader has nothing left to hand over.
         if (change.Role == RaftRole.Leader)
-            _isTooSlow = false;
+            _isUnready = false;
         else
             _isHandOverDue = false;
     }
@@ -324,6 +339,6 @@ internal sealed class LimpDetector
     {
         _self.Report.Findings.Clear();
         _self.Waits.Reset();
-        _isTooSlow = false;
+        _isUnready = false;
     }
 }

@@ -4,22 +4,32 @@ namespace Raft.Storage.Limping;
 /// Turns a peer's late answers into a <see cref="Finding"/>, by comparing their share with that of the other voters.
 /// It has no side effects.
 /// </summary>
+/// <remarks>
+/// If all links lose packets, the busiest member is late most often, although it is no worse than the others. Such a
+/// shared loss shows as latency spikes on the links to the other voters. Several spikes are good evidence of it, and
+/// can excuse the peer from both OftenLate and Slow. A single spike is only a hint. It can excuse the peer from Slow,
+/// which may depose a leader, but not from the milder OftenLate.
+/// </remarks>
 internal static class PeerFindings
 {
     public static Finding Of(EchoPeer peer, EchoPeers peers)
     {
-        LateEchoes late = peer.Late;
-        if (late.IsPersistent && IsWorseThanOthers(peer, peers, late.StreakLength) && !MayBeSharedLoss(peer, peers))
+        if (IsSlow(peer, peers))
             return Finding.Slow;
 
         if (peer.HasStoppedAnswering)
             return Finding.Unanswered;
 
-        if (late.IsFrequent && IsWorseThanOthers(peer, peers, LateEchoes.WindowLength))
+        if (peer.Late.IsFrequent && IsWorseThanOthers(peer, peers, LateEchoes.WindowLength))
             return Finding.OftenLate;
 
         return Finding.Answers;
     }
+
+    private static bool IsSlow(EchoPeer peer, EchoPeers peers) =>
+        peer.Late.IsPersistent
+        && IsWorseThanOthers(peer, peers, peer.Late.StreakLength)
+        && !MayBeLightSharedLoss(peer, peers);
 
     /// <summary>Compares the shares of late answers among the given number of the newest echoes.</summary>
     private static bool IsWorseThanOthers(EchoPeer peer, EchoPeers peers, int echoes)
@@ -42,8 +52,7 @@ internal static class PeerFindings
         if (voter.HasStoppedAnswering || late.LatencySpikes > Thresholds.ManySpikes)
             return false;
 
-        // If all links lose packets, those of the leader stall most often, because they carry the most.
-        if (late.LatencySpikes > Thresholds.SeveralSpikes && peersShare < Thresholds.NearlyAlwaysLate)
+        if (MayBeHeavySharedLoss(voter, peersShare))
             return false;
 
         // Even a lossy link has lucky seconds, so the voter's average counts as well.
@@ -51,12 +60,17 @@ internal static class PeerFindings
         return peersShare >= Thresholds.LateShareFactor * votersShare;
     }
 
+    /// <summary>Whether the voter's link loses packets too, and such a loss could explain the peer's share.</summary>
+    private static bool MayBeHeavySharedLoss(EchoPeer voter, double peersShare) =>
+        voter.Late.LatencySpikes > Thresholds.SeveralSpikes && peersShare < Thresholds.NearlyAlwaysLate;
+
     /// <summary>
     /// Whether a light loss on all links could explain the peer's streak. Followers send each other few packets, so
     /// between them such a loss shows as a single latency spike at first.
     /// </summary>
-    private static bool MayBeSharedLoss(EchoPeer peer, EchoPeers peers)
+    private static bool MayBeLightSharedLoss(EchoPeer peer, EchoPeers peers)
     {
+        // A light loss explains neither so many late answers, nor a peer whose process is starved of processor time.
         bool isMostlyLate = peer.Late.ShareOf(peer.Late.StreakLength) >= Thresholds.MostlyLate;
         if (isMostlyLate || peer.Report.Has(EchoFlags.IsStarved))
             return false;

@@ -10,6 +10,10 @@ namespace Raft.Storage.Limping;
 /// When a slow leader is replaced, its successor is on probation. If the slowness moves from the former leader to the
 /// successor during the probation, the cooldown begins. Every member keeps track of the cooldown, so it outlasts a
 /// restart or a transfer.
+/// <para>
+/// A probation normally lasts for ProbationTime. If the former leader stays slow, it lasts until LoadMoveTime after
+/// that member has recovered instead, whether that is sooner or later.
+/// </para>
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 {
@@ -53,10 +57,20 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
         // The cooldown, however, begins or continues only if a majority finds the leader slow.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
-        if (isLeaderSlow && _cooldown is { } cooldown)
-            ExtendCooldown(cooldown, now);
+        if (isLeaderSlow)
+            OnSlowLeader(verdict, leader, now);
         else
-            JudgeProbation(verdict, leader, isLeaderSlow, now);
+            WatchFormerLeader(verdict, leader, now);
+    }
+
+    private void OnSlowLeader(LimpVerdict verdict, int leader, TimeSpan now)
+    {
+        if (_cooldown is { } cooldown)
+            ExtendCooldown(cooldown, now);
+        else if (HasSlownessMovedTo(leader, verdict, now))
+            BeginCooldown(leader, now);
+        else
+            WatchFormerLeader(verdict, leader, now);
     }
 
     private void ExtendCooldown(Cooldown cooldown, TimeSpan now)
@@ -66,17 +80,19 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         _cooldown = new Cooldown(slowSince, LastSlowAt: now);
     }
 
-    private void JudgeProbation(LimpVerdict verdict, int leader, bool isLeaderSlow, TimeSpan now)
-    {
-        if (_probation is not { } probation || leader == probation.FormerLeader)
-            return;
+    /// <summary>Whether this slow leader is on probation, and its predecessor has not stayed slow as well.</summary>
+    private bool HasSlownessMovedTo(int leader, LimpVerdict verdict, TimeSpan now) =>
+        ProbationOf(leader) is { } probation && !probation.IsFormerLeaderStillSlow(verdict, now);
 
-        // While the former leader stays slow, the slowness has not moved, so nothing counts against the successor.
-        if (probation.IsFormerLeaderStillSlow(verdict, now))
+    /// <summary>Records if the former leader is still slow, which ties the probation's end to its recovery.</summary>
+    private void WatchFormerLeader(LimpVerdict verdict, int leader, TimeSpan now)
+    {
+        if (ProbationOf(leader) is { } probation && probation.IsFormerLeaderStillSlow(verdict, now))
             _probation = probation with { FormerLeaderStillSlowAt = now };
-        else if (isLeaderSlow)
-            BeginCooldown(leader, now);
     }
+
+    /// <summary>The running probation; null if there is none, or if the former leader leads again.</summary>
+    private Probation? ProbationOf(int leader) => _probation?.FormerLeader == leader ? null : _probation;
 
     private void BeginProbationIfReplaced(int leader, TimeSpan now)
     {

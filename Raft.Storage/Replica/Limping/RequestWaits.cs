@@ -21,7 +21,7 @@ internal sealed class RequestWaits
     // Each sample holds the newest requests of one moment, and is dropped once they have all completed.
     private readonly Queue<QueueSample> _samples = new();
 
-    // A leaky bucket, which fills while requests wait too long, and drains while they do not.
+    // The level of the leaky bucket, which rises while requests wait too long, and falls while they do not.
     private TimeSpan _slowTime;
     private TimeSpan _lastVerdictAt;
     private bool _waitsTooLong;

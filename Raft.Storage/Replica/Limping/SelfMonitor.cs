@@ -30,7 +30,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
     }
 
     /// <summary>Takes the measurements of one round, and copies the findings about the peers into the report.</summary>
-    public void Measure(RaftServer server, bool isUnready, TimeSpan now)
+    public void Measure(RaftServer server, bool wasUnready, TimeSpan now)
     {
         _isAnyPeerCatchingUp = false;
         foreach (EchoPeer peer in peers.All)
@@ -41,7 +41,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         }
 
         if (ServesRequests(server))
-            SampleWaits(server, isUnready, now);
+            SampleWaits(server, wasUnready, now);
     }
 
     /// <summary>
@@ -73,7 +73,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
     }
 
-    private void SampleWaits(RaftServer server, bool isUnready, TimeSpan now)
+    private void SampleWaits(RaftServer server, bool wasUnready, TimeSpan now)
     {
         // A follower waits for its committed entries to be applied. A leader also waits for its entries to commit, so a
         // load that slows all members shows in its wait even if it has no clients of its own.
@@ -81,7 +81,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
 
         // An unready member has few clients left, so it measures how long it takes to apply what its peers have
         // committed.
-        if (isUnready)
+        if (wasUnready)
             awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
 
         Waits.Sample(queues.Completed(replica.Loop.AppliedIndex), queues.Newest(awaitedIndex), now);
