@@ -97,7 +97,7 @@ internal sealed class AddressVerifier(MembershipContext context)
         {
             return await call(address, first.Token).ConfigureAwait(false);
         }
-        catch (Exception exception) when (exception is IOException or OperationCanceledException
+        catch (Exception exception) when ((exception is IOException or OperationCanceledException)
             && HostPort.TryParse(address, out string host, out _))
         {
             if (!await NameCache.Shared.WaitForFirstLookupAsync(host).ConfigureAwait(false))

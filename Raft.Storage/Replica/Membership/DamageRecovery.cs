@@ -27,6 +27,8 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
         // A leader that needs this node for its majority steps down within two timeouts. So poll until one and the same
         // node has been the leader for at least that long.
         long requiredTenure = 2 * (long)leaderTimeout.TotalMilliseconds;
+
+        // Allow time to find a leader, and for one change of leader, after which the tenure begins again.
         long deadline = Platform.TickCount + (long)context.Options.JoinTimeout.TotalMilliseconds + (2 * requiredTenure);
         (string? Address, long Since) leader = default;
         while (Platform.TickCount < deadline && !stopping.IsCancellationRequested)
@@ -78,8 +80,8 @@ internal sealed class DamageRecovery(MembershipContext context, ClusterFormation
         // the two archives apart.
         string folder = string.Create(
             CultureInfo.InvariantCulture, $"damaged-node-{context.NodeId}-{Platform.UtcNow:yyyyMMdd'T'HHmmss}");
+        string archive = context.Replica.Files!.Archive(folder);
         context.Logger.LogWarning(
-            "The damaged files are now in {Directory}. Delete them when they are no longer needed",
-            context.Replica.Files!.Archive(folder));
+            "The damaged files are now in {Directory}. Delete them when they are no longer needed", archive);
     }
 }

@@ -31,6 +31,9 @@ internal static class HostNames
         exception.InnerException is SocketException { SocketErrorCode: var code }
         && code is SocketError.HostNotFound or SocketError.NoData or SocketError.TryAgain or SocketError.NoRecovery;
 
-    private static string Format(IPAddress ip, int port) => string.Create(CultureInfo.InvariantCulture,
-        $"{(ip.AddressFamily == AddressFamily.InterNetworkV6 ? $"[{ip}]" : $"{ip}")}:{port}");
+    private static string Format(IPAddress ip, int port)
+    {
+        string host = ip.AddressFamily == AddressFamily.InterNetworkV6 ? $"[{ip}]" : $"{ip}";
+        return string.Create(CultureInfo.InvariantCulture, $"{host}:{port}");
+    }
 }

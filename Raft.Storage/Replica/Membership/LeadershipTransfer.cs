@@ -16,19 +16,23 @@ internal sealed class LeadershipTransfer(MembershipContext context)
     /// the successor leads; otherwise the reason for the failure.
     /// </summary>
     /// <param name="target">The successor.</param>
-    /// <param name="patience">How long it may take to catch up, if longer than Raft's transfer timeout.</param>
-    public Task<string?> TransferAsync(int target, TimeSpan patience = default)
+    /// <param name="catchUpTimeout">How long it may take to catch up, if longer than Raft's transfer timeout.</param>
+    public Task<string?> TransferAsync(int target, TimeSpan catchUpTimeout = default)
     {
-        // Over a slow link, a successor that is receiving a backlog looks stalled. So a caller that allows
-        // extra time skips the check of the disks.
-        string? refusal = context.Read(server => CheckTarget(server, target), "not leader");
-        if (refusal is null && patience == TimeSpan.Zero)
+        string? refusal = context.Read(server => CheckTarget(server, target), otherwise: "not leader");
+
+        // Over a slow link, a successor that is receiving a backlog looks stalled. So a caller that allows extra time
+        // skips the check of the disks.
+        if (refusal is null && catchUpTimeout == TimeSpan.Zero)
             refusal = context.Read(server => CheckDisks(server, target), null);
 
         if (refusal is not null)
             return Task.FromResult<string?>(refusal);
 
-        return context.LeaderWork is { } work ? PauseAndRunAsync(work, target, patience) : RunAsync(target, patience);
+        if (context.LeaderWork is { } work)
+            return PauseAndRunAsync(work, target, catchUpTimeout);
+
+        return RunAsync(target, catchUpTimeout);
     }
 
     /// <summary>Before a shutdown, transfers leadership if this node leads and another voter is reachable.</summary>
@@ -75,7 +79,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         return acknowledgers.CanElect(server) ? null : "no majority acknowledges entries: a disk may have stalled";
     }
 
-    private async Task<string?> PauseAndRunAsync(LeaderWork work, int target, TimeSpan patience)
+    private async Task<string?> PauseAndRunAsync(LeaderWork work, int target, TimeSpan catchUpTimeout)
     {
         // Do not interrupt the work for a transfer that cannot begin.
         if (work.IsRunning && BestSuccessor(target) == 0)
@@ -84,7 +88,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         try
         {
             await work.PauseAsync().ConfigureAwait(false);
-            return await RunAsync(target, patience).ConfigureAwait(false);
+            return await RunAsync(target, catchUpTimeout).ConfigureAwait(false);
         }
         finally
         {
@@ -92,7 +96,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         }
     }
 
-    private async Task<string?> RunAsync(int target, TimeSpan patience = default)
+    private async Task<string?> RunAsync(int target, TimeSpan catchUpTimeout = default)
     {
         Completion<int> elected = new();
         context.Replica.StateChanged += OnStateChanged;
@@ -104,13 +108,8 @@ internal sealed class LeadershipTransfer(MembershipContext context)
             context.Step(server =>
             {
                 leads = server.Role == RaftRole.Leader;
-                RaftOptions options = server.Options;
-                if (patience > options.TransferTimeout)
-                    server.Options = options with { TransferTimeout = patience }; // read only as a transfer begins
-
-                hasStarted = server.TransferLeadership(target == 0 ? BestSuccessor() : target);
-                server.Options = options;
-                timeout = patience + (options.ElectionTimeout * 2);
+                hasStarted = TryStart(server, target, catchUpTimeout);
+                timeout = catchUpTimeout + (server.Options.ElectionTimeout * 2);
             });
             if (!hasStarted)
                 return leads ? NoSuccessor : "not leader";
@@ -136,6 +135,18 @@ internal sealed class LeadershipTransfer(MembershipContext context)
             if (change.Role != RaftRole.Leader && change.Leader != 0 && change.Leader != context.NodeId)
                 elected.TrySetResult(change.Leader);
         }
+    }
+
+    private bool TryStart(RaftServer server, int target, TimeSpan catchUpTimeout)
+    {
+        // Raft reads the timeout only as a transfer begins, so the options can be restored at once.
+        RaftOptions options = server.Options;
+        if (catchUpTimeout > options.TransferTimeout)
+            server.Options = options with { TransferTimeout = catchUpTimeout };
+
+        bool hasStarted = server.TransferLeadership(target == 0 ? BestSuccessor() : target);
+        server.Options = options;
+        return hasStarted;
     }
 
     /// <summary>The voter that is best able to take over; 0 if there is none, or this node does not lead.</summary>

@@ -76,6 +76,7 @@ internal sealed class MembershipRequestHandler(
                 break;
         }
 
+        // Proposes a change unless its check objects. If this leader loses its vote, its leader-only work ends first.
         void Change(Task<string?> check, EntryProposal propose)
         {
             if (request.TakesVote && id == context.NodeId && context.LeaderWork is { } work)
@@ -174,18 +175,10 @@ internal sealed class MembershipRequestHandler(
             bool[] matches = await Task.WhenAll(claimable.Select(
                 member => verifier.IsSameNodeAsync(member.Address, address, instance))).ConfigureAwait(false);
             registered = [.. claimable.Where((_, i) => matches[i])];
-            if (requestedId > 0 && registered.All(member => member.Id != requestedId))
-            {
-                if (members.UsedIds.Contains(requestedId))
-                    return IdUsed;
+            if (CheckRequestedId(requestedId, address, members, registered) is { } idObjection)
+                return idObjection;
 
-                if (Array.Find(registered, member => member.Role == MemberRole.Learner) is { } learner)
-                {
-                    return $"address {address} is registered for learner {learner.Id}: "
-                        + $"set {context.SettingNames.NodeId} to that, or to 0";
-                }
-            }
-
+            // A role that was registered in advance overrides the requested one.
             bool willVote = registered.Length == 0
                 ? request.Role == MemberRole.Voter : registered.All(member => member.Role == MemberRole.Voter);
             if (await verification.ConfigureAwait(false) is { } objection)
@@ -206,7 +199,7 @@ internal sealed class MembershipRequestHandler(
             if (existing is null && request.Instance is not null && server.Configuration.Members.Any(IsSender))
             {
                 entry = default;
-                return ProposeResult.ChangeInProgress;
+                return ProposeResult.ChangeInProgress; // makes the node try again
             }
 
             id = existing?.Id ?? IdFor(server, request);
@@ -225,6 +218,22 @@ internal sealed class MembershipRequestHandler(
         // connection is only a stale one to a member that has died, a retry succeeds once it has closed.
         bool IsSender(Member member) => HostPort.AreSame(member.Address, address)
             && (context.Mesh.IsConnected(member.Id) || members.Find(member.Id) is null);
+    }
+
+    /// <summary>Why a joining node cannot have the id that it asks for; null if it can, or asks for none.</summary>
+    private string? CheckRequestedId(int requestedId, string address, ClusterConfiguration members, Member[] registered)
+    {
+        if (requestedId <= 0 || registered.Any(member => member.Id == requestedId))
+            return null;
+
+        if (members.UsedIds.Contains(requestedId))
+            return IdUsed;
+
+        if (Array.Find(registered, member => member.Role == MemberRole.Learner) is not { } learner)
+            return null;
+
+        return $"address {address} is registered for learner {learner.Id}: "
+            + $"set {context.SettingNames.NodeId} to that, or to 0";
     }
 
     /// <summary>
@@ -248,8 +257,10 @@ internal sealed class MembershipRequestHandler(
                 .FirstOrDefault(one => HostPort.AreSame(one.Address, request.Address));
             RaftStatus status = server.Status();
             PeerStatus? peer = status.Peers.FirstOrDefault(one => one.Id == member?.Id);
-            return (
-                member, peer is null || peer.Silence < server.Options.ElectionTimeout, status.IsConfigurationCommitted);
+
+            // The only member without a peer status is this leader.
+            bool responds = peer is null || peer.Silence < server.Options.ElectionTimeout;
+            return (member, responds, status.IsConfigurationCommitted);
         }, default);
         if (former is null || !isCommitted)
             return false;

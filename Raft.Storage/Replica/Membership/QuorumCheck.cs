@@ -45,7 +45,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         QuorumCheck check = new(context, gaining, losing, round);
         while (true)
         {
-            (bool isSettled, string? objection) = context.Read(check.Evaluate, (true, null));
+            (bool isSettled, string? objection) = context.Read(check.Evaluate, otherwise: (true, null));
             if (isSettled)
                 return objection;
 
@@ -65,6 +65,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         if (remaining.HasMajority(voter => findings[voter.Id] == Finding.Acknowledges))
             return (IsSettled: true, Objection: null);
 
+        // Keep waiting while the undecided voters could still complete a majority.
         if (remaining.HasMajority(voter => findings[voter.Id] is Finding.Acknowledges or Finding.Open))
             return (IsSettled: false, Objection: null);
 

@@ -43,10 +43,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             // could report "waiting" for a node that has just joined.
             bool isJoining = _isJoining;
             string clusterId = context.ClusterId;
-            string phase = clusterId.Length > 0 ? BootstrapState.Member
-                : isJoining ? BootstrapState.Joining
-                : _isEnabled ? BootstrapState.Waiting
-                : BootstrapState.Manual;
+            string phase = PhaseOf(clusterId, isJoining);
             return new(context.Instance, phase, clusterId, _policy?.Seeds ?? "", context.Options.ClusterName);
         }
     }
@@ -137,17 +134,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             if (missing.Length == 0 && status.IsConfigurationCommitted && members.Count > 0)
                 break;
 
-            if (missing.Length > 0
-                && missing.All(seed => members.Any(member => HostPort.AreSame(member.Address, seed))))
-            {
-                ReportWaitReason($"the new cluster waits for {string.Join(", ", missing)} to catch up");
-            }
-            else if (missing.Length > 0)
-            {
-                ReportWaitReason($"the new cluster waits for {string.Join(", ", missing)} to join, and has "
-                    + $"{string.Join(", ", members.Select(member => member.Address))}. {context.SettingNames.Seeds} must "
-                    + $"spell each address exactly as the {context.SettingNames.Address} of that node");
-            }
+            if (missing.Length > 0)
+                ReportWaitReason(DescribeMissingSeeds(missing, members));
 
             // Poll less often as the wait grows, or many groups that form at once take the processor from each other.
             long pause = Math.Clamp(Platform.ElapsedSince(began).Ticks / 10, PollInterval.Ticks, RoundInterval.Ticks);
@@ -167,6 +155,28 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         return [.. replies
             .Where(reply => reply.State?.ClusterId == context.ClusterId && reply.State.Instance != context.Instance)
             .Select(reply => reply.Address)];
+    }
+
+    private string PhaseOf(string clusterId, bool isJoining)
+    {
+        if (clusterId.Length > 0)
+            return BootstrapState.Member;
+
+        if (isJoining)
+            return BootstrapState.Joining;
+
+        return _isEnabled ? BootstrapState.Waiting : BootstrapState.Manual;
+    }
+
+    private string DescribeMissingSeeds(string[] missing, IReadOnlyList<Member> members)
+    {
+        bool haveAllJoined = missing.All(seed => members.Any(member => HostPort.AreSame(member.Address, seed)));
+        if (haveAllJoined)
+            return $"the new cluster waits for {string.Join(", ", missing)} to catch up";
+
+        return $"the new cluster waits for {string.Join(", ", missing)} to join, and has "
+            + $"{string.Join(", ", members.Select(member => member.Address))}. {context.SettingNames.Seeds} must "
+            + $"spell each address exactly as the {context.SettingNames.Address} of that node";
     }
 
     /// <summary>One round: asks all seeds, then joins or bootstraps if possible.</summary>

@@ -38,9 +38,10 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
         }
 
         _logged.Clear();
-        context.Host.EnterCluster(reply.Text, reply.NodeId);
+        string clusterId = reply.Text;
+        context.Host.EnterCluster(clusterId, reply.NodeId);
         context.Logger.LogInformation(
-            "Joined cluster {ClusterId} as node {NodeId} through {Address}", reply.Text, reply.NodeId, from);
+            "Joined cluster {ClusterId} as node {NodeId} through {Address}", clusterId, reply.NodeId, from);
         await WaitForLeaderAsync(limit.Token).ConfigureAwait(false);
         return null;
     }
@@ -76,7 +77,8 @@ internal sealed class ClusterJoiner(MembershipContext context, CancellationToken
             // If the timeout cut this round short, the previous reply is the more informative one.
             (string From, MembershipReply Reply) latest =
                 await client.SendAsync(addresses, stopRetrying, limit).ConfigureAwait(false);
-            if (latest.Reply.Status != MembershipStatus.Retry || !limit.IsCancellationRequested)
+            bool wasCutShort = latest.Reply.Status == MembershipStatus.Retry && limit.IsCancellationRequested;
+            if (!wasCutShort)
                 result = latest;
         }
 

@@ -59,11 +59,15 @@ internal sealed class AbsentMembers
     /// </summary>
     private int IntendedSize(Member member)
     {
-        Member[] kind = MembersWithRoleOf(member);
-        int[] sizes =
-            [.. kind.Where(other => _absences.ContainsKey(other.Id)).Select(other => _absences[other.Id].Size)];
-        // The result lies between the number of members without a recorded absence and the number of all members.
-        return Math.Clamp(sizes.DefaultIfEmpty(kind.Length).Min(), kind.Length - sizes.Length, kind.Length);
+        Member[] sameRole = MembersWithRoleOf(member);
+        int[] recordedSizes =
+            [.. sameRole.Where(other => _absences.ContainsKey(other.Id)).Select(other => _absences[other.Id].Size)];
+        if (recordedSizes.Length == 0)
+            return sameRole.Length;
+
+        // Members may have been added or removed since those sizes were recorded.
+        int presentMembers = sameRole.Length - recordedSizes.Length;
+        return Math.Clamp(recordedSizes.Min(), presentMembers, sameRole.Length);
     }
 
     /// <summary>The members with the same role, except new members that have yet to be promoted to voters.</summary>

@@ -132,6 +132,7 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         if (!context.Protocol.CanRequestMove)
             return null;
 
+        // A follower acts only on its leader's address, so the moved member is the leader, and gets the request.
         using CancellationTokenSource limit = Platform.NewTimeout(context.Options.RequestTimeout);
         MembershipReply reply = await context.Protocol.SendAsync(
             moved.Address, new(MembershipChange.Move, moved.Id, moved.Address), limit.Token).ConfigureAwait(false);

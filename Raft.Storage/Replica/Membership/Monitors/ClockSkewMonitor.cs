@@ -15,7 +15,7 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
 
     // A single failed check is ignored. After this process was paused, the replies that queued up carry old timestamps,
     // which make a correct clock look wrong.
-    private const int ChecksBeforeAttempt = 2;
+    private const int ChecksUntilCertain = 2;
 
     private const int ChecksBetweenWarnings = 600;
 
@@ -28,25 +28,30 @@ internal sealed class ClockSkewMonitor(MembershipContext context)
         // Correction is the majority's time minus this node's, in milliseconds; 0 within the tolerance.
         bool isSkewed = context.IsLeader && context.Replica.Clocks.Correction != 0;
         _failedChecks = isSkewed ? _failedChecks + 1 : 0;
-        if (_failedChecks % ChecksBetweenAttempts == ChecksBeforeAttempt)
+        if (IsDue(_failedChecks, ChecksBetweenAttempts))
             TransferLeadership();
 
         CheckClusterTime();
     }
 
+    /// <summary>True as soon as a fault is certain, and then once in every period of checks while it lasts.</summary>
+    private static bool IsDue(int checksInARow, int period) => checksInARow % period == ChecksUntilCertain;
+
     private void CheckClusterTime()
     {
         long ahead = context.IsLeader ? context.Replica.ClusterClock.Ahead : 0;
-        if (ahead == 0 && _checksAhead >= ChecksBeforeAttempt && context.IsLeader)
+        bool hasWarned = _checksAhead >= ChecksUntilCertain;
+        if (ahead == 0 && hasWarned && context.IsLeader)
             context.Logger.LogInformation("Cluster time agrees with the clocks again");
 
         _checksAhead = ahead > 0 ? _checksAhead + 1 : 0;
-        if (_checksAhead % ChecksBetweenWarnings == ChecksBeforeAttempt)
+        if (IsDue(_checksAhead, ChecksBetweenWarnings))
         {
+            long secondsAtHalfSpeed = ahead / 500; // the lead shrinks by 500 ms each second
             context.Logger.LogWarning(
                 "Cluster time is {Seconds} s ahead of the clocks, which were set back. It never goes back, and runs at "
                 + "half speed for the next {Remaining} s. Until then delays take twice as long, and absolute times "
-                + "are reached early", ahead / 1000, ahead / 500);
+                + "are reached early", ahead / 1000, secondsAtHalfSpeed);
         }
     }
 

@@ -59,6 +59,8 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
             _healthySince ??= now;
         else
             _healthySince = null;
+
+        // Under load, a follower always lags a little. So it need only reach this index by the next check.
         _committedAtLastCheck = status.Cursors.Committed;
         long probation = ((long)timeout.TotalMilliseconds * ProbationInElectionTimeouts) << _doublings;
         bool isInCooldown = _lastLimp is { } limp && limp.Node == preferred.Id && now < limp.MayReturnAt;

@@ -103,7 +103,7 @@ internal sealed class ReadinessMonitor
         // while the others serve.
         if (obstacle is null)
             Volatile.Write(ref _readyAt, Platform.TickCount);
-        else if (isTooSlow && phase == MembershipPhase.Member && obstacle is "behind" or "slow")
+        else if (isTooSlow && phase == MembershipPhase.Member && (obstacle is "behind" or "slow"))
             Volatile.Write(ref _readyAt, long.MinValue);
 
         bool isInCluster = phase is MembershipPhase.Loading or MembershipPhase.Member;
@@ -117,6 +117,7 @@ internal sealed class ReadinessMonitor
         {
             while (true)
             {
+                // Both are read before catching up, so that a setback during the wait causes another round.
                 Completion changed = Volatile.Read(ref _stateChanged);
                 long setbacks = Setbacks;
                 if (_context.Host.Phase != MembershipPhase.Member)
@@ -151,7 +152,9 @@ internal sealed class ReadinessMonitor
         Affinity.Require(ThreadRole.Consensus);
         ApplyLoop loop = _context.Replica.Loop;
         long applied = loop.AppliedIndex;
-        long parts = loop.AppliedParts; // progress within an entry moves both positions
+
+        // The two positions are only watched for change. Adding the parts makes progress within an entry change both.
+        long parts = loop.AppliedParts;
         long itemStall = _items.Sample(loop.RunningItem + parts); // the sum is null while the loop is idle
         bool hasBacklog = applied < server.Cursors.Committed;
         long entryStall = _entries.Sample(hasBacklog ? applied + parts : null);
@@ -159,7 +162,7 @@ internal sealed class ReadinessMonitor
         bool isStalled =
             stalledFor >= Math.Max(MinStallMilliseconds, _context.Options.RequestTimeout.TotalMilliseconds / 2);
         if (isStalled && !_isStalled)
-            OnStateChanged();
+            OnStateChanged(); // a stall is a setback too
 
         _isStalled = isStalled;
     }

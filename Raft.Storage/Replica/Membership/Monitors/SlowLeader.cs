@@ -25,7 +25,8 @@ internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer t
 
     private async Task HandOverAsync()
     {
-        // The work stays paused even if the transfer fails, because the followers then elect a leader by themselves.
+        // The program's leader-only work stays paused even if the transfer fails, because the followers then elect a
+        // leader by themselves. The loop below waits for that.
         LeaderWork? work = context.LeaderWork;
         try
         {
