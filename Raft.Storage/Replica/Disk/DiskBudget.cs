@@ -109,9 +109,12 @@ public sealed class DiskBudget
                 return 0;
 
             long margin = Math.Min(_diskSize / 16, 4 * Reserve);
-            long twoLogs = 2 * Math.Min(_maxLogBytes(), long.MaxValue / 2);
+            long twoLogs = 2 * Math.Min(_maxLogBytes(), long.MaxValue / 2); // capped against overflow
             long forLog = Math.Min(snapshots.Size + margin, twoLogs);
-            long wanted = snapshots.Size + forLog - log.FileSize - log.SpareBytes - snapshots.UnfinishedBytes;
+
+            // One of the snapshots is on the disk already, so only the next one and the log need free space.
+            long forGrowth = snapshots.Size + forLog;
+            long wanted = forGrowth - log.FileSize - log.SpareBytes - snapshots.UnfinishedBytes;
             return Math.Max(2 * Reserve, Math.Max(wanted, RequiredFreeBytes));
         }
     }
@@ -192,11 +195,7 @@ public sealed class DiskBudget
     {
         _hasLastSnapshotSucceeded = canSave;
         Measure();
-        long size = Log.FileSize;
-        long limit = LogLimit;
-        _isLimitedByDisk = limit < _maxLogBytes();
-        _isFilling = _isLimitedByDisk && size - _logSize > limit / 64;
-        _logSize = size;
+        MeasureLogGrowth();
         if (server.Role != RaftRole.Leader)
             _fullMembers.Clear();
 
@@ -254,12 +253,22 @@ public sealed class DiskBudget
         Measure();
     }
 
+    private void MeasureLogGrowth()
+    {
+        long size = Log.FileSize;
+        long limit = LogLimit;
+        _isLimitedByDisk = limit < _maxLogBytes();
+        _isFilling = _isLimitedByDisk && size - _logSize > limit / 64;
+        _logSize = size;
+    }
+
     /// <summary>Estimates the size of the next snapshot anew, and with it the required free space.</summary>
     private void Measure()
     {
         long log = Log.FileSize;
         long next = Math.Min(_files!.Snapshots.Size + log, _maxSnapshotBytes());
-        Volatile.Write(ref _requiredMinusLogSize, Reserve + (_hasLastSnapshotSucceeded ? next : 2 * next) - log);
+        long forSnapshot = _hasLastSnapshotSucceeded ? next : 2 * next;
+        Volatile.Write(ref _requiredMinusLogSize, Reserve + forSnapshot - log);
     }
 
     /// <summary>Transfers leadership to a member with disk space, if such members form a majority.</summary>

@@ -18,7 +18,7 @@ internal sealed class DiskSurvey(RaftReplica replica)
 
     // For each member, the synced index that proves that its disk works.
     private readonly Dictionary<int, long> _proofs = [];
-    private long? _earlierReplies;
+    private long? _replyCountAtStart;
 
     /// <summary>
     /// Returns the states of the given voters and of this node, at a leader or a follower. It ends as soon as those
@@ -60,9 +60,9 @@ internal sealed class DiskSurvey(RaftReplica replica)
         {
             // A follower learns the states from the leader, in a reply that arrives after the check began.
             DurabilityTracker tracker = replica.Durability;
-            _earlierReplies ??= tracker.ReplyCount;
+            _replyCountAtStart ??= tracker.ReplyCount;
             tracker.Request(server.Leader);
-            if (tracker.ReplyCount == _earlierReplies)
+            if (tracker.ReplyCount == _replyCountAtStart)
                 return server.Leader == 0 || Platform.ElapsedSince(_began) > LeaderTimeout;
         }
 

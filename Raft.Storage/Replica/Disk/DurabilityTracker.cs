@@ -12,6 +12,10 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
     // Milliseconds after which a request counts as lost.
     private const int RequestTimeout = 100;
 
+    // A reply has the number of members, then each member's id and match index, and then each member's DiskState.
+    private const int IdAndMatchSize = sizeof(int) + sizeof(long);
+    private const int StateSize = sizeof(byte);
+
     private (int Node, long Match)[] _matchIndexes = [];
     private long _requestedAt;
 
@@ -43,8 +47,7 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
 
         byte[] states = [.. members.Select(member => (byte)acknowledgers.StateOf(server, member.Node))];
 
-        // The number of members (4 bytes), each member's id (4) and match index (8), and then each one's DiskState (1).
-        int length = PeerCodec.HeaderSize + 4 + (members.Length * (4 + 8 + 1));
+        int length = PeerCodec.HeaderSize + sizeof(int) + (members.Length * (IdAndMatchSize + StateSize));
         queue.Append(length, (members, states), static (span, in reply) =>
         {
             ByteWriter writer = PeerCodec.Begin(span, PeerFrame.SyncedReply).Put(reply.members.Length);
@@ -58,8 +61,8 @@ internal sealed class DurabilityTracker(IPeerLinks links, Acknowledgers acknowle
     /// <summary>Handles the leader's reply.</summary>
     public void Receive(RaftServer server, int from, ref ByteReader reader)
     {
-        _requestedAt = 0;
-        (int Node, long Match)[] members = new (int, long)[reader.Count(4 + 8)];
+        _requestedAt = 0; // the next request need not wait
+        (int Node, long Match)[] members = new (int, long)[reader.Count(IdAndMatchSize)];
         for (int i = 0; i < members.Length; i++)
             members[i] = (reader.Int(), reader.Long());
 

@@ -53,7 +53,8 @@ internal sealed class FollowerSyncTimes(TimeProvider time)
         }
 
         bool isAnswered = !reply.Success || reply.Match >= follower.TimedIndex;
-        bool isSlow = time.GetElapsedTime(follower.SentAt) > SlowSync || (follower.IsSlow && !isAnswered);
+        bool staysSlow = follower.IsSlow && !isAnswered; // only a quick answer to the timed request proves it fast
+        bool isSlow = time.GetElapsedTime(follower.SentAt) > SlowSync || staysSlow;
         if (isAnswered)
             follower.TimedIndex = 0;
 

@@ -1,6 +1,9 @@
 namespace Raft.Storage.Driver;
 
-/// <summary>The longest lease that a member may have granted, in ticks.</summary>
+/// <summary>
+/// Stores the length of the longest read lease that this member may have granted to a leader, so that the member still
+/// honors that lease after a restart.
+/// </summary>
 internal sealed class LeaseFile(ReplicaFiles files)
 {
     public const string FileName = "raft.lease";

@@ -11,7 +11,7 @@ internal sealed class LogBacklog
     private const long MaxLimit = 64 << 20;
     private const long MinFullBytes = 1 << 20;
 
-    // The share of the heap that the server gives to each of its other queues of entries.
+    // The backlog may take 1/24 of the heap, like each of the server's other queues of entries.
     private const int HeapDivisor = 24;
 
     private static readonly long ShareOfHeap = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / HeapDivisor;
@@ -19,7 +19,7 @@ internal sealed class LogBacklog
     private long _largestEntry;
     private volatile bool _isFull;
 
-    /// <summary>Whether the backlog is above <see cref="LimitOf"/>. A leader may then give way.</summary>
+    /// <summary>Whether the backlog is above <see cref="LimitOf"/>. A leader may then cease to lead.</summary>
     public bool IsOverLimit { get; private set; }
 
     /// <summary>Whether it is above twice the limit. A leader then defers proposals. Thread-safe.</summary>
@@ -35,8 +35,9 @@ internal sealed class LogBacklog
     public void Update(RaftServer server, RaftLog log)
     {
         long unwritten = log.UnwrittenBytes;
-        _largestEntry = Math.Min(_largestEntry, unwritten);
-        long backlog = unwritten - server.WaitingBytes - _largestEntry;
+        _largestEntry = Math.Min(_largestEntry, unwritten); // forgets a large entry once it is written
+        long uncommitted = server.WaitingBytes; // known only at a leader
+        long backlog = unwritten - uncommitted - _largestEntry;
         long fullBytes = Math.Max(MinFullBytes, 2 * LimitOf(server.Options));
         IsOverLimit = backlog > fullBytes / 2;
         _isFull = backlog > fullBytes;

@@ -34,7 +34,8 @@ internal sealed class NumberFile(ReplicaFiles files, string name, string subject
         }
 
         ByteReader reader = new(bytes.AsSpan(), 0);
-        return reader.Long() == files.Identity.StoreId ? reader.Long() : 0;
+        long storeId = reader.Long();
+        return storeId == files.Identity.StoreId ? reader.Long() : 0;
     }
 
     /// <summary>Replaces the record atomically and durably.</summary>

@@ -17,9 +17,11 @@ internal sealed record OwnerNote(int Port, string LogName, string SnapshotName)
         {
             // A reader must not lock out the owner, which may be writing the file just now.
             using StreamReader reader = new(Open(directory, FileMode.Open, FileAccess.Read));
-            return reader.ReadToEnd().Split('\n') is [var number, var log, var snapshot, ""]
-                && int.TryParse(number, CultureInfo.InvariantCulture, out int port)
-                ? new OwnerNote(port, log, snapshot) : null;
+            if (reader.ReadToEnd().Split('\n') is not [var portText, var log, var snapshot, ""])
+                return null;
+
+            bool hasPort = int.TryParse(portText, CultureInfo.InvariantCulture, out int port);
+            return hasPort ? new OwnerNote(port, log, snapshot) : null;
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {

@@ -61,7 +61,7 @@ public sealed class ReplicaFiles : IDisposable
         try
         {
             if (!_directory.Disk.Exists(_directory.PathOf(MetadataFile.FileName)))
-                EnsureNoLog(); // before the file is created
+                EnsureNoLog(); // now, because opening the metadata file would create it
 
             try
             {
@@ -82,6 +82,18 @@ public sealed class ReplicaFiles : IDisposable
             Dispose();
             throw;
         }
+    }
+
+    /// <summary>The order in which files are archived, so that an interruption is safe.</summary>
+    private enum ArchiveStage
+    {
+        /// <summary>Moves first, so that the node cannot restart with its old identity and a partial log.</summary>
+        Metadata,
+
+        SnapshotAndOthers,
+
+        /// <summary>Moves last, because a log without metadata prevents a start in a half-emptied directory.</summary>
+        Log,
     }
 
     /// <summary>The cluster id, node id, term and vote.</summary>
@@ -188,12 +200,14 @@ public sealed class ReplicaFiles : IDisposable
         if (!IsMember)
             return null;
 
+        // Open the log only to recover it. Unlike at a normal start, a loss is recorded instead of thrown.
         Loss? loss = null;
         RaftLogOptions options = LogOptions() with { HasThread = false, SegmentBytes = RaftLogOptions.MinSegmentBytes };
         using RaftLog log = RaftLog.Open(_directory, options, found => loss = FindLoss(found), observer: null);
         if (log.Last.Term > Identity.Term)
             SaveTermAndVote(log.Last.Term, votedFor: 0);
 
+        // The note of what was once durable would reveal the loss again at the next start.
         if (loss is not null)
             DurableNoteWriter.Reset(_directory, MetadataFile);
 
@@ -274,22 +288,14 @@ public sealed class ReplicaFiles : IDisposable
         string target = System.IO.Path.Combine(Path, folder);
         disk.CreateDirectory(target);
 
-        // Move the files in three stages, so that an interruption is safe: the metadata (0), the snapshot and other
-        // files (1), and the log (2). The metadata moves first, so that the node cannot restart with its old identity
-        // and a partial log. The log moves last, because a log file without metadata keeps the node from starting in a
-        // half-emptied directory. The lock file stays, because Windows cannot move it while it is held.
+        // The lock file stays, because Windows cannot move it while it is held.
         string snapshotName = System.IO.Path.GetFileName(Snapshots.Path);
-        IEnumerable<IGrouping<int, string>> stages = disk.List(Path)
+        IEnumerable<IGrouping<ArchiveStage, string>> stages = disk.List(Path)
             .Where(name => IsLog(name) || FixedNames.Contains(name) || name == snapshotName
                 || name == snapshotName + SnapshotStore.DisplacedSuffix)
-            .GroupBy(name =>
-            {
-                if (name == MetadataFile.FileName)
-                    return 0;
-                return name != snapshotName && IsLog(name) ? 2 : 1;
-            })
+            .GroupBy(name => StageOf(name, snapshotName))
             .OrderBy(stage => stage.Key);
-        foreach (IGrouping<int, string> stage in stages)
+        foreach (IGrouping<ArchiveStage, string> stage in stages)
         {
             foreach (string name in stage)
                 disk.Rename(System.IO.Path.Combine(Path, name), System.IO.Path.Combine(target, name));
@@ -358,6 +364,14 @@ public sealed class ReplicaFiles : IDisposable
         return loss;
     }
 
+    private ArchiveStage StageOf(string name, string snapshotName)
+    {
+        if (name == MetadataFile.FileName)
+            return ArchiveStage.Metadata;
+
+        return name != snapshotName && IsLog(name) ? ArchiveStage.Log : ArchiveStage.SnapshotAndOthers;
+    }
+
     private bool IsLog(string name)
     {
         bool isScratch = System.IO.Path.GetExtension(name) is SegmentFile.SpareSuffix or SegmentFile.UnfinishedSuffix;
@@ -376,7 +390,7 @@ public sealed class ReplicaFiles : IDisposable
             if (SegmentFile.TryParseName(LogName, name, out _)
                 && SegmentFile.TryReadHeader(_directory.Disk, _directory.PathOf(name), out SegmentHeader header))
             {
-                return new Metadata(0, 0, header.NodeId, header.ClusterId, 0);
+                return new Metadata(Term: 0, VotedFor: 0, header.NodeId, header.ClusterId, StoreId: 0);
             }
         }
 

@@ -22,13 +22,15 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     // Beyond this, the oldest message is dropped, and Raft repeats it. Only a leader's heartbeats cause so many.
     private const int MaxDelayedFrames = 256;
 
-    // After a slow save, no pre-vote is requested for SilenceFactor times its duration, but at most for
-    // MaxSilentTimeouts election timeouts.
-    private const double SilenceFactor = 1.25;
-    private const int MaxSilentTimeouts = 10;
+    // After a slow save, no pre-vote is requested for PreVotePauseFactor times its duration, but at most for
+    // MaxPauseTimeouts election timeouts.
+    private const double PreVotePauseFactor = 1.25;
+    private const int MaxPauseTimeouts = 10;
 
     // Each frame waits until the term and vote that were current when it was queued are durable.
     private readonly Queue<(Vote Needed, int To, byte[] Frame)> _delayed = new(0);
+
+    // If the log has no thread of its own, saves are synchronous too. A simulator schedules the thread's work itself.
     private readonly bool _hasThread = files.Log!.Syncer.HasThread || Platform.IsSimulated;
     private Vote _requested = Vote.Of(files.Identity);
     private Vote _saved = Vote.Of(files.Identity);
@@ -157,8 +159,8 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     {
         if (server.Leader == 0 && took > server.Options.HeartbeatInterval)
         {
-            long maxTicks = MaxSilentTimeouts * server.Options.ElectionTimeout.Ticks;
-            double ticks = Math.Min(SilenceFactor * took.Ticks, maxTicks);
+            long maxTicks = MaxPauseTimeouts * server.Options.ElectionTimeout.Ticks;
+            double ticks = Math.Min(PreVotePauseFactor * took.Ticks, maxTicks);
             _preVotePause = (Platform.Timestamp, new TimeSpan((long)ticks));
         }
 

@@ -54,6 +54,7 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
         else if (_delay < MaxDelay)
             _delay *= 2;
 
+        // The last commit is too recent to call the log idle, and no further one is due to restart the timer.
         if (!isIdle && !isMoreToCommit)
             _timer.Set(_delay);
 

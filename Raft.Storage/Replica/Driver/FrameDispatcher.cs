@@ -101,6 +101,8 @@ internal sealed class FrameDispatcher<TWaiter>(
     {
         AppendRequest request =
             parts.Packer.Pack(PeerCodec.ReadAppendRequest(ref reader, ref scratch.Entries), scratch.MayKeepFrame);
+
+        // The leader's status follows Raft's fields. Its permit says which member may take a snapshot next.
         parts.Status.SnapshotPermit = reader.OptionalLong();
         LeaderCommit = new EntryId(request.Term, request.Committed);
         driver.Counters.AppendsReceived++;
@@ -134,7 +136,9 @@ internal sealed class FrameDispatcher<TWaiter>(
         long term = TermOf(reader);
         if (!driver.Steps.Terms!.MayStore(term))
         {
-            server.Receive(from, new AppendRequest(term, from, EntryId.None, 0, 0, default)); // only a heartbeat
+            // Until its term is saved, a request counts only as a heartbeat.
+            AppendRequest heartbeat = new(term, from, EntryId.None, Committed: 0, Round: 0, Entries: default);
+            server.Receive(from, heartbeat);
             return;
         }
 
@@ -174,6 +178,7 @@ internal sealed class FrameDispatcher<TWaiter>(
         if (!hasAppended)
             return;
 
+        // Once the follower knows that this leader has synced its proposals, it may be able to commit them itself.
         if (host.AllowsFollowerCommit)
             server.AnnounceSync(from);
 

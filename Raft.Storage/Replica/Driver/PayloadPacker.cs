@@ -11,7 +11,9 @@ namespace Raft.Storage.Driver;
 /// Whether to copy into pooled blocks. If false, each payload gets its own array, which a state machine may keep
 /// indefinitely.
 /// </param>
-/// <param name="isolates">See <see cref="ReplicaOptions.IsolatesPayloads"/>.</param>
+/// <param name="isolates">
+/// Whether each payload gets a block of its own (<see cref="ReplicaOptions.IsolatesPayloads"/>).
+/// </param>
 internal sealed class PayloadPacker(bool isPooled, bool isolates = false)
 {
     private readonly List<PayloadBlock> _full = [];

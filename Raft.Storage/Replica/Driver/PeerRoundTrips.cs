@@ -72,7 +72,10 @@ internal sealed class RoundTripEstimator(TimeProvider time)
     public void OnSent(long term, long number)
     {
         // Only the first message with a number is timed, because a reply does not say which copy it answers.
-        if (term != _lastSent.Term || (_timed is null && number > _lastSent.Number))
+        bool canTime = _timed is null && number > _lastSent.Number;
+
+        // A new term discards the running measurement. The number 0 identifies no message, and is never timed.
+        if (term != _lastSent.Term || canTime)
             _timed = number > 0 ? (number, time.Elapsed()) : null;
 
         _lastSent = (term, number);
@@ -123,6 +126,7 @@ internal sealed class RoundTripEstimator(TimeProvider time)
 
     private readonly record struct Samples(int Count, TimeSpan Sum, TimeSpan Min)
     {
+        /// <summary>Whether the mean is at most a quarter above the minimum.</summary>
         public bool AreNearlyEqual => Sum / Count <= 1.25 * Min;
 
         public Samples With(TimeSpan sample) => new(Count + 1, Sum + sample, Count == 0 || sample < Min ? sample : Min);

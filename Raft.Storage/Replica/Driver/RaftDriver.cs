@@ -256,7 +256,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Steps.Periodic();
         Steps.Step(server =>
         {
-            server.MarkRound(); // for _roundTrips
+            server.MarkRound(); // numbers the next appends anew, so that _roundTrips can time them
             Forwarding.OnTick(server);
             Reads.OnTick(Forwarding.ExpectsLeader);
             EnforceDeadlines(server);
@@ -348,14 +348,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _tracing.Write(RaftTrace.RaftLog, $"term {term} and a vote for node {votedFor} are persisted");
 
-        // Save in the background only in a campaign with other voters, or in response to a peer's frame. A bootstrap, a
-        // recovery and the campaign of the only voter append an entry of the new term in the same step, so they need
-        // the term to be durable at once.
-        RaftServer server = Steps.Server!;
-        bool canWait = votedFor == server.NodeId
-            ? server.Configuration.Members.Any(member => member.IsVoter && member.Id != votedFor)
-            : _dispatcher.IsDispatching;
-        if (canWait)
+        if (MaySaveInBackground(Steps.Server!, votedFor))
             Steps.Terms!.BeginSave(term, votedFor);
         else
             Steps.Terms!.Save(term, votedFor);
@@ -404,11 +397,13 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _delivered = entry.Index;
         Steps.Backlog.OnCommitted(entry.Payload.Length);
         Holds?.OnDelivering(entry);
+
+        // Strip the proposal id header. The id's session is 0 if the entry has no header.
+        ReadOnlyMemory<byte> payload = entry.Payload;
+        ProposalId id = entry.Type == EntryType.Application ? _header.Remove(ref payload) : default;
         bool hasWaiter = false;
         TWaiter waiter = default!;
-        ReadOnlyMemory<byte> payload = entry.Payload;
-        // Strip the proposal id header. The id's session is 0 if the entry has no header.
-        ProposalId id = entry.Type == EntryType.Application ? _header.Remove(ref payload) : default;
+
         // Besides its own waiter, an entry can resolve waiters whose entries were lost.
         while (_pending.TryResolve(entry.Id, out TWaiter pending, out ProposalFate fate))
         {
@@ -425,6 +420,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             }
         }
 
+        // The waiter may be in Forwarding instead. The sequence is 0 unless this member has forwarded the entry.
         long ownSequence = id.Session == Forwarding.Session ? id.Sequence : 0;
         if (Forwarding.TryResolve(entry.Id, ownSequence, out TWaiter own))
         {
@@ -555,6 +551,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
         _forwardedProposalHandler.SendCommitIndex(server);
         _packer.ReleaseFullBlocks();
+
+        // Deadlines pause while the apply loop lags. They must not pause if it cannot go on at all, because it needs a
+        // snapshot or is held before the next entry.
         LogCursors cursors = server.Cursors;
         bool mayApply = !server.NeedsSnapshot && cursors.Applied + 1 != server.HeldAt;
         _isApplyLagging = mayApply && cursors.Applied < cursors.Committed;
@@ -579,6 +578,20 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return queue is not null && Steps.Terms!.IsSaving ? Steps.Terms.DelayFor(node) : queue;
     }
 
+    /// <summary>
+    /// True only in a campaign with other voters, or in response to a peer's frame. A bootstrap, a recovery and the
+    /// campaign of the only voter append an entry of the new term in the same step, so they need the term to be durable
+    /// at once.
+    /// </summary>
+    private bool MaySaveInBackground(RaftServer server, int votedFor)
+    {
+        bool isCampaign = votedFor == server.NodeId;
+        if (isCampaign)
+            return server.Configuration.Members.Any(member => member.IsVoter && member.Id != votedFor);
+
+        return _dispatcher.IsDispatching;
+    }
+
     private void Write(int to, in AppendRequest message)
     {
         _roundTrips.OnSent(to, message.Term, message.Round);
@@ -596,12 +609,15 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         TimeSpan timeout = _host.RequestTimeout;
         long bytes = server.WaitingBytes;
-        // The waiters of _pending are numbered from 1. The result is the number of the last one that has timed out.
-        long completed = _resolved + _overdue;
-        long expired = _commitStall.Sample(completed, _resolved + _pending.Count, timeout, _isApplyLagging, bytes);
-        bool hasExpired = expired > completed;
+
+        // The waiters of _pending are numbered from 1, in the order of their arrival. Overdue ones have timed out
+        // before, but the host is asked about them again at every tick.
+        long lastHandled = _resolved + _overdue;
+        long newest = _resolved + _pending.Count;
+        long lastExpired = _commitStall.Sample(lastHandled, newest, timeout, _isApplyLagging, bytes);
+        bool hasExpired = lastExpired > lastHandled;
         if (hasExpired || _overdue > 0)
-            AbandonPending((int)(expired - _resolved));
+            AbandonPending((int)(lastExpired - _resolved));
 
         // The proposals in Forwarding were made after those in _pending, so they must not time out first.
         hasExpired |= Forwarding.Expire(timeout, isPaused: _isApplyLagging || _pending.Count > _overdue, bytes);

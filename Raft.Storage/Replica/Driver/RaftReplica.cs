@@ -159,6 +159,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// </summary>
     public void StartClock()
     {
+        // BootClock is real time. Any other provider, such as a test's, can be awaited only through its timers.
         TimeProvider time = _options.TimeProvider;
         if (_options.SharesClock && (time is BootClock || Platform.IsSimulated))
         {
@@ -219,23 +220,11 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         _stopTimeout = options.ElectionTimeout;
         using (Steps.Lock())
         {
-            if (!_isStopped)
-            {
-                StartDriver(callbacks => new RaftServer(NodeId, options, log, callbacks, _options.Random, restart));
-                RaftServer server = Steps.Server!;
-                Holds?.Start(server);
+            if (_isStopped)
+                return;
 
-                // The snapshot of the member that bootstrapped the cluster may hold imported data, which is in no log
-                // entry. The first entry is therefore compacted below, so that new members get the snapshot instead of
-                // replaying the log onto an empty state.
-                bool mayHoldImport = snapshot is not null && BeginsWithOwnBootstrap(log);
-                Digests.Start(server, mayHoldImport || Files.Identity.IsFounding || IsAloneIn(server.Configuration));
-                if (mayHoldImport)
-                    server.CompactLog(1);
-
-                if (snapshot is not null)
-                    Snapshots.Reported?.Invoke(server, snapshot.Id);
-            }
+            StartDriver(callbacks => new RaftServer(NodeId, options, log, callbacks, _options.Random, restart));
+            OnServerStarted(Steps.Server!, log, snapshot);
         }
     }
 
@@ -402,6 +391,23 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
 
+    private void OnServerStarted(RaftServer server, RaftLog log, RaftSnapshot? snapshot)
+    {
+        Holds?.Start(server);
+
+        // The snapshot of the member that bootstrapped the cluster may hold imported data, which is in no log entry.
+        bool mayHoldImport = snapshot is not null && BeginsWithOwnBootstrap(log);
+        bool isOriginOfState = mayHoldImport || Files!.Identity.IsFounding || IsAloneIn(server.Configuration);
+        Digests.Start(server, isOriginOfState);
+
+        // Without the first entry, new members get the snapshot instead of replaying the log onto an empty state.
+        if (mayHoldImport)
+            server.CompactLog(1);
+
+        if (snapshot is not null)
+            Snapshots.Reported?.Invoke(server, snapshot.Id);
+    }
+
     private bool IsAloneIn(ClusterConfiguration members) => members.Members is [var only] && only.Id == NodeId;
 
     private bool BeginsWithOwnBootstrap(RaftLog log)
@@ -434,7 +440,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
                 long grid = Math.Max(1, Min(server.Options.ElectionTimeout, LongestSleep).Ticks / 4);
                 long now = Time.Elapsed().Ticks;
                 long due = now + Min(server.UntilDue, LongestSleep).Ticks;
-                return new TimeSpan(due + grid - (due % grid) - now);
+                long dueOnGrid = due + grid - (due % grid);
+                return new TimeSpan(dueOnGrid - now);
             }
         }
 
@@ -478,6 +485,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private void RunHousekeeping(RaftServer server)
     {
+        // Finish what RecordLease has deferred. RunTick has just set _lastHousekeepingAt to the present time.
         if (_shorterLease is var (lease, dueAt) && _lastHousekeepingAt > dueAt && !Disk.IsFilling)
         {
             _shorterLease = null;

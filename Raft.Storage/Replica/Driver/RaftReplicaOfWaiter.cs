@@ -69,9 +69,11 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
         : base(options, host, loop, format)
     {
         _packer = new PayloadPacker(options.PoolsPayloads, options.IsolatesPayloads);
-        Driver = new RaftDriver<TWaiter>(host, admission ?? new DiskAdmission(this), new DriverParts(
-            this, links, new StatusExchange(Clocks, Disk, Rotation), _packer, options.ProposalHeader,
-            options.TimeProvider, options.Tracing, options.Logger));
+        StatusExchange status = new(Clocks, Disk, Rotation);
+        DriverParts parts = new(
+            this, links, status, _packer, options.ProposalHeader, options.TimeProvider, options.Tracing,
+            options.Logger);
+        Driver = new RaftDriver<TWaiter>(host, admission ?? new DiskAdmission(this), parts);
         _steps = Driver.Steps;
         Driver.Digests = Digests = new StateDigests(this, links, options);
         Driver.Limping = Limping = new LimpDetector(this, links, Driver, options);
@@ -273,11 +275,13 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     internal override void OnApplied() => Driver.OnApplied();
 
-    // The table of applied proposals has no record of a removed node, so any of its proposals may have been applied.
-    internal override void FailProposalsInSnapshot(
-        EntryId last, ClusterConfiguration members, AppliedProposals applied) =>
-        Driver.Forwarding.FailCoveredBySnapshot(
-            last, members.HasRemoved(ProposalHeader.NodeOf(Session)) ? long.MaxValue : applied.Latest(Session));
+    internal override void FailProposalsInSnapshot(EntryId last, ClusterConfiguration members, AppliedProposals applied)
+    {
+        // The table has no record of a removed node, so any of its proposals may have been applied.
+        bool isRemoved = members.HasRemoved(ProposalHeader.NodeOf(Session));
+        long lastAppliedSequence = isRemoved ? long.MaxValue : applied.Latest(Session);
+        Driver.Forwarding.FailCoveredBySnapshot(last, lastAppliedSequence);
+    }
 
     private protected override void StartDriver(Func<IRaftCallbacks, RaftServer> create) =>
         Driver.Start(Files!, create);

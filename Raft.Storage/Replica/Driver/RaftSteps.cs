@@ -188,19 +188,12 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
         Backlog.Update(server, Log!);
         host.OnStepCompleted(server);
+
+        // Wake the clock if this step has ended the quiescence.
         if (_isClockAsleep && !TrySleep(server))
             WakeClock!();
 
-        // A leader syncs entries when it sends them, not when it appends them, so that one sync covers a whole batch.
-        // Its SyncTarget is the last index that it has sent. Its sync is only marked as due here, and OnSent starts it.
-        if (server.Role != RaftRole.Leader)
-            Log!.StartSync();
-        else if (server.SyncTarget > _syncStartedThrough)
-            _isSyncDue = true;
-        else
-            return;
-
-        _syncStartedThrough = Log!.Last.Index;
+        RequestSync(server);
     }
 
     /// <summary>
@@ -235,6 +228,24 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
         Affinity.Require(ThreadRole.Consensus);
         Server = null;
         host.Fail(exception);
+    }
+
+    /// <summary>
+    /// A follower syncs at once. A leader syncs entries when it sends them, not when it appends them, so that one sync
+    /// covers a whole batch. Its SyncTarget is the last index that it has sent.
+    /// </summary>
+    private void RequestSync(RaftServer server)
+    {
+        bool isLeader = server.Role == RaftRole.Leader;
+        if (isLeader && server.SyncTarget <= _syncStartedThrough)
+            return;
+
+        if (isLeader)
+            _isSyncDue = true; // OnSent starts it
+        else
+            Log!.StartSync();
+
+        _syncStartedThrough = Log!.Last.Index;
     }
 
     private void Run<TState>(Action<RaftServer, TState> input, TState state)

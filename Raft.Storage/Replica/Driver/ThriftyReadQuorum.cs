@@ -37,8 +37,8 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     /// </summary>
     public bool TryDelay(int to, in AppendRequest message, bool isPipelined = false)
     {
-        Voter voter = Find(to);
-        voter.Delayed = null;
+        Voter voter = GetOrAdd(to);
+        voter.Delayed = null; // this message replaces it
         if (!message.Entries.IsEmpty || isPipelined)
         {
             voter.Sent = default;
@@ -66,7 +66,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
     /// <summary>Records a member's reply to a round.</summary>
     public void OnReply(int from, long round)
     {
-        Find(from).Answered = round;
+        GetOrAdd(from).Answered = round;
         _lastAnsweredRound = round;
     }
 
@@ -121,8 +121,7 @@ internal sealed class ThriftyReadQuorum(TimeProvider time, Action onDue)
         return false;
     }
 
-    /// <summary>Returns the record of a voter, and adds it on first use.</summary>
-    private Voter Find(int id)
+    private Voter GetOrAdd(int id)
     {
         foreach (Voter voter in _voters)
         {

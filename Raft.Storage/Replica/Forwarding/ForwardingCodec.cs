@@ -40,9 +40,9 @@ internal static class ForwardingCodec
 
         queue.Append(length, (head, entries), static (span, in f) =>
         {
-            ByteWriter writer = Begin(span, f.head, f.entries.Count, span.Length);
+            ByteWriter writer = WriteFrameHead(span, f.head, f.entries.Count, span.Length);
             foreach (ref readonly ForwardedEntry entry in CollectionsMarshal.AsSpan(f.entries))
-                writer = Begin(writer, entry).Put(entry.Payload.Span);
+                writer = WriteEntryHead(writer, entry).Put(entry.Payload.Span);
 
             writer.End();
         });
@@ -56,7 +56,8 @@ internal static class ForwardingCodec
     {
         int length = HeadSize + LengthOf(entry);
         byte[] bytes = new byte[length - entry.Payload.Length];
-        Begin(Begin(bytes, head, 1, length), entry).End();
+        ByteWriter writer = WriteFrameHead(bytes, head, entries: 1, length);
+        WriteEntryHead(writer, entry).End();
         return bytes;
     }
 
@@ -93,12 +94,13 @@ internal static class ForwardingCodec
     public static (long Session, long Number, ProposalRefusal Reason) ReadRefusal(ref ByteReader reader) =>
         (reader.Long(), reader.Long(), (ProposalRefusal)reader.Byte());
 
-    private static ByteWriter Begin(Span<byte> span, in ForwardingFrameInfo head, int entries, int frameLength) =>
+    private static ByteWriter WriteFrameHead(
+        Span<byte> span, in ForwardingFrameInfo head, int entries, int frameLength) =>
         PeerCodec.Begin(span, PeerFrame.NamedProposals, frameLength).Put(head.Term).Put(head.Session)
             .Put(head.OldestUnresolved).Put((byte)(head.StartsAtOldest ? 1 : 0)).Put(entries);
 
     /// <summary>Writes the fields of a proposal that precede its payload.</summary>
-    private static ByteWriter Begin(ByteWriter writer, in ForwardedEntry entry)
+    private static ByteWriter WriteEntryHead(ByteWriter writer, in ForwardedEntry entry)
     {
         writer = writer.Put((byte)(entry.Condition is null ? 0 : 1));
         if (entry.Condition is { } condition)

@@ -100,16 +100,7 @@ internal sealed class OutstandingProposals<T>
     {
         // Once the leader has changed and an entry of a later term has been applied, it is safe to resend.
         if (AnySentBefore(term) && _appliedTerm > _sentInTerm)
-        {
-            Rewind();
-            _sentInTerm = 0;
-
-            // Give all proposals new sequence numbers. A proposal that this member appended as leader has no number yet
-            // and gets a new, high one. If the proposals after it kept their old, lower numbers, the leader would drop
-            // them as duplicates. Their old entries were overwritten, so no snapshot can cover those.
-            for (int left = _waiting.Count; left > 0; left--)
-                _waiting.Enqueue(_waiting.Dequeue() with { Sequence = 0, Entry = EntryId.None });
-        }
+            PrepareForNewLeader();
 
         next = default;
         return !AnySentBefore(term) && _waiting.TryPeek(out next);
@@ -136,6 +127,7 @@ internal sealed class OutstandingProposals<T>
         if (_sent.Count == 0)
             return;
 
+        // A queue cannot be added to at its front. So collect all proposals in _sent, and then swap the two queues.
         foreach (OutstandingProposal<T> later in _waiting)
             _sent.Enqueue(later);
 
@@ -167,7 +159,8 @@ internal sealed class OutstandingProposals<T>
             _refusals.Dequeue();
 
         bool isRefused = _refusals.TryPeek(out byte given, out long number) && number == oldest;
-        if (!isRefused && oldest >= applied)
+        bool isOvertaken = oldest < applied;
+        if (!isRefused && !isOvertaken)
             return false;
 
         reason = isRefused ? given : (byte)0;
@@ -261,6 +254,8 @@ internal sealed class OutstandingProposals<T>
     {
         List<(T Waiter, bool MayCommit)> abandoned = [];
         int seen = 0;
+
+        // Each queue is rotated once, so that the proposals that stay keep their order.
         foreach (Queue<OutstandingProposal<T>> queue in (Queue<OutstandingProposal<T>>[])[_sent, _waiting])
         {
             for (int left = queue.Count; left > 0; left--)
@@ -297,6 +292,18 @@ internal sealed class OutstandingProposals<T>
             return proposal.Sequence <= applied;
 
         return proposal.Entry != EntryId.None && proposal.Entry.Index <= last.Index;
+    }
+
+    private void PrepareForNewLeader()
+    {
+        Rewind();
+        _sentInTerm = 0;
+
+        // Give all proposals new sequence numbers. A proposal that this member appended as leader has no number yet
+        // and gets a new, high one. If the proposals after it kept their old, lower numbers, the leader would drop
+        // them as duplicates. Their old entries were overwritten, so no snapshot can cover those.
+        for (int left = _waiting.Count; left > 0; left--)
+            _waiting.Enqueue(_waiting.Dequeue() with { Sequence = 0, Entry = EntryId.None });
     }
 
     private T TakeOldest()

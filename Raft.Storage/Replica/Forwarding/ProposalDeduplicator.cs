@@ -9,7 +9,7 @@ internal sealed class ProposalDeduplicator
 {
     private readonly Dictionary<long, ProposerSession> _sessions = [];
     private long _term;
-    private long _begun;
+    private long _lastOrdinal;
 
     /// <summary>
     /// Returns the state of the session that sent a frame of proposals. Returns null if the frame must be dropped to
@@ -33,7 +33,7 @@ internal sealed class ProposalDeduplicator
         if (!_sessions.TryGetValue(session, out ProposerSession? known))
         {
             ForgetOldestRunOf(ProposalHeader.NodeOf(session));
-            known = new ProposerSession { Ordinal = ++_begun };
+            known = new ProposerSession { Ordinal = ++_lastOrdinal };
             _sessions.Add(session, known);
         }
 

@@ -39,7 +39,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     private readonly List<ForwardedEntry> _frame = [];
     private readonly StallTimer _stall = new(time);
 
-    // The connection that carried the last frame. Setting it to null forces a resend from the oldest proposal.
+    // The connection that carried the last frame.
     private IFrameQueue? _queue;
 
     // A separate connection for large proposals, and the link that opened it.
@@ -140,7 +140,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
 
         _isDelayed |= _proposals.AnySentBefore(server.Term);
-        ReportRefusals(0); // a refusal may have arrived, or a refused proposal may now be the oldest
+        ReportRefusals(applied: 0); // a refusal may have arrived, or a refused proposal may now be the oldest
         if (server.Role == RaftRole.Leader)
             Append(server, log, pending);
         else if (server.Leader != 0 && links.LinkTo(server.Leader) is { Queue: { } queue } link)
@@ -177,7 +177,7 @@ internal sealed class ProposalForwarder<TWaiter>(
 
         if (reason == ProposalRefusal.Deferred)
         {
-            _queue = null; // makes the next frame begin with the oldest proposal
+            ResendFromOldest();
             _resendAt = time.Milliseconds() + DeferralDelay;
         }
         else
@@ -204,21 +204,13 @@ internal sealed class ProposalForwarder<TWaiter>(
         else if (!ExpectsLeader && !WaitsThroughOutages)
             Abandon(_proposals.Count, mayWaitOn: true);
 
-        if (_hasProgressed)
-            _progressAt = now;
-
-        if (_hasProgressed || !HasProposals)
-            _silenceLimit = InitialSilenceLimit;
-
-        _hasProgressed = false;
+        NoteProgress(now);
 
         // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
-        double resendTimeout = _isLargeInFlight
-            ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2
-            : StallTimer.Limit(TimeSpan.FromMilliseconds(_silenceLimit), _proposals.OldestLength);
+        double resendTimeout = ResendTimeout();
         if (_proposals.AnySent && now - _progressAt > resendTimeout)
         {
-            _queue = null;
+            ResendFromOldest();
             _progressAt = now;
             _silenceLimit *= 2;
         }
@@ -272,11 +264,32 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
     }
 
+    private void NoteProgress(long now)
+    {
+        if (_hasProgressed)
+            _progressAt = now;
+
+        if (_hasProgressed || !HasProposals)
+            _silenceLimit = InitialSilenceLimit;
+
+        _hasProgressed = false;
+    }
+
+    /// <summary>In milliseconds. A large proposal is costly to resend, so it gets half of its whole timeout.</summary>
+    private double ResendTimeout() => _isLargeInFlight
+        ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2
+        : StallTimer.Limit(TimeSpan.FromMilliseconds(_silenceLimit), _proposals.OldestLength);
+
+    /// <summary>Forgets the connection, so that the next Send takes it for a new one and starts over.</summary>
+    private void ResendFromOldest() => _queue = null;
+
     /// <summary>Fails the oldest proposals. With <c>mayWaitOn</c>, keeps those that the host still awaits.</summary>
     private void Abandon(int count, bool mayWaitOn)
     {
         List<(TWaiter Waiter, bool MayCommit)> abandoned = _proposals.Abandon(count, (proposal, mayCommit) =>
             mayWaitOn && host.AwaitsOutcome(proposal.Waiter, header.Unwrap(proposal.Payload.Span), mayCommit));
+
+        // Stop sending a large proposal, unless the host may still await it.
         if (_proposals.Overdue == 0)
             _lane?.Dispose();
 
@@ -346,8 +359,9 @@ internal sealed class ProposalForwarder<TWaiter>(
             if (time.Milliseconds() < _resendAt)
                 return false;
 
+            // Frames in flight may be lost with the old connection. In a new term, TryPeek rewinds once that is safe.
             if (term == _term)
-                _proposals.Rewind(); // frames in flight may be lost with the old connection
+                _proposals.Rewind();
 
             _isLargeInFlight = false;
             _resendBudget = _resendWindow = FrameBytes;

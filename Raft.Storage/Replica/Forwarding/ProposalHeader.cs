@@ -78,6 +78,9 @@ public sealed class ProposalHeader(byte[] marker)
     /// <summary>The payload without its header.</summary>
     public ReadOnlySpan<byte> Unwrap(ReadOnlySpan<byte> payload) => Has(payload) ? payload[Size..] : payload;
 
+    /// <summary>
+    /// Whether the payload begins with a header. The first byte decides most cases, and is cheap to test.
+    /// </summary>
     private bool Has(ReadOnlySpan<byte> payload) => payload.Length >= Size && payload[0] == _first
         && (marker.Length == 1 || payload.StartsWith(marker));
 }

@@ -53,6 +53,8 @@ internal sealed class ApplyGate
     {
         long position = EntryPart.PositionOf(index, ordinal);
         Volatile.Write(ref _confirmed, position);
+
+        // Only an entry that may be promised needs the lock.
         if (index <= Volatile.Read(ref _watchedThrough))
             WaitWhilePromised(index, position);
     }

@@ -58,7 +58,7 @@ internal sealed class ApplyMark
     private volatile Task _backgroundSave = Task.CompletedTask;
 
     // The last command that was in the log at the start.
-    private long _recovered;
+    private long _lastAtStart;
 
     // The command that ran at the last tick, and the last one that has lasted from one tick to the next.
     private long _runningAtTick;
@@ -94,11 +94,12 @@ internal sealed class ApplyMark
                 FileShare.ReadWrite | FileShare.Delete);
         }
 
-        mark._recovered = EntryPart.PositionOf(Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect)), EntryPart.Whole);
+        long lastKnownIndex = Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect));
+        mark._lastAtStart = EntryPart.PositionOf(lastKnownIndex, EntryPart.Whole);
 
         // The last run was killed, and no command is suspected. It may have applied any command of the log.
         if (mark._page is { IsOpen: not 0, Suspect: 0 })
-            mark._page.MayHavePassed = mark._recovered;
+            mark._page.MayHavePassed = mark._lastAtStart;
 
         mark._page.IsOpen = 1;
         mark._isSavingEnabled = true;
@@ -139,7 +140,7 @@ internal sealed class ApplyMark
     {
         Volatile.Write(ref _page.Running, position);
         // The last run may have died in this command without a trace, so record it before it runs.
-        if (position <= _recovered && position > _page.Passed)
+        if (position <= _lastAtStart && position > _page.Passed)
             Save();
     }
 
@@ -152,10 +153,14 @@ internal sealed class ApplyMark
             Volatile.Write(ref _page.Passed, position);
 
         Volatile.Write(ref _page.Running, 0);
-        if (isNew && position <= _recovered)
+        if (!isNew)
+            return;
+
+        // In these two cases the file may name the command as running, so a later kill would be blamed on it.
+        if (position <= _lastAtStart)
             Save();
-        else if (isNew && position == Volatile.Read(ref _longRunning))
-            SaveInBackground().Wait(SaveTimeout); // the file may name it as running, so a kill would blame it
+        else if (position == Volatile.Read(ref _longRunning))
+            SaveInBackground().Wait(SaveTimeout);
     }
 
     public void OnTick(long now)
@@ -176,7 +181,7 @@ internal sealed class ApplyMark
     /// <summary>Leaves the mark for the next run. A stop that abandons a command counts as a death.</summary>
     public void Close()
     {
-        Volatile.Write(ref _longRunning, Running);
+        Volatile.Write(ref _longRunning, Running); // so that the file names the running command, however quick
         _page.IsOpen = 0;
         SaveInBackground().Wait(SaveTimeout);
         _isSavingEnabled = false;
@@ -186,7 +191,8 @@ internal sealed class ApplyMark
     /// <summary>Records that the running command has thrown an exception.</summary>
     public void NoteFailure()
     {
-        // The run that was killed recorded no such failure, so it may have applied the command, and replied.
+        // An earlier run was killed when it may have been past this command, and it recorded no failure. It may have
+        // replied to the client, so the command counts as applied before.
         if (Running <= _page.MayHavePassed)
             _page.Passed = Math.Max(Passed, Running);
 
@@ -224,7 +230,7 @@ internal sealed class ApplyMark
     private Page Capture()
     {
         long position = Running;
-        bool isRecorded = position <= _recovered || position == _longRunning || position == _page.FailedAt;
+        bool isRecorded = position <= _lastAtStart || position == _longRunning || position == _page.FailedAt;
         return _page with { Running = isRecorded ? position : 0 };
     }
 
@@ -238,7 +244,8 @@ internal sealed class ApplyMark
 
         // Saves run one after another, so that a stalled disk occupies only one thread.
         TaskCompletionSource saved = new();
-        Interlocked.Exchange(ref _backgroundSave, saved.Task).ContinueWith(_ => SharedThreads.Files.Post(() =>
+        Task previousSave = Interlocked.Exchange(ref _backgroundSave, saved.Task);
+        previousSave.ContinueWith(_ => SharedThreads.Files.Post(() =>
         {
             Save();
             saved.SetResult();
@@ -292,7 +299,8 @@ internal sealed class ApplyMark
         // A heap that fills up over many entries does not run out at the same one each time. So a failure also counts
         // if it comes before the previous one.
         bool isSameEntry = EntryPart.IndexOf(position) == EntryPart.IndexOf(Suspect);
-        bool haveBothFailed = (evidence & Evidence).HasFlag(Evidence.Failed);
+        Evidence earlierEvidence = _page.Evidence;
+        bool haveBothFailed = (evidence & earlierEvidence).HasFlag(Evidence.Failed);
         bool isEarlierFailure = position < Suspect && haveBothFailed;
         if (!isSameEntry && !isEarlierFailure)
             ClearSuspect();

@@ -39,7 +39,7 @@ public sealed class EntryHolds
 
     // Reading ahead holds the consensus lock, so each call reads only about this much.
     private const long LookAheadBytes = 4 * 1024 * 1024;
-    private const int EntryOverhead = 64;
+    private const int EntryOverhead = 64; // added to each payload's size, so that empty entries count too
 
     private readonly RaftReplica _replica;
     private readonly IHoldHost _host;
@@ -94,6 +94,7 @@ public sealed class EntryHolds
     /// <summary>The committed skips of which this member knows.</summary>
     public IEnumerable<EntryPart> Skipped => _skips.Select(static skip => skip.Part);
 
+    /// <summary>Records the running command, and the one in which earlier runs have died (the suspect).</summary>
     private ApplyMark Mark => _gate.Mark;
 
     private long Now => _replica.Time.Milliseconds();
@@ -308,7 +309,8 @@ public sealed class EntryHolds
         {
             _options.Logger.LogWarning("Entry {Index} is not skipped: {Outcome} (node {Member})",
                 call.Request.Index, answer.Outcome, answer.Member);
-            if (answer.Outcome is not (SkipOutcome.MemberUnreachable or SkipOutcome.MemberTooOld))
+            bool maySucceedLater = answer.Outcome is SkipOutcome.MemberUnreachable or SkipOutcome.MemberTooOld;
+            if (!maySucceedLater)
                 WithdrawRequest();
         }
 
@@ -333,15 +335,22 @@ public sealed class EntryHolds
             RetryBecause("nothing shows that the entry has ended the process");
 
         Update(server);
-        if (Now < _nextHeartbeatAt)
-            return;
+        if (Now >= _nextHeartbeatAt)
+            OnHeartbeat(server);
+    }
 
+    private void OnHeartbeat(RaftServer server)
+    {
         _nextHeartbeatAt = Now + (long)server.Options.HeartbeatInterval.TotalMilliseconds;
         if (Now >= _call?.Deadline)
             EndCall(SkipOutcome.Unknown, 0);
 
+        // A request that was made while this member was stopped is repeated until it is decided.
         if (_call is null && _file.Requested is { } requested && server.Leader != 0 && Now >= _nextRequestAt)
-            _nextRequestAt = BeginCall(server, requested.Index, _file.IsForced).Deadline;
+        {
+            Call call = BeginCall(server, requested.Index, _file.IsForced);
+            _nextRequestAt = call.Deadline;
+        }
 
         if (WantsPolls)
             Report(server);
@@ -370,20 +379,8 @@ public sealed class EntryHolds
     private void Update(RaftServer server)
     {
         long applied = Applied;
-        if (EntryPart.At(Mark.Suspect) is { } suspect)
-        {
-            if (suspect.Index <= applied)
-                Mark.ClearSuspect();
-            else if (IsSkipped(suspect))
-                Mark.AllowRetry();
-        }
-
-        if (_file.Requested is { } requested && (requested.Index <= applied || IsSkipped(requested)))
-            WithdrawRequest();
-
-        EntryPart? held = Mark.IsHeld ? EntryPart.At(Mark.Suspect) : null;
-        if (_file.Requested is { } wanted && (held is null || wanted.Position < held.Position))
-            held = wanted;
+        ReleaseAppliedOrSkipped(applied);
+        EntryPart? held = FindHeldCommand();
 
         long promised = _file.Promise.Index > applied ? _file.Promise.Index : 0;
         long holdAt = Earlier(held?.Index ?? 0, promised);
@@ -416,6 +413,31 @@ public sealed class EntryHolds
         }
     }
 
+    /// <summary>A suspect or a request to skip stops holding this member once it is applied or skipped.</summary>
+    private void ReleaseAppliedOrSkipped(long applied)
+    {
+        if (EntryPart.At(Mark.Suspect) is { } suspect)
+        {
+            if (suspect.Index <= applied)
+                Mark.ClearSuspect();
+            else if (IsSkipped(suspect))
+                Mark.AllowRetry();
+        }
+
+        if (_file.Requested is { } requested && (requested.Index <= applied || IsSkipped(requested)))
+            WithdrawRequest();
+    }
+
+    /// <summary>The earlier of the command in which the process keeps dying and the one requested for a skip.</summary>
+    private EntryPart? FindHeldCommand()
+    {
+        EntryPart? fatal = Mark.IsHeld ? EntryPart.At(Mark.Suspect) : null;
+        if (_file.Requested is { } requested && (fatal is null || requested.Position < fatal.Position))
+            return requested;
+
+        return fatal;
+    }
+
     private void ReadAhead(long through, long budget)
     {
         RaftLog log = _replica.Files!.Log!;
@@ -427,6 +449,8 @@ public sealed class EntryHolds
             {
                 budget -= entry.Payload.Length + EntryOverhead;
                 OnDelivering(entry);
+
+                // A running command, such as a long script, may be waiting for a later entry.
                 if (!_host.IsOffline && !HasReachedHeldEntry)
                     _host.OnLookAhead(entry);
             }

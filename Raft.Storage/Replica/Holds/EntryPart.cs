@@ -14,6 +14,7 @@ public sealed class EntryPart(long index, int ordinal)
     public const int Whole = 255;
 
     private const int OrdinalBits = 8;
+    private const int OrdinalMask = (1 << OrdinalBits) - 1;
 
     /// <summary>The entry's index.</summary>
     public long Index => index;
@@ -32,7 +33,7 @@ public sealed class EntryPart(long index, int ordinal)
     internal static long IndexOf(long position) => position >> OrdinalBits;
 
     internal static EntryPart? At(long position) =>
-        position == 0 ? null : new EntryPart(IndexOf(position), (int)(position & Whole));
+        position == 0 ? null : new EntryPart(IndexOf(position), (int)(position & OrdinalMask));
 
     internal bool Includes(long position) => position >= Start && position <= Position;
 }

@@ -106,7 +106,8 @@ internal static class HoldCodec
     private static void Write(IFrameQueue? queue, PeerFrame kind, long[] fields) =>
         queue?.Append(PeerCodec.HeaderSize + (fields.Length * sizeof(long)), (kind, fields), static (span, in frame) =>
         {
-            ByteWriter writer = new ByteWriter(span).Put(span.Length - sizeof(int)).Put((byte)frame.kind);
+            int lengthAfterPrefix = span.Length - sizeof(int);
+            ByteWriter writer = new ByteWriter(span).Put(lengthAfterPrefix).Put((byte)frame.kind);
             foreach (long field in frame.fields)
                 writer = writer.Put(field);
 

@@ -21,6 +21,8 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     // The last answer to each member, so that a request that is repeated because its answer is late is not tried again.
     private readonly Dictionary<int, SkipAnswer> _answers = [];
     private Attempt? _attempt;
+
+    // Grows whenever the polls begin or cease to ask for a promise. A report counts only for its own round.
     private long _round = 1;
 
     // Every skip that was decided so far is at or before this index; 0 until this leader has committed in its term.
@@ -32,7 +34,8 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     /// <summary>Called once for each heartbeat interval.</summary>
     public void OnHeartbeat(RaftServer server)
     {
-        if (server.Role != RaftRole.Leader || !(_isPollWanted || _attempt is not null) || !IsReady(server))
+        bool hasWork = _isPollWanted || _attempt is not null;
+        if (server.Role != RaftRole.Leader || !hasWork || !TryLearnEarlierSkips(server))
             return;
 
         Poll(server);
@@ -42,7 +45,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     public void OnReport(RaftServer server, int member, in HoldReport report)
     {
         Affinity.Require(ThreadRole.Consensus);
-        if (server.Role != RaftRole.Leader || report.Term != server.Term || !IsReady(server))
+        if (server.Role != RaftRole.Leader || report.Term != server.Term || !TryLearnEarlierSkips(server))
             return;
 
         if (report.IsHeld)
@@ -92,7 +95,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     /// Catches up on the skips of earlier terms, and returns whether all are known. The first call after this leader
     /// has committed in its term sets _decidedThrough, and each call reads ahead in the log towards it.
     /// </summary>
-    private bool IsReady(RaftServer server)
+    private bool TryLearnEarlierSkips(RaftServer server)
     {
         long committed = server.Cursors.Committed;
         if (_decidedThrough == 0 && replica.Files!.Log!.TermAt(committed) == server.Term)
@@ -130,8 +133,8 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     private void Poll(RaftServer server)
     {
         _isPollWanted = false;
-        HoldPoll poll =
-            new(server.Term, _round, _decidedThrough, _attempt?.Request.Index ?? 0, replica.Loop.AppliedIndex);
+        long entryToPromise = _attempt?.Request.Index ?? 0; // 0 releases the members from their promises
+        HoldPoll poll = new(server.Term, _round, _decidedThrough, entryToPromise, replica.Loop.AppliedIndex);
         foreach (int member in MembersWithState(server).Where(id => id != server.NodeId))
         {
             if (host.IsSupportedBy(member))
@@ -195,21 +198,22 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         }
 
         EntryPart? part = attempt.Part;
-        if (part is null ? own.HasSkipIn(attempt.Request.Index) : own.IsSkipped(part))
+        bool isSkippedAlready = part is null ? own.HasSkipIn(attempt.Request.Index) : own.IsSkipped(part);
+        if (isSkippedAlready)
             return (SkipOutcome.Skipped, 0);
 
         long start = part?.Start ?? EntryPart.PositionOf(attempt.Request.Index, 0);
-        int applied = FirstWith(report => report.Reached >= start);
-        if (applied > 0)
-            return (SkipOutcome.Applied, applied);
+        int appliedBy = FirstWith(report => report.Reached >= start);
+        if (appliedBy > 0)
+            return (SkipOutcome.Applied, appliedBy);
         if (part is null)
             return (SkipOutcome.NotStuck, 0);
         if (isForced)
             return (SkipOutcome.Skipped, 0);
 
-        int passed = FirstWith(report => report.Passed >= start);
-        if (passed > 0)
-            return (SkipOutcome.AppliedBeforeRestart, passed);
+        int onceAppliedBy = FirstWith(report => report.Passed >= start);
+        if (onceAppliedBy > 0)
+            return (SkipOutcome.AppliedBeforeRestart, onceAppliedBy);
         if (unreachable != 0)
             return (SkipOutcome.MemberUnreachable, unreachable);
         return (SkipOutcome.Skipped, 0);

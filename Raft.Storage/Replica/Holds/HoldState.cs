@@ -7,7 +7,7 @@ namespace Raft.Storage.Holds;
 /// Applying               it starts after two deaths, or with a skip request   Held
 /// Held                   the operator asks for the leader's snapshot          AwaitingSnapshot
 /// Held, AwaitingSnapshot a retry, a skip, or a snapshot that has the entry    Applying
-/// any but the last       a command that it has applied is skipped             MustReload
+/// not AwaitingRestart    a command that it has applied is skipped             MustReload
 /// MustReload             the reload has been requested                        Applying or Held
 /// any                    the running command is skipped                       AwaitingRestart
 /// </code>

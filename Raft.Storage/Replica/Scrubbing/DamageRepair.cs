@@ -55,11 +55,18 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
         if (snapshot is not null || (neededIndex > 0 && replica.Loop.AppliedIndex >= neededIndex))
             replica.Snapshots.TakeUnlessPaused();
 
-        // If the repair takes too long, transfer leadership, so that followers can get an intact copy of the damaged
-        // data from the new leader. Transfer only once, or leadership would circulate forever if all members had
-        // damage.
-        bool needsRepair = snapshot is not null || neededIndex > 0;
-        bool isTransferDue = needsRepair && !_hasTransferred && now - _foundAt > TransferDelay;
+        bool needsSnapshot = snapshot is not null || neededIndex > 0;
+        if (needsSnapshot)
+            TransferLeadershipIfOverdue(now);
+    }
+
+    /// <summary>
+    /// If the repair takes too long, another leader lets the followers get an intact copy of the damaged data. This
+    /// transfers only once, or leadership would circulate forever if all members had damage.
+    /// </summary>
+    private void TransferLeadershipIfOverdue(long now)
+    {
+        bool isTransferDue = !_hasTransferred && now - _foundAt > TransferDelay;
         if (isTransferDue && !replica.Snapshots.IsInProgress && replica.State.Role == RaftRole.Leader)
         {
             replica.Step(server => _hasTransferred = replica.Acknowledgers.TryTransfer(server));
@@ -68,6 +75,7 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
         }
     }
 
+    /// <summary>Logs the damage that is new or gone, and stores the current damage as known.</summary>
     private void Report(FileDamage[] current, long now)
     {
         foreach (FileDamage damage in current.Except(_known))

@@ -131,7 +131,7 @@ public sealed class DiskScrubber
         }
     }
 
-    /// <summary>Delays the next slice by the time that reading this many bytes takes at the rate limit.</summary>
+    /// <summary>Delays the next slice by the time that these bytes take at the limit of one slice a second.</summary>
     private void PauseFor(long bytes) =>
         _nextSliceAt = _replica.Time.Milliseconds() + (1000 * bytes / FileDamage.SliceBytes);
 

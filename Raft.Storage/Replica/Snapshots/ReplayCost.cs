@@ -15,7 +15,11 @@ internal sealed class ReplayCost(ApplyLoop loop, TimeProvider time)
 
     private static readonly TimeSpan MinLimit = TimeSpan.FromSeconds(5);
 
+    // The time of the latest capture, and the apply loop's two running totals then: how long it has spent applying
+    // entries, and how long slices of snapshots have waited for it.
     private (long At, TimeSpan InEntries, TimeSpan SliceDelay) _capture;
+
+    // The loop's total time in entries at which the next snapshot is due.
     private long _dueAtTicks = MinLimit.Ticks;
 
     public bool IsTooHigh => loop.TimeInEntries.Ticks >= Volatile.Read(ref _dueAtTicks);

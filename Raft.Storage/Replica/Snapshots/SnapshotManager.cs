@@ -244,6 +244,12 @@ public sealed class SnapshotManager
             return;
         }
 
+        WriteAndEnd(capture, last, keepsTail, done);
+    }
+
+    /// <summary>Writes on this thread, or leaves the rest of the attempt to a background thread.</summary>
+    private void WriteAndEnd(SnapshotCapture capture, EntryId last, bool keepsTail, Completion<string?> done)
+    {
         string? failure;
         if (!capture.IsConcurrent)
         {
@@ -258,7 +264,7 @@ public sealed class SnapshotManager
             }
             catch (IOException exception)
             {
-                failure = exception.Message;
+                failure = exception.Message; // no thread could be started
             }
         }
 
@@ -331,10 +337,12 @@ public sealed class SnapshotManager
             _mayFail || exception is IOException or StorageException or UnauthorizedAccessException)
         {
             // A snapshot from the leader that was stored meanwhile holds all that this one would have held.
-            return _exportPath is null && ReceivedCount > _receivedBeforeCapture ? null : exception.Message;
+            bool isSuperseded = _exportPath is null && ReceivedCount > _receivedBeforeCapture;
+            return isSuperseded ? null : exception.Message;
         }
     }
 
+    /// <summary>Counts and logs the outcome of an attempt, and schedules the next. Null means success.</summary>
     private void Record(string? failure)
     {
         if (_exportPath is not null)

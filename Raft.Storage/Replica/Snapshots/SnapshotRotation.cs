@@ -108,7 +108,7 @@ internal sealed class SnapshotRotation(Func<int> self, TimeSpan heartbeat, TimeP
         if (_requests.Count > 0)
             return _requests[0].Node;
 
-        // A new snapshot of the leader would restart a transfer.
+        // A new snapshot of the leader would make the follower that is receiving the present one start over.
         return _isRequesting && !server.IsSendingSnapshot ? self() : Nobody;
     }
 }

@@ -132,7 +132,10 @@ internal sealed class SnapshotSchedule(
         // Compaction shrinks the log after a capture, so growth counts from the smallest size since then.
         _logSizeAtCapture = Math.Min(_logSizeAtCapture, size);
         long growth = size - _logSizeAtCapture;
-        if ((growth < interval && !replica.Disk.IsLimitedByDisk) || !MayRetry())
+
+        // On a small disk, the log can exceed its limit before it has grown by the interval.
+        bool mayBeDue = growth >= interval || replica.Disk.IsLimitedByDisk;
+        if (!mayBeDue || !MayRetry())
             return SnapshotUrgency.None;
 
         long limit = replica.Disk.LogLimit;
@@ -158,12 +161,14 @@ internal sealed class SnapshotSchedule(
 
         // The hard limit is at most 25% above the log's share of the disk.
         long space = replica.Disk.SpaceForLog;
-        if (size > Math.Min(TransferLimitFactor * limit, space + (space / 4)))
+        long hardLimit = Math.Min(TransferLimitFactor * limit, space + (space / 4));
+        if (size > hardLimit)
             return SnapshotUrgency.Immediate;
 
         if (replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false))
             return SnapshotUrgency.None;
 
+        // The member waits for its turn until the log is 50% over its limit, or fills its share of the disk.
         long urgentSize = Math.Min(limit + (limit / 2), space);
         return size > urgentSize ? SnapshotUrgency.Immediate : SnapshotUrgency.InTurn;
     }

@@ -29,6 +29,7 @@ public static class SnapshotStamp
             return false;
         }
 
+        // An older snapshot must have been copied back. A newer one only shows that the stamp is out of date.
         if (lastIndex != stamp.Index)
             return lastIndex < stamp.Index;
 

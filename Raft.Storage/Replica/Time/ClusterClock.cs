@@ -64,7 +64,8 @@ public sealed class ClusterClock
     /// <summary>Called periodically on a follower, with the time and the term of the last applied entry.</summary>
     internal void OnFollowerTick(long clusterTime, long term)
     {
-        // Each leader continues from the last entry, however long the log has been idle.
+        // A new term replaces the mark even by an earlier one. The old mark has advanced while the log was idle, but a
+        // new leader continues from the time of the last entry.
         long now = _wallClock();
         if (term != _term || clusterTime > Advance(_ofFollower, now))
             _ofFollower = clusterTime > now ? new Mark(clusterTime, _elapsed()) : null;
@@ -73,6 +74,7 @@ public sealed class ClusterClock
         _term = term;
     }
 
+    /// <summary>The later of the wall clock, and the mark's time advanced at half speed.</summary>
     private long Advance(Mark? mark, long now) =>
         mark is null ? now : Math.Max(now, mark.Time + ((_elapsed() - mark.At) / 2));
 

@@ -29,10 +29,12 @@ internal sealed class OutageTimer(TimeProvider time)
     /// </summary>
     public void OnTick(TimeSpan timeout, bool reachesLeader, bool isAnyOverdue, bool isApplyLagging)
     {
-        // As in StallTimer, a long gap between two ticks means that this process was paused.
         long now = time.Milliseconds();
         long limit = (long)timeout.TotalMilliseconds;
         long elapsed = _elapsed;
+
+        // A long gap between two ticks means that this process was paused. It counts for at most a quarter of the
+        // timeout, plus 1 ms so that the timer advances even with a tiny timeout.
         if (!reachesLeader || !isApplyLagging)
             elapsed += Math.Min(now - _sampledAt, 1 + (limit / 4));
 
