@@ -243,7 +243,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             while (!part.IsEmpty)
             {
                 ValueTask sending = transport.SendAsync(part);
-                sentWithoutYield = sending.IsCompleted ? sentWithoutYield + part.Length : 0;
+                sentWithoutYield = sending.IsCompleted ? sentWithoutYield + part.Length : 0; // a wait yields too
                 await sending.ConfigureAwait(false);
                 bool shouldShutDown;
                 (part, shouldShutDown) = OnSent(part.Length);
@@ -313,6 +313,8 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             else
             {
                 ReleaseLargeSendBufferLocked();
+
+                // Send what has been appended, and let further appends reuse the buffer that was just sent.
                 (_filling, _sending) = (_sending, _filling);
                 _toSend = _filled;
                 _filled = 0;

@@ -109,7 +109,7 @@ public sealed class TransportReader
         if (_readAhead is not { } started)
             return _slice.Track(StartRead(needed, isAhead: false));
 
-        // The input that was waiting when the read began may have been consumed since.
+        // If a client's input has been consumed since the read began, free its buffer, unless the read is using it.
         if (_start == _end && !_readsIntoBuffer && !_readsPeerFrames)
         {
             _start = _end = 0;
@@ -214,8 +214,10 @@ public sealed class TransportReader
         {
             _start = _end = 0;
 
-            // Between messages, a peer keeps its buffer, and a client only the smallest one.
+            // The next buffer is as large as this one, unless this one has grown for a single large message.
             int capacity = _buffer.Length > _maxReusedCapacity ? _minCapacity : Math.Max(_buffer.Length, _minCapacity);
+
+            // Between messages, a peer keeps its buffer, and a client only the smallest one.
             bool keepsBuffer = _readsPeerFrames || (_epoll is not null && capacity == InitialCapacity);
             if (!keepsBuffer || _buffer.Length != capacity)
                 ReplaceBuffer([]);
@@ -339,8 +341,8 @@ public sealed class TransportReader
         // after each read. Compacting each time would be quadratic, so a buffer that is more than half full grows
         // instead.
         ReadOnlySpan<byte> unread = Unread.Span;
-        if (length + wanted <= _buffer.Length && _buffer.Length >= _minCapacity
-            && (_readsPeerFrames || length <= _buffer.Length / 2))
+        bool isLargeEnough = length + wanted <= _buffer.Length && _buffer.Length >= _minCapacity;
+        if (isLargeEnough && (_readsPeerFrames || length <= _buffer.Length / 2))
         {
             unread.CopyTo(_buffer);
         }
@@ -360,8 +362,11 @@ public sealed class TransportReader
         // The read that completes a large message may also bring the start of the next message. Leave space for that,
         // to avoid another copy.
         long message = _needed + (_epoll is null && _needed > MaxPipeRead ? MaxPipeRead : 0L);
+
         // At least double the unread length, unless the message's exact length is known.
-        long least = Math.Max(length + wanted, _readsPeerFrames && _needed > length ? 0 : 2 * length);
+        bool knowsExactLength = _readsPeerFrames && _needed > length;
+        long least = Math.Max(length + wanted, knowsExactLength ? 0 : 2 * length);
+
         // Grow towards the whole message, but to no more than about four times the bytes received.
         long capacity = Math.Max(least, Math.Min(message, (4 * length) + MaxSpeculativeBytes));
         return (int)Math.Clamp(capacity, _minCapacity, Array.MaxLength);

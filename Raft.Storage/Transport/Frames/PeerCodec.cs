@@ -108,6 +108,8 @@ internal static class PeerCodec
     /// <summary>The largest valid frame length. A larger one indicates corruption.</summary>
     public const int MaxFrameSize = (1 << 30) + (1 << 20);
 
+    private const int LengthFieldSize = sizeof(int);
+
     // Term, timestamp, type and payload length.
     private const int EntryHeaderSize = 8 + 8 + 1 + 4;
 
@@ -179,7 +181,10 @@ internal static class PeerCodec
                     .Put(Flags(m.Message.Success, m.Message.Success && m.Message.IsQuiet))
                     .Put(m.Message.Match).Put(m.Message.Hint)
                     .Put(m.Message.Round).Put(m.Message.StoreId).Put(m.Time).Put(m.Status);
-                (HasTail(m.Message) ? writer.Put(m.Message.RunId).Put(m.Message.Lease.Ticks) : writer).End();
+                if (HasTail(m.Message))
+                    writer = writer.Put(m.Message.RunId).Put(m.Message.Lease.Ticks);
+
+                writer.End();
             });
 
     public static void Write(IFrameQueue queue, in SnapshotRequest message)
@@ -213,7 +218,10 @@ internal static class PeerCodec
     {
         ByteWriter writer =
             Begin(span, PeerFrame.ReadIndexReply).Put(m.Reply.Term).Put(m.Reply.ReadId).Put(m.Reply.Index);
-        (m.Time == 0 ? writer : writer.Put(m.Time)).End();
+        if (m.Time != 0)
+            writer = writer.Put(m.Time);
+
+        writer.End();
     });
 
     /// <summary>
@@ -227,17 +235,23 @@ internal static class PeerCodec
 
         int length = BinaryPrimitives.ReadInt32LittleEndian(bytes);
         return length is > 0 and <= MaxFrameSize
-            ? length + 4 : throw new FormatException($"A peer frame of {length} bytes.");
+            ? length + LengthFieldSize : throw new FormatException($"A peer frame of {length} bytes.");
     }
 
-    public static PeerFrame Kind(ReadOnlySpan<byte> frame) => (PeerFrame)frame[4];
+    public static PeerFrame Kind(ReadOnlySpan<byte> frame) => (PeerFrame)frame[LengthFieldSize];
 
     /// <summary>
     /// The sender's term, from the start of a frame that may be long. Null for other kinds, or too few bytes.
     /// </summary>
-    public static long? TermOfLongFrame(ReadOnlyMemory<byte> start) => start.Length >= HeaderSize + sizeof(long)
-        && Kind(start.Span) is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest or PeerFrame.NamedProposals
-            ? Open(start).Long() : null;
+    public static long? TermOfLongFrame(ReadOnlyMemory<byte> start)
+    {
+        if (start.Length < HeaderSize + sizeof(long))
+            return null;
+
+        PeerFrame kind = Kind(start.Span);
+        bool mayBeLong = kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest or PeerFrame.NamedProposals;
+        return mayBeLong ? Open(start).Long() : null;
+    }
 
     /// <summary>Returns a reader at the frame's first field.</summary>
     public static ByteReader Open(ReadOnlyMemory<byte> frame) => new(frame, HeaderSize);
@@ -248,7 +262,7 @@ internal static class PeerCodec
         int candidate = reader.Int();
         EntryId last = reader.Id();
         byte flags = reader.Byte();
-        return new VoteRequest(term, candidate, last, (flags & 1) != 0, (flags & 2) != 0);
+        return new VoteRequest(term, candidate, last, IsPreVote: (flags & 1) != 0, IsTransfer: (flags & 2) != 0);
     }
 
     public static VoteReply ReadVoteReply(ref ByteReader reader)
@@ -256,7 +270,7 @@ internal static class PeerCodec
         long term = reader.Long();
         byte flags = reader.Byte();
         long storeId = reader.Long();
-        return new VoteReply(term, (flags & 1) != 0, (flags & 2) != 0, storeId);
+        return new VoteReply(term, IsPreVote: (flags & 1) != 0, Granted: (flags & 2) != 0, storeId);
     }
 
     /// <summary>
@@ -299,7 +313,9 @@ internal static class PeerCodec
         long term = reader.Long();
         byte flags = reader.Byte();
         // Bit 1 (IsQuiet) is only ever set together with bit 0 (Success), so any flag means success.
-        return new AppendReply(term, flags != 0, reader.Long(), reader.Id(), reader.Long(), reader.Long())
+        return new AppendReply(
+            term, Success: flags != 0, Match: reader.Long(), Hint: reader.Id(), Round: reader.Long(),
+            StoreId: reader.Long())
         {
             IsQuiet = (flags & 2) != 0,
             // The wall clock and the status flags, which are not read here, precede these fields.
@@ -309,11 +325,12 @@ internal static class PeerCodec
     }
 
     public static SnapshotRequest ReadSnapshotRequest(ref ByteReader reader) => new(
-        reader.Long(), reader.Int(), reader.SnapshotId(), reader.Long(), reader.Long(), reader.Long(),
-        reader.Bytes(reader.Int()), reader.Rest());
+        Term: reader.Long(), Leader: reader.Int(), Snapshot: reader.SnapshotId(), Offset: reader.Long(),
+        Round: reader.Long(), Time: reader.Long(), Configuration: reader.Bytes(reader.Int()), Chunk: reader.Rest());
 
-    public static SnapshotReply ReadSnapshotReply(ref ByteReader reader) =>
-        new(reader.Long(), reader.SnapshotId(), reader.Long(), reader.Byte() != 0, reader.Long(), reader.Long());
+    public static SnapshotReply ReadSnapshotReply(ref ByteReader reader) => new(
+        Term: reader.Long(), Snapshot: reader.SnapshotId(), Received: reader.Long(), Installed: reader.Byte() != 0,
+        Round: reader.Long(), StoreId: reader.Long());
 
     public static TimeoutNow ReadTimeoutNow(ref ByteReader reader) => new(reader.Long(), reader.Int());
 
@@ -327,8 +344,11 @@ internal static class PeerCodec
 
     /// <summary>Writes the header of a frame that continues beyond the span.</summary>
     public static ByteWriter Begin(Span<byte> span, PeerFrame kind, int frameLength) =>
-        new ByteWriter(span).Put(frameLength - 4).Put((byte)kind);
+        new ByteWriter(span).Put(frameLength - LengthFieldSize).Put((byte)kind);
 
+    /// <summary>
+    /// Writes an append up to the payload of its last entry, which the caller copies or sends itself.
+    /// </summary>
     private static void WriteHead(Span<byte> head, in AppendRequest m, int frameLength)
     {
         ByteWriter writer = Begin(head, PeerFrame.AppendRequest, frameLength).Put(m.Term).Put(m.Leader).Put(m.Previous)
@@ -362,7 +382,11 @@ internal static class PeerCodec
         ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(snapshotPermit);
         if (tail.Length > AppendTailSize)
             writer = writer.Put(m.QuietFor.Ticks);
-        (m.Announced > 0 ? writer.Put(m.Announced) : writer).End();
+
+        if (m.Announced > 0)
+            writer = writer.Put(m.Announced);
+
+        writer.End();
     }
 
     private static bool HasTail(in AppendReply m) => m.RunId != 0 || m.Lease != TimeSpan.Zero;

@@ -78,6 +78,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             _largeAppendEnd = EntryId.None;
         }
 
+        // After a refusal, a new lane is only a trial, and is not used until the follower has accepted it.
         if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))
             return message;
 
@@ -141,6 +142,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
             int large = IndexOfLarge(rest.Entries.Span);
             ReadOnlyMemory<LogEntry> entries = large < 0 ? rest.Entries : rest.Entries[..(large + 1)];
             LogEntry last = entries.IsEmpty ? default : entries.Span[^1];
+
+            // An append's commit index must not exceed its own last entry.
             long committed = Math.Min(rest.Committed, rest.Previous.Index + entries.Length);
             (byte[] head, byte[] tail) =
                 PeerCodec.EncodeHeadAndTail(rest with { Entries = entries, Committed = committed }, snapshotPermit);

@@ -65,8 +65,7 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
     internal void Record(int from, long time, ClusterConfiguration members)
     {
         long epoch = time - monotonicClock();
-        bool hasChanged = time != 0
-            && (!_epochs.TryGetValue(from, out long known) || Math.Abs(epoch - known) >= MinChange);
+        bool hasChanged = time != 0 && IsNewOrHasJumped(from, epoch);
         if (hasChanged)
             _epochs[from] = epoch;
 
@@ -120,6 +119,9 @@ public sealed class PeerClocks(Func<long> wallClock, Func<long> monotonicClock)
             return offset > 0 ? ahead >= offset : ahead <= offset;
         }
     }
+
+    private bool IsNewOrHasJumped(int nodeId, long epoch) =>
+        !_epochs.TryGetValue(nodeId, out long known) || Math.Abs(epoch - known) >= MinChange;
 
     private long AheadOf(int nodeId, long localEpoch)
     {
