@@ -10,22 +10,24 @@ internal sealed class ImportCommand(IGroupView group, NodeCapacity capacity, Sha
     private LocalResult Run(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         byte[]? notLeader = group.RefusalFor(Need.Leader);
-        // A node whose Raft has not started gives its usual refusal. A follower answers "ERR not leader" below.
+        bool isLeader = notLeader is null;
+
+        // A node whose Raft has not started gives its usual refusal. A follower first checks the syntax, and then
+        // answers "ERR not leader".
         if (notLeader is not null && !group.IsStarted)
             return reply.Refuse(notLeader);
 
         // Refuse when out of memory, as Redis does for RESTORE. The keys stay in the source group, which reports the
         // error.
         int length = args.TotalLength;
-        if (notLeader is null && (capacity.IsOutOfMemory || !capacity.HasMemoryFor(length)))
+        if (isLeader && (capacity.IsOutOfMemory || !capacity.HasMemoryFor(length)))
             return reply.Refuse(Gate.OutOfMemory);
 
-        if (notLeader is null && !capacity.HasDiskSpaceFor(length))
+        if (isLeader && !capacity.HasDiskSpaceFor(length))
             return reply.Fail("MISCONF The disks of the importing group are nearly full");
 
-        if (ImportRequest.Read(args, out string error) is { } entry && notLeader is null)
-            return sharding.Propose(client, entry);
-
-        return reply.Fail(error.Length > 0 ? error : Refusal.NotLeader.Text);
+        if (ImportRequest.Read(args, out string error) is not { } entry)
+            return reply.Fail(error);
+        return isLeader ? sharding.Propose(client, entry) : reply.Fail(Refusal.NotLeader.Text);
     }
 }

@@ -134,10 +134,12 @@ internal sealed class MigrateCommand(IGroupView group, ShardingService sharding)
             return ShardState.NotMigratingError;
 
         ShardGroup? target = table.Owner(slot, SlotRole.Importing);
-        return table.Owner(slot, SlotRole.Stable) == table.Own ? ShardState.NotMigratingError
-            : table.Serving(slot) != table.Own ? "ERR This RedisRaft cluster doesn't own these keys"
-            : target is null ? "ERR no RedisRaft cluster to import keys into"
-            : target == table.Own ? "ERR trying to import keys into self RedisCluster"
-            : null;
+        if (table.Owner(slot, SlotRole.Stable) == table.Own)
+            return ShardState.NotMigratingError;
+        if (table.Serving(slot) != table.Own)
+            return "ERR This RedisRaft cluster doesn't own these keys";
+        if (target is null)
+            return "ERR no RedisRaft cluster to import keys into";
+        return target == table.Own ? "ERR trying to import keys into self RedisCluster" : null;
     }
 }

@@ -55,6 +55,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         if (!ShardCommands.IsLeader(group, reply))
             return LocalResult.Replied;
 
+        // The argument of TELL is a binary log entry, so it is not decoded as text.
         if (args.Is(1, "tell"u8))
             return _peers.Tell(client, args, reply);
 
@@ -82,9 +83,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             ("TAKEOVER", 2) => ShardCommands.Defer(client, _coordinator.TakeOverAsync()),
             ("TAKEOVER", 3) => ShardCommands.Defer(
                 client, _coordinator.SupersedeAsync(group.Self.ClusterId, words[2])),
-            ("RESUME", 2) => context.Version < GroupVersion.OrderedMetadata
-                ? reply.Fail("ERR RESUME needs release 0.3.0 on all nodes of the group")
-                : sharding.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true)),
+            ("RESUME", 2) => Resume(client, reply),
             ("LINK" or "MIGRATE" or "COORDINATOR" or "HANDOVER" or "TAKEOVER" or "RESUME", _) => reply.Fail(WrongArity),
             ("HEARD", _) => _peers.Heard(words, reply),
             ("KNOWN", _) => _peers.Known(client, reply),
@@ -165,6 +164,15 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             answer.BulkString($"{state.Revision}{migrations}");
             WriteGroup(answer);
         });
+    }
+
+    private LocalResult Resume(ClientConnection client, RespWriter reply)
+    {
+        if (context.Version < GroupVersion.OrderedMetadata)
+            return reply.Fail("ERR RESUME needs release 0.3.0 on all nodes of the group");
+
+        // The flag means that an operator forces the group to serve.
+        return sharding.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true));
     }
 
     private LocalResult Add(ClientConnection client, List<string> words, RespWriter reply) =>

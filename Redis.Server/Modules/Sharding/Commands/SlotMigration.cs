@@ -53,8 +53,8 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
             bool hasMovedAllKeys = failure is null && count == 0;
             if (hasMovedAllKeys
                 && sharding.State.Table is { } table
-                && NextMigratingSlots(table, ranges) is [var first, ..] slots
-                && table.Owner(first.First, SlotRole.Importing) is { } target)
+                && NextMigratingSlots(table, ranges) is { Count: > 0 } slots
+                && table.Owner(slots[0].First, SlotRole.Importing) is { } target)
             {
                 TokenMigration tokens = new(options, databases, applyLoop, nodeClient, sharding);
                 failure = await tokens.RunAsync(target, slots).ConfigureAwait(false);
@@ -97,7 +97,8 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
                 return ([], ShardState.NotMigratingError);
 
             SlotScan scan = new(state, databases[0], slots, options.Sharding.ScanSize);
-            bool isComplete = scan.Next(0) == 0;
+            long nextCursor = scan.Next(cursor: 0);
+            bool isComplete = nextCursor == 0;
             if (!isComplete && scan.Found.Count == 0)
                 return null;
 

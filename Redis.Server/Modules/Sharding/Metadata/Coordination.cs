@@ -98,7 +98,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 BeginBranch(reader.Position().History(includesLater: true));
                 return "";
             case ShardAction.Gossip when IsGossiping:
-                _ = reader.Number();
+                _ = reader.Number(); // the sender's version
                 return state.SharedItems.Merge(reader.Items(), isOrdered: false);
             case ShardAction.Gossip:
                 return IsOrdered ? "ERR a coordinator orders such changes: upgrade the sending group" : Outdated;
@@ -145,7 +145,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
         return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
             .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0))
-            .Flag(state.Table.Find(theirs.Group) is { Ranges.Count: > 0 })
+            .Flag(state.Table.Find(theirs.Group) is { Ranges.Count: > 0 }) // isAwaited: changes wait for that group
             .Flag(state.SharedItems.ListsTombstonesAfter(basis.Version)); // releases up to 0.6.0 ignore it
     }
 
@@ -170,7 +170,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
         if (before is { Groups.Count: > 1 } && IsOrdered)
         {
-            bool isStale = MayBeStale || (!isRemote && (state.IsCatchingUp || !before.Own.HasStableSlots));
+            bool isStale = MayBeStale || (!isRemote && MayHaveMissedChanges(before));
             bool splits = before.Groups.Any(group => group != before.Own && IsSplitOff(group, isStale));
             if (splits)
                 _split = isStale || _split == Split.WhileStale ? Split.WhileStale : Split.WhileCurrent;
@@ -181,7 +181,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             if (splits && _epoch.Owner == _ownId && !isStale)
                 BranchIfSplit();
             else if (!state.HasOthers && _split != Split.WhileStale && _epoch.Owner != _ownId)
-                BeginEpoch(_ownId, after: 0);
+                BeginEpoch(_ownId, after: 0); // the only remaining group becomes its own coordinator
         }
 
         if (!state.HasOthers)
@@ -191,6 +191,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         }
         else if (before is not { Groups.Count: > 1 } && !IsOrdered)
         {
+            // The group is linked to others for the first time. Without slots, its items lose all conflicts (time 0).
             IsGossiping = context.Version < GroupVersion.OrderedMetadata;
             state.SharedItems.RecordAll(next.Own.ServesSlots ? context.Now : 0);
         }
@@ -236,6 +237,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             _ownId = reader.Text();
         });
     }
+
+    /// <summary>Only a group that has caught up and has stable slots is sure to be awaited for every change.</summary>
+    private bool MayHaveMissedChanges(ShardTable table) => state.IsCatchingUp || !table.Own.HasStableSlots;
 
     private string ApplySync(
         MetadataPosition basis, MetadataPosition next, List<SharedItem> items, bool isAwaited, bool listsTombstones)

@@ -10,6 +10,10 @@ namespace Redis.Server.Modules.Sharding;
 /// entries to propose. It also delays the reply to a metadata change until all groups have committed it. Apply thread
 /// only, except where documented otherwise.
 /// </summary>
+/// <remarks>
+/// A messenger is fresh if its digest was requested after the last Refresh. It is exempt if its group is unreachable
+/// and has no slots, so that a change need not wait for it.
+/// </remarks>
 internal sealed class MetadataService : IDisposable
 {
     private readonly ModuleContext _node;
@@ -177,7 +181,7 @@ internal sealed class MetadataService : IDisposable
         bool isExternal = _node.Options.Sharding.IsExternal;
         bool hasRecovered = _state.IsRestored && !isExternal && HasCaughtUpWithAllGroups(table);
         if (hasRecovered || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
-            return new ShardWriter(ShardAction.Resume).Flag(false);
+            return new ShardWriter(ShardAction.Resume).Flag(false); // not forced by an operator
 
         bool hasCaughtUp = Coordination.MayBeStale && !_state.IsCatchingUp && HasCaughtUpWithAllGroups(table);
         if (hasCaughtUp

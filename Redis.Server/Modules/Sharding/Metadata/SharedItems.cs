@@ -186,7 +186,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         string error = "";
         foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item), item.Version)))
         {
-            _changes[KeyOf(item)] = new Change(item.Version, 0, Repeats: 1);
+            _changes[KeyOf(item)] = new Change(Stamp: item.Version, Version: 0, Repeats: 1);
             if (Store(item) is { Length: > 0 } failure)
                 error = failure;
         }
@@ -224,9 +224,9 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         {
             _changes.Remove(key);
             if (KindOf(key) == SharedItemKind.User)
-                ReplicatedUsers.Of(context).Forget(key[1..]);
+                ReplicatedUsers.Of(context).Forget(NameOf(key));
             else
-                Scripts.Libraries.Delete(key[1..]);
+                Scripts.Libraries.Delete(NameOf(key));
         }
 
         foreach (SharedItem item in items)
@@ -283,12 +283,15 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     private static SharedItemKind KindOf(string key) => (SharedItemKind)(key[0] - '0');
 
+    private static string NameOf(string key) => key[1..];
+
     private static bool IsScript(string key) => KindOf(key) == SharedItemKind.Script;
 
     private bool IsTombstone(string key) => KindOf(key) switch
     {
-        SharedItemKind.User => !ReplicatedUsers.Of(context).TryFind(key[1..], out AclRights? rights) || rights is null,
-        SharedItemKind.Library => ValueOf(SharedItemKind.Library, key[1..]) is null,
+        SharedItemKind.User =>
+            !ReplicatedUsers.Of(context).TryFind(NameOf(key), out AclRights? rights) || rights is null,
+        SharedItemKind.Library => ValueOf(SharedItemKind.Library, NameOf(key)) is null,
         _ => false,
     };
 
@@ -302,7 +305,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             .Skip(KeptTombstones).Where(key => _changes[key].Version <= OldestBasis)];
         foreach (string key in old)
         {
-            if (KindOf(key) != SharedItemKind.User || !ReplicatedUsers.Of(context).TryFind(key[1..], out _))
+            if (KindOf(key) != SharedItemKind.User || !ReplicatedUsers.Of(context).TryFind(NameOf(key), out _))
                 _changes.Remove(key);
         }
     }
@@ -322,10 +325,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     private List<SharedItem> Export(IEnumerable<string> keys, Func<Change, long> versionOf) =>
     [
         .. from key in keys
-           let value = ValueOf(KindOf(key), key[1..])
+           let value = ValueOf(KindOf(key), NameOf(key))
            where value is not null || !IsScript(key)
            orderby value is not null
-           select new SharedItem(KindOf(key), key[1..], versionOf(_changes.GetValueOrDefault(key)), value),
+           select new SharedItem(KindOf(key), NameOf(key), versionOf(_changes.GetValueOrDefault(key)), value),
     ];
 
     private byte[]? ValueOf(SharedItemKind kind, string name) => kind switch
@@ -379,7 +382,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             string loser = stamp < item.Version ? rival : item.Name;
             Scripts.Libraries.Delete(loser);
             _changes[KeyOf(SharedItemKind.Library, loser)] =
-                new Change(Math.Min(stamp, item.Version) + 1, 0, Repeats: 1);
+                new Change(Stamp: Math.Min(stamp, item.Version) + 1, Version: 0, Repeats: 1);
             if (loser == item.Name)
                 break;
         }

@@ -10,11 +10,18 @@ internal static class VersionStamp
     private const long TieBreakers = 1L << 30;
 
     /// <summary>A Lamport clock, which continues above the timestamps of release 0.2.0.</summary>
-    public static long Next(long previous, string group) => (((previous / TieBreakers) + 1) * TieBreakers)
-        + group.Aggregate(0L, (hash, character) => ((hash * 1_000_003) + character) % TieBreakers);
+    public static long Next(long previous, string group)
+    {
+        long counter = (previous / TieBreakers) + 1;
+        long groupHash = group.Aggregate(0L, (hash, character) => ((hash * 1_000_003) + character) % TieBreakers);
+        return (counter * TieBreakers) + groupHash;
+    }
 
     /// <summary>The timestamp of release 0.2.0, used until there is a coordinator.</summary>
-    public static long FromClock(long? previous, long now, string group) =>
-        (Math.Max(now, previous is { } known ? (known / ClockTieBreakers) + 1 : 0) * ClockTieBreakers)
-            + group.Aggregate(0L, (hash, character) => ((hash * 31) + character) % ClockTieBreakers);
+    public static long FromClock(long? previous, long now, string group)
+    {
+        long earliestTime = previous is { } known ? (known / ClockTieBreakers) + 1 : 0;
+        long groupHash = group.Aggregate(0L, (hash, character) => ((hash * 31) + character) % ClockTieBreakers);
+        return (Math.Max(now, earliestTime) * ClockTieBreakers) + groupHash;
+    }
 }

@@ -228,6 +228,7 @@ internal sealed class KeyMigration(
             ImportOutcome last = await TryMoveAsync(link, target, [key], BuildLastChunk).ConfigureAwait(false);
             return last.IsImported ? last : null;
 
+            // Chunks are numbered within an entry, and this is the only chunk of the Lock entry.
             byte[]? BuildLastChunk(EntryId entry) => copy.IsBroken
                 ? null
                 : ImportRequest.BuildChunk(state, new ImportNumber(entry, Chunk: 1), key, copy.Last(shift));
@@ -322,11 +323,13 @@ internal sealed class KeyMigration(
         ShardWriter lastEntry = outcome.IsImported
             ? new ShardWriter(ShardAction.Moved).Entry(entryId).Keys(keys)
             : new ShardWriter(ShardAction.Release).Entry(entryId).Flag(outcome.IsInDoubt);
-        bool isCommitted = await proposals.RunAsync(lastEntry, _ => OnUnlocked(outcome.IsImported ? keys.Count : 0))
-            .ConfigureAwait(false) is null;
+        string? failure = await proposals.RunAsync(lastEntry, _ => OnUnlocked(outcome.IsImported ? keys.Count : 0))
+            .ConfigureAwait(false);
 
         // If the Moved or Release entry was not committed, the next leader's first entry unlocks the keys.
-        return isCommitted || !outcome.IsImported ? outcome : ImportOutcome.Refused($"{UnlockError} (not leader)");
+        if (failure is not null && outcome.IsImported)
+            return ImportOutcome.Refused($"{UnlockError} (not leader)");
+        return outcome;
 
         void OnLocked(EntryId entry)
         {
@@ -359,8 +362,8 @@ internal sealed class KeyMigration(
         ImportOutcome outcome = await link.SendAsync(target, request, _importTimeout + transfer).ConfigureAwait(false);
         TimeSpan needed = outcome.HasTimedOut
             ? 2 * _importTimeout : TimeoutFactor * (Platform.ElapsedSince(start) - transfer);
-        _importTimeout = TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, LockMilliseconds,
-            Math.Max(LockMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds)));
+        double longest = Math.Max(LockMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds);
+        _importTimeout = TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, LockMilliseconds, longest));
         return outcome;
     }
 }

@@ -31,7 +31,9 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRan
             return NextOfAll((ulong)cursor);
 
         index.Step(IndexingStep);
-        return index.IsComplete ? NextOfSlots(index, cursor) : CursorOf(0, int.MaxValue);
+        if (!index.IsComplete)
+            return CursorOf(slot: 0, left: int.MaxValue); // the start again; a cursor of 0 would end the scan
+        return NextOfSlots(index, cursor);
     }
 
     private static long CursorOf(int slot, int left) => ((long)(slot + 1) << SlotShift) | (uint)left;

@@ -18,9 +18,12 @@ internal readonly record struct TimeShift(long Milliseconds)
     /// <param name="sent">This group's time before the request.</param>
     /// <param name="theirs">The other group's time, in its reply.</param>
     /// <param name="received">This group's time after the reply.</param>
-    public static TimeShift Measure(long sent, long theirs, long received) =>
-        theirs > received + ToleranceMilliseconds || theirs < sent - ToleranceMilliseconds
-            ? new TimeShift(theirs - sent) : default;
+    public static TimeShift Measure(long sent, long theirs, long received)
+    {
+        bool isAhead = theirs > received + ToleranceMilliseconds;
+        bool isBehind = theirs < sent - ToleranceMilliseconds;
+        return isAhead || isBehind ? new TimeShift(theirs - sent) : default;
+    }
 
     /// <summary>
     /// Converts an expiry time to the other group's cluster time. A negative time (no expiry) is returned unchanged.

@@ -22,6 +22,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     public bool IsRemote => Link is not null;
 
+    /// <summary>Whether the latest request must be answered before the next one is routed.</summary>
     public bool MustDrainAfter { get; private set; }
 
     /// <summary>
@@ -32,7 +33,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     /// <summary>
     /// Chooses the link for a request. Returns false if the earlier requests must be answered first. The caller then
-    /// passes the same request again, so whatever is recorded before that return must be safe to repeat.
+    /// passes the same request again, so whatever is recorded before that return must be safe to repeat. The client is
+    /// idle if all its earlier requests have been answered.
     /// </summary>
     public bool TryEnter(CommandArgs args, bool isIdle)
     {
@@ -56,40 +58,17 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             return true;
         }
 
-        // A null slot keeps the request in this group: the request has no keys, or follows ASKING.
-        int? slot;
-        if (client.IsAsking)
-            slot = null;
-        else if (isExec && SlotOfQueued() is { } queued)
-            slot = queued;
-        else
-            slot = _commands.FirstSlot(command, args);
-
+        int? slot = SlotOf(command, args, isExec);
         ShardGroup group = GroupOf(slot, table);
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
         ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);
 
-        // A transaction must run in the group that has its watched keys. Its first WATCH records the slot, and each
-        // later WATCH and the EXEC are checked against it.
+        bool isExecAfterWatch = TrackWatches(command, isExec, slot, table);
         bool needsAsking = false;
-        bool isWatch = command.Has(CommandTraits.Watches);
-        client.Requests.Routing.IsFirstWatch = isWatch && client.Requests.Watches is null;
-        if ((isExec || isWatch) && client.Requests.Watches is not null)
+        if (isExecAfterWatch && client.Requests.Routing.WatchedAt is { } watchedAt)
         {
-            // Look up both slots in the current table. If the watched slot has moved since the WATCH, the EXEC goes to
-            // its new owner. That group has not seen the WATCH, and aborts the transaction.
-            IsCrossShard = slot is not null && group != GroupOf(_watchedSlot, table);
-            if (isExec && client.Requests.Routing.WatchedAt is { } watchedAt)
-            {
-                link = watchedAt; // EXEC must use the link to which the WATCH was redirected
-                needsAsking = isMoving; // an importing group serves the slot only after ASKING
-            }
-        }
-        else if (isWatch)
-        {
-            IsCrossShard = false;
-            _watchedSlot = slot;
-            client.Requests.Routing.WatchedAt = null;
+            link = watchedAt; // EXEC must use the link to which the WATCH was redirected
+            needsAsking = isMoving; // an importing group serves the slot only after ASKING
         }
 
         // A request for a migrating slot may be redirected, so it must be the only request in flight.
@@ -107,6 +86,46 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     private static ShardGroup GroupOf(int? slot, ShardTable table) =>
         (slot is { } known ? table.Serving(known) : null) ?? table.Own;
+
+    /// <summary>
+    /// A transaction must run in the group that has its watched keys. So this records the slot of its first WATCH, and
+    /// checks each later WATCH and the EXEC against it. Returns whether the request is an EXEC with watched keys.
+    /// </summary>
+    private bool TrackWatches(Command command, bool isExec, int? slot, ShardTable table)
+    {
+        // Only the first WATCH may follow a redirect later. Another one would split the keys between two groups.
+        bool isWatch = command.Has(CommandTraits.Watches);
+        client.Requests.Routing.IsFirstWatch = isWatch && client.Requests.Watches is null;
+
+        if ((isExec || isWatch) && client.Requests.Watches is not null)
+        {
+            // Look up both slots in the current table. If the watched slot has moved since the WATCH, the EXEC goes to
+            // its new owner. That group has not seen the WATCH, and aborts the transaction.
+            IsCrossShard = slot is not null && GroupOf(slot, table) != GroupOf(_watchedSlot, table);
+            return isExec;
+        }
+
+        if (isWatch)
+            OnFirstWatch(slot);
+        return false;
+    }
+
+    private void OnFirstWatch(int? slot)
+    {
+        IsCrossShard = false;
+        _watchedSlot = slot;
+        client.Requests.Routing.WatchedAt = null;
+    }
+
+    /// <summary>Returns null for a request that stays in this group: it has no keys, or follows ASKING.</summary>
+    private int? SlotOf(Command command, CommandArgs args, bool isExec)
+    {
+        if (client.IsAsking)
+            return null;
+        if (isExec && SlotOfQueued() is { } queued)
+            return queued;
+        return _commands.FirstSlot(command, args);
+    }
 
     private int? SlotOfQueued()
     {

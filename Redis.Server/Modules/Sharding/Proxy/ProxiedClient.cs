@@ -90,9 +90,9 @@ internal sealed class ProxiedClient : IRequester
             Requests.Output.Flush();
         }
 
-        return _probe.IsAnswered ? ClientPresence.Present
-            : Platform.TickCount < _probe.Deadline ? ClientPresence.Pending
-            : ClientPresence.Gone;
+        if (_probe.IsAnswered)
+            return ClientPresence.Present;
+        return Platform.TickCount < _probe.Deadline ? ClientPresence.Pending : ClientPresence.Gone;
     }
 
     /// <summary>Called on the apply thread when the client's node has confirmed that the client waits.</summary>

@@ -113,9 +113,11 @@ internal static class ProxyCodec
         {
             ProxyTraits traits = (ProxyTraits)reader.Byte();
             int length = reader.Take(reader.Int()).Length;
-            ReadOnlyMemory<byte> bytes = frame.Slice(frame.Length - reader.Remaining - length, length);
-            requests.Add(bytes.IsEmpty ? throw new FormatException("A proxied request without content.")
-                : new ProxiedRequest(traits, bytes));
+            if (length == 0)
+                throw new FormatException("A proxied request without content.");
+
+            int end = frame.Length - reader.Remaining;
+            requests.Add(new ProxiedRequest(traits, frame.Slice(end - length, length)));
         }
 
         return (session, version, user);

@@ -130,10 +130,13 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         ClientRequest staged = queue.Stage(kind, null, payload);
         staged.Watches = execWatches;
         staged.MayBlock = (request.Traits & ProxyTraits.MayBlock) != 0;
-        if (kind == RequestKind.Reply)
-            return;
+        if (kind != RequestKind.Reply)
+            ClassifyForOutage(staged, kind, payload);
+    }
 
-        // A relayed request has no parsed command, so derive its treatment in an outage from the payload.
+    /// <summary>A relayed request has no parsed command, so its payload decides its treatment in an outage.</summary>
+    private void ClassifyForOutage(ClientRequest staged, RequestKind kind, ReadOnlyMemory<byte> payload)
+    {
         OutagePolicy ofCommands = kind == RequestKind.Read ? default : _commands.Aggregate<OutagePolicy>(payload.Span,
             static (most, command, args) => OutageRules.Max(most, OutageRules.PolicyOf(command, args)));
         bool isTransaction = new Envelope(payload.Span).Request is [EntryPayload.Transaction, ..];

@@ -92,7 +92,7 @@ internal sealed class ProxyLink : IPeerReceiver
 
             if (_sending.Count > 0)
             {
-                if (queue.Client.Login is { } login && session.HasNewLogin(login))
+                if (queue.Client.Login is { } login && session.TryRecordNewLogin(login))
                     ProxyCodec.WriteLogin(_output, session.Id, login.Describe());
 
                 ProxyCodec.WriteRequests(_output, session.Id, queue.ProtocolVersion, queue.Client.UserName, _sending);
@@ -148,9 +148,10 @@ internal sealed class ProxyLink : IPeerReceiver
         ProxySession[] timedOut;
         lock (_lock)
         {
-            ProxySession[] overdue = [.. _byId.Values.Where(session => session.Calls.TryPeek(out ProxiedCall call)
-                && !call.MayWait && now - call.SentAt > limit.TotalMilliseconds)];
+            ProxySession[] overdue = [.. _byId.Values.Where(session => IsOverdue(session, now, limit))];
             isSilent = overdue.Length > 0 && _receivedAt < now - limit.TotalMilliseconds;
+
+            // The outage rules let some requests wait beyond the limit. Those also keep a retired link open.
             timedOut = Array.FindAll(overdue, session => !session.Waits(limit, _receivedAt));
             foreach (ProxySession session in timedOut)
             {
@@ -248,6 +249,10 @@ internal sealed class ProxyLink : IPeerReceiver
 
         _output.Flush();
     }
+
+    /// <summary>Whether the oldest request has exceeded the limit. A blocking command (MayWait) has no limit.</summary>
+    private static bool IsOverdue(ProxySession session, long now, TimeSpan limit) =>
+        session.Calls.TryPeek(out ProxiedCall call) && !call.MayWait && now - call.SentAt > limit.TotalMilliseconds;
 
     private ProxySession SessionOf(RequestQueue queue)
     {

@@ -58,7 +58,7 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     /// Records the login as sent, and returns whether it or its permissions have changed since the previous call. If
     /// so, the caller must send it.
     /// </summary>
-    public bool HasNewLogin(ClientLogin login)
+    public bool TryRecordNewLogin(ClientLogin login)
     {
         (ClientLogin? Login, AclRights? Rights) now = (login, login.User.Rights);
         bool isNew = !ReferenceEquals(_sentLogin.Login, now.Login) || !ReferenceEquals(_sentLogin.Rights, now.Rights);

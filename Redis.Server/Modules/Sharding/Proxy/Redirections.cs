@@ -104,17 +104,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             return;
 
         ShardTable? groups = shards.Table;
-        ShardGroup? group;
-        if (groups is null)
-            group = null;
-        else if (state.IsForCoordinator)
-            group = shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator;
-        else if (address is not null)
-            group = groups.GroupAt(address) ?? groups.Own;
-        else if (_commands.FirstSlot(head.Payload.Span) is { } slot)
-            group = groups.Serving(slot);
-        else
-            group = groups.Own;
+        ShardGroup? group = groups is null ? null : TargetOf(head, state, address, groups);
 
         ProxyLink? link = null;
         if (group is not null && queue.Lifecycle.MayPropose)
@@ -139,6 +129,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             queue.Watches.OnWatchSent();
         }
 
+        // Every request but WATCH is resent as a write, even a read.
         ProxyTraits traits = (isWatch ? ProxyTraits.None : ProxyTraits.Writes)
             | (head.Watches is null ? ProxyTraits.None : ProxyTraits.EndsWatch);
         link.Send(queue, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
@@ -146,6 +137,17 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         link.Flush();
         if (queue.Lifecycle.HasInputEnded)
             link.Notify(queue, ProxyNote.End); // the disconnection was reported before this session existed
+    }
+
+    private ShardGroup? TargetOf(ClientRequest request, RedirectState state, string? address, ShardTable groups)
+    {
+        if (state.IsForCoordinator)
+            return shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator;
+        if (address is not null)
+            return groups.GroupAt(address) ?? groups.Own;
+        if (_commands.FirstSlot(request.Payload.Span) is { } slot)
+            return groups.Serving(slot);
+        return groups.Own;
     }
 
     private void Refuse(RequestQueue queue, byte[] reply)

@@ -61,7 +61,9 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     private static bool MustRunHere(Command command, byte remoteType)
     {
         bool hasRunRemotely = command.Handler is not null;
-        return hasRunRemotely ? remoteType == '+' : remoteType != '*';
+        bool hasSucceeded = remoteType == '+';
+        bool isArray = remoteType == '*';
+        return hasRunRemotely ? hasSucceeded : !isArray;
     }
 
     /// <summary>

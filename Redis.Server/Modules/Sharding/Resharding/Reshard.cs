@@ -101,6 +101,15 @@ internal sealed class Reshard
 
     private void Run()
     {
+        CompleteUnfinishedMoves();
+        if (!_arguments.Reverts)
+            MoveRequestedSlots();
+        AnnounceResult();
+    }
+
+    /// <summary>Finishes the moves of an interrupted run, or undoes them with --back.</summary>
+    private void CompleteUnfinishedMoves()
+    {
         foreach (GroupLink gone in _groups.Where(group => group.IsGone))
         {
             _output.WriteLine($"{gone.Name} does not answer: slots that were migrating there are taken back. "
@@ -120,21 +129,25 @@ internal sealed class Reshard
 
             Move(_arguments.Reverts ? unfinished.Reversed : unfinished);
         }
+    }
 
-        if (!_arguments.Reverts)
+    private void MoveRequestedSlots()
+    {
+        IReadOnlyList<SlotBatch> batches = _arguments.Slots.Count > 0
+            ? _plan.PlanMove(_arguments.Slots, Find(_arguments.To)) : _plan.PlanRebalance(Weights());
+        foreach (IGrouping<(int From, int To), SlotBatch> route in batches.GroupBy(batch => (batch.From, batch.To)))
         {
-            IReadOnlyList<SlotBatch> batches = _arguments.Slots.Count > 0
-                ? _plan.PlanMove(_arguments.Slots, Find(_arguments.To)) : _plan.PlanRebalance(Weights());
-            foreach (IGrouping<(int From, int To), SlotBatch> route in batches.GroupBy(batch => (batch.From, batch.To)))
-            {
-                int count = route.Sum(batch => batch.Slots.Count);
-                _output.WriteLine($"{Counted(count, "slot")} {(count == 1 ? "goes" : "go")} "
-                    + $"from {Name(route.Key.From)} to {Name(route.Key.To)}");
-                foreach (SlotBatch batch in route)
-                    Move(batch);
-            }
+            int count = route.Sum(batch => batch.Slots.Count);
+            _output.WriteLine($"{Counted(count, "slot")} {(count == 1 ? "goes" : "go")} "
+                + $"from {Name(route.Key.From)} to {Name(route.Key.To)}");
+            foreach (SlotBatch batch in route)
+                Move(batch);
         }
+    }
 
+    /// <summary>Sends the final table to all groups, unless this is a dry run, and prints their shares.</summary>
+    private void AnnounceResult()
+    {
         if (_arguments.IsDryRun)
         {
             _output.WriteLine("This was a dry run, and nothing has moved. The result would be");

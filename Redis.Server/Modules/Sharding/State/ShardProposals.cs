@@ -21,9 +21,12 @@ internal sealed class ShardProposals(IProposer proposer, NodeIdentity self, Shar
 
         void OnOutcome(ProposalFate fate, EntryId id)
         {
-            string? refusal = fate != ProposalFate.Committed ? Refusal.InDoubt.Text
-                : state.Refusal.Length > 0 ? state.Refusal
-                : null;
+            string? refusal = null;
+            if (fate != ProposalFate.Committed)
+                refusal = Refusal.InDoubt.Text;
+            else if (state.Refusal.Length > 0)
+                refusal = state.Refusal; // the result of this entry, which has just been applied
+
             if (refusal is null)
                 applied?.Invoke(id);
 

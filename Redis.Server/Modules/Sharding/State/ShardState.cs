@@ -274,10 +274,11 @@ internal sealed class ShardState : ISnapshotPart
             return IsRestored ? RestoredError : JoiningError;
 
         error = SetTable(next);
+        bool isAccepted = error.Length == 0;
         // If an operator forces this group to serve slots before it has caught up, record that the group may lack
         // metadata changes that other groups have acknowledged.
         bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
-        if (SupportsFences && isForced && error.Length == 0 && (IsCatchingUp || gainsStableSlots))
+        if (SupportsFences && isForced && isAccepted && (IsCatchingUp || gainsStableSlots))
             Coordination.OnForcedToServe();
 
         // This group may have no slots even if its table still lists some as migrating away. If another group has a
@@ -286,9 +287,9 @@ internal sealed class ShardState : ISnapshotPart
             || (known.Own.Ranges.All(range => range.Role == SlotRole.Migrating)
                 && (latest > known.HighestSlotVersion || ImportsOtherSlots()));
         bool importsFirstSlots = mayBeEmpty && next.Own is { Ranges.Count: > 0, ServesSlots: false };
-        if (!SupportsFences || (isForced && error.Length == 0))
+        if (!SupportsFences || (isForced && isAccepted))
             Fence = Fence.None;
-        else if (error.Length == 0 && HasOthers && importsFirstSlots)
+        else if (isAccepted && HasOthers && importsFirstSlots)
             Fence = Fence.Joining;
 
         return error;
@@ -302,6 +303,7 @@ internal sealed class ShardState : ISnapshotPart
 
     private string MergeTable(ShardTable known, ShardTable received)
     {
+        // Under the older group version, any table from another group ends the fence of a restored group.
         if (!SupportsFences)
             Fence = Fence.None;
         ShardTable next = TableMerge.Merge(known, received, resetsNodes: SupportsFences);

@@ -203,7 +203,7 @@ internal sealed class ShardTable : ITopology
         bool isTarget = _owners.GroupOf(slot, SlotRole.Importing) == _ownNumber;
         return (isSource, isTarget) switch
         {
-            (true, true) => SlotPlace.Here,
+            (true, true) => SlotPlace.Here, // a migration from this group to itself moves nothing
             (true, false) => SlotPlace.Migrating,
             (false, true) => SlotPlace.Importing,
             _ => SlotPlace.Elsewhere,

@@ -253,6 +253,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         return Table.PlaceOf(_slot) switch
         {
+            // A joining group answers TRYAGAIN to whatever it would otherwise serve, until it has all metadata.
             not SlotPlace.Elsewhere when state.Fence == Fence.Joining && (_isAsking || Table.Serves(_slot)) =>
                 Refusal.KeysMigrating.Text,
             SlotPlace.Here => null,

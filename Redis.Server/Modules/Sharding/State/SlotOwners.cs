@@ -63,15 +63,22 @@ internal sealed class SlotOwners(SlotOwners? original = null)
         List<SlotRange> ranges = [];
         for (int slot = 0; slot < KeySlot.Count; slot++)
         {
-            SlotRole role = _stable[slot] == group ? SlotRole.Stable
-                : _migrating[slot] == group ? SlotRole.Migrating
-                : _importing[slot] == group ? SlotRole.Importing
-                : default;
-            if (role != default)
+            if (RoleOf(group, slot) is { } role)
                 SlotRange.Add(ranges, slot, role, role == SlotRole.Stable ? 0 : sessionOf(slot));
         }
 
         return ranges;
+    }
+
+    private SlotRole? RoleOf(int group, int slot)
+    {
+        if (_stable[slot] == group)
+            return SlotRole.Stable;
+        if (_migrating[slot] == group)
+            return SlotRole.Migrating;
+        if (_importing[slot] == group)
+            return SlotRole.Importing;
+        return null;
     }
 
     private ushort[] OwnersInRole(SlotRole role) => role switch
