@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Sentinel;
 /// leader. Apply thread only.
 /// </summary>
 internal sealed class SentinelView(
-    IGroupView group, ServerOptions options, Channels channels)
+    IGroupView group, ServerOptions options, Channels clientChannels)
 {
     private const string DefaultName = "mymaster";
     private const int MaxNames = 16;
@@ -24,7 +24,10 @@ internal sealed class SentinelView(
     // Whether the master has been announced as down, and no leader has been announced since.
     private bool _isDown;
 
-    /// <summary>The pub/sub channels of sentinel-port. The constructor gets those of the client ports.</summary>
+    /// <summary>Formats a member as "host port", with the port that a subscriber can use.</summary>
+    private delegate string EndpointFormat(Raft.Core.Member member);
+
+    /// <summary>The pub/sub channels of sentinel-port.</summary>
     public Channels Channels { get; } = new();
 
     /// <summary>The master names under which the cluster is reported.</summary>
@@ -118,7 +121,7 @@ internal sealed class SentinelView(
     /// Publishes an event under each master name, on sentinel-port and on the client ports. <paramref name="details"/>
     /// builds the message from the master name and a function that formats a member as "host port".
     /// </summary>
-    private void Publish(string eventName, Func<string, Func<Raft.Core.Member, string>, string> details)
+    private void Publish(string eventName, Func<string, EndpointFormat, string> details)
     {
         byte[] channel = Encoding.ASCII.GetBytes(eventName);
         foreach (string name in Names)
@@ -132,14 +135,15 @@ internal sealed class SentinelView(
     }
 
     /// <summary>Publishes on the client ports. Each subscriber gets the port that matches its use of TLS.</summary>
-    private void PublishToClients(byte[] channel, Func<Func<Raft.Core.Member, string>, string> details)
+    private void PublishToClients(byte[] channel, Func<EndpointFormat, string> details)
     {
         bool hasBoth = ClientPorts.HasPlainAndTls(options);
         bool[] tlsModes = hasBoth ? [false, true] : [false];
         foreach (bool withTls in tlsModes)
         {
             byte[] message = Encoding.UTF8.GetBytes(details(member => Endpoint(member, withTls)));
-            channels.PublishServerEvent(channel, message, hasBoth ? subscriber => subscriber.UsesTls == withTls : null);
+            clientChannels.PublishServerEvent(
+                channel, message, hasBoth ? subscriber => subscriber.UsesTls == withTls : null);
         }
     }
 

@@ -25,9 +25,12 @@ internal static class DerivedReplicationId
     /// replica has received its whole supplement. Otherwise returns the replica's id unchanged.
     /// </summary>
     public static string Resolve(string replicaId, long offset, string replicationId) =>
-        AreSame(replicaId, replicationId)
-            && long.TryParse(
-                replicaId.AsSpan(CommonLength), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture,
-                out long end)
-            && offset >= end ? replicationId : replicaId;
+        AreSame(replicaId, replicationId) && HasWholeSupplement(replicaId, offset) ? replicationId : replicaId;
+
+    private static bool HasWholeSupplement(string replicaId, long offset)
+    {
+        ReadOnlySpan<char> digits = replicaId.AsSpan(CommonLength);
+        return long.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long end)
+            && offset >= end;
+    }
 }

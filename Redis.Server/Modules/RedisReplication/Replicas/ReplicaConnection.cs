@@ -100,8 +100,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
 
         // Try a partial resync. If the backlog lacks that position, do a full sync.
         BacklogReader? resumed = resolvedId is null ? null : backlog.Open(resolvedId, offset);
-        using (BacklogReader reader = resumed ?? backlog.Open(backlog.ReplicationId, backlog.End)
-            ?? throw new IOException("the feed has ended"))
+        using (BacklogReader reader = resumed ?? OpenAtEnd(backlog))
         {
             if (resumed is null)
             {
@@ -125,6 +124,9 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             }
         }
     }
+
+    private static BacklogReader OpenAtEnd(Backlog backlog) =>
+        backlog.Open(backlog.ReplicationId, backlog.End) ?? throw new IOException("the feed has ended");
 
     /// <summary>Sends a file that contains every write acknowledged before the request.</summary>
     private async Task SendRdbOnlyAsync(Transport transport, CancellationToken cancellation)

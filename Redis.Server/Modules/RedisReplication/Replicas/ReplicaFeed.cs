@@ -23,6 +23,8 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     // below the snapshot's offset. To leave room for them, the feed starts far above 0.
     private const long FirstOffset = 1_000_000_000_000;
 
+    private const int ReplicationIdSize = 20;
+
     private readonly OffsetIndex _offsets = new();
     // Reports what each log entry has changed, as commands that a replica can replay.
     private readonly EffectStream _effects = EffectStream.Of(context);
@@ -35,6 +37,8 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     public Backlog Backlog { get; } = new();
 
     private bool IsRunning { get => context.State.FeedsReplicas; set => context.State.FeedsReplicas = value; }
+
+    private bool HasSupplements => context.Version >= GroupVersion.ReplicatedFieldExpiries;
 
     public static ReplicaFeed Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new ReplicaFeed(owner));
@@ -50,7 +54,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     {
         (long leaseEnd, string replicationId) = FeedPayload.Read(payload);
         if (!IsRunning)
-            Begin(replicationId, context.Version >= GroupVersion.ReplicatedFieldExpiries ? FirstOffset : 0, leaseEnd);
+            Begin(replicationId, HasSupplements ? FirstOffset : 0, leaseEnd);
 
         _leaseEnd = Math.Max(_leaseEnd, leaseEnd);
         _effects.Recorder!.RequestAcknowledgement();
@@ -63,7 +67,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
     /// </summary>
     public void OnVersionRaised()
     {
-        if (Backlog.End < FirstOffset && context.Version >= GroupVersion.ReplicatedFieldExpiries)
+        if (Backlog.End < FirstOffset && HasSupplements)
             ForceFullResync();
     }
 
@@ -76,9 +80,8 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
         {
             byte[] seed = [.. Encoding.ASCII.GetBytes(Backlog.ReplicationId),
                 .. BitConverter.GetBytes(BinaryPrimitives.ReverseEndianness(context.Step.Entry.Index))];
-            long offset = context.Version >= GroupVersion.ReplicatedFieldExpiries ? Math.Max(Backlog.End, FirstOffset)
-                : Backlog.End;
-            Begin(Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, 20)), offset, _leaseEnd);
+            long offset = HasSupplements ? Math.Max(Backlog.End, FirstOffset) : Backlog.End;
+            Begin(Convert.ToHexStringLower(SHA256.HashData(seed).AsSpan(0, ReplicationIdSize)), offset, _leaseEnd);
         }
     }
 

@@ -34,14 +34,22 @@ internal enum SourceCommandKind
 /// </summary>
 internal static class SourceCommandClassifier
 {
-    public static SourceCommandKind Classify(CommandArgs args) =>
-        args.Count == 0 || args.Is(0, "ping"u8) || args[0] is [(byte)'#', ..] ? SourceCommandKind.Ignored
-        : args.Is(0, "select"u8) ? SourceCommandKind.Select
-        : args.Is(0, "multi"u8) ? SourceCommandKind.Multi
-        : args.Is(0, "exec"u8) ? SourceCommandKind.Exec
-        : args.Is(0, "replconf"u8) ? SourceCommandKind.GetAck
-        : NewerCommandRewriter.NeedsRewrite(args) ? SourceCommandKind.Newer
-        : SourceCommandKind.Run;
+    public static SourceCommandKind Classify(CommandArgs args)
+    {
+        if (args.Count == 0 || args.Is(0, "ping"u8) || IsAnnotation(args[0]))
+            return SourceCommandKind.Ignored;
+        if (args.Is(0, "select"u8))
+            return SourceCommandKind.Select;
+        if (args.Is(0, "multi"u8))
+            return SourceCommandKind.Multi;
+        if (args.Is(0, "exec"u8))
+            return SourceCommandKind.Exec;
+        if (args.Is(0, "replconf"u8))
+            return SourceCommandKind.GetAck;
+        return NewerCommandRewriter.NeedsRewrite(args) ? SourceCommandKind.Newer : SourceCommandKind.Run;
+    }
+
+    private static bool IsAnnotation(ReadOnlySpan<byte> word) => word is [(byte)'#', ..];
 
     /// <summary>
     /// Looks the command up in the command table. Returns why this server cannot execute it, or null.

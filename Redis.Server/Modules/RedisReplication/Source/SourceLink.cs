@@ -27,6 +27,7 @@ internal sealed class SourceLink : IDisposable
 {
     // An RDB file of unknown length is announced as "$EOF:<marker>", and ends with the same marker of this length.
     private const int MarkerLength = 40;
+    private const string MarkerPrefix = "$EOF:";
 
     // A transaction longer than MaxTransactionLength is split across log entries. One entry has room for
     // MaxTransactionLength plus MaxCommandLength bytes.
@@ -183,9 +184,10 @@ internal sealed class SourceLink : IDisposable
         string announced = await _input.ReadLineAsync().ConfigureAwait(false);
         _logger.LogInformation("Full sync from {Host}:{Port} started", _source.Host, _source.Port);
         await _proposer.AddAsync(SourceStep.FullSyncStarted, offset, default).ConfigureAwait(false);
-        if (announced.StartsWith("$EOF:", StringComparison.Ordinal) && announced.Length == 5 + MarkerLength)
+        if (announced.StartsWith(MarkerPrefix, StringComparison.Ordinal)
+            && announced.Length == MarkerPrefix.Length + MarkerLength)
         {
-            await CopyUntilMarkerAsync(Encoding.ASCII.GetBytes(announced[5..])).ConfigureAwait(false);
+            await CopyUntilMarkerAsync(Encoding.ASCII.GetBytes(announced[MarkerPrefix.Length..])).ConfigureAwait(false);
         }
         else if (announced[0] == '$'
             && long.TryParse(announced.AsSpan(1), NumberStyles.None, CultureInfo.InvariantCulture, out long length))
@@ -265,7 +267,7 @@ internal sealed class SourceLink : IDisposable
     {
         IncomingCopy? copy = DataReplacement.Of(_context).Copy;
         string? refusal = copy?.Refusal ?? _admission.CheckCopy(copy, length);
-        return refusal is null ? Task.CompletedTask : RefuseAsync(refusal);
+        return refusal is null ? Task.CompletedTask : RefuseAndThrowAsync(refusal);
     }
 
     /// <summary>Proposes commands as they arrive, and keeps each transaction in one entry.</summary>
@@ -308,10 +310,14 @@ internal sealed class SourceLink : IDisposable
             if (needsMoreInput)
                 refusal ??= _admission.CheckInput(_input.Unread.Length - complete);
 
+            // The commands before a refused one are still proposed.
             if (complete > 0)
             {
-                if (await _admission.AdmitAsync(complete, read > complete, _proposer).ConfigureAwait(false) is { } lack)
-                    await RefuseAsync(lack).ConfigureAwait(false);
+                bool hasParsedMore = read > complete;
+                string? shortage =
+                    await _admission.AdmitAsync(complete, hasParsedMore, _proposer).ConfigureAwait(false);
+                if (shortage is not null)
+                    await RefuseAndThrowAsync(shortage).ConfigureAwait(false);
 
                 Action? applied = isAckRequested ? Acknowledge : null;
                 await _proposer.AddAsync(SourceStep.Commands, offset, _input.Unread[..complete], applied)
@@ -322,7 +328,7 @@ internal sealed class SourceLink : IDisposable
             }
 
             if (refusal is not null)
-                await RefuseAsync(refusal).ConfigureAwait(false);
+                await RefuseAndThrowAsync(refusal).ConfigureAwait(false);
 
             if (needsMoreInput)
                 await _input.ReceiveAsync().ConfigureAwait(false);
@@ -344,6 +350,7 @@ internal sealed class SourceLink : IDisposable
         SourceCommandKind kind = SourceCommandClassifier.Classify(args);
         switch (kind)
         {
+            // A refusal would be final. An exception only closes the link, which is retried until the upgrade is done.
             case SourceCommandKind.Run when _context.Table.Lookup(args) is { } newer && newer.Since > _context.Version:
                 throw new IOException($"it ran '{newer.FullName}', which requires all nodes to run this release");
             case SourceCommandKind.Run:
@@ -371,7 +378,7 @@ internal sealed class SourceLink : IDisposable
     }
 
     /// <summary>Records in the log why replication stops, and then always throws.</summary>
-    private async Task RefuseAsync(string reason)
+    private async Task RefuseAndThrowAsync(string reason)
     {
         await _proposer.AddAsync(SourceStep.Refused, 0, ByteText.Encode(reason)).ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
@@ -384,7 +391,7 @@ internal sealed class SourceLink : IDisposable
         // Members of an older release do not know the LoopDetected step. While the group may have such members, stop
         // replicating without becoming a master.
         if (_context.Version < GroupVersion.ReplicationLoops)
-            await RefuseAsync(reason).ConfigureAwait(false);
+            await RefuseAndThrowAsync(reason).ConfigureAwait(false);
 
         await _proposer.AddAsync(SourceStep.LoopDetected, 0, default).ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);

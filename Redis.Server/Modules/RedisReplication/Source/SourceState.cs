@@ -12,6 +12,7 @@ namespace Redis.Server.Modules.RedisReplication;
 internal sealed class SourceState(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-source";
+    private const int QuickPayloadLimit = 4 * 1024;
 
     private readonly SourceCommands _commands = new(context);
 
@@ -75,7 +76,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     public bool IsQuick(ReadOnlySpan<byte> payload) => SourcePayload.StepOf(payload) switch
     {
         SourceStep.FullSyncChunk => _replacement.Copy is not { IsFull: true },
-        SourceStep.Commands => payload.Length < 4 * 1024,
+        SourceStep.Commands => payload.Length < QuickPayloadLimit,
         SourceStep.FullSyncCompleted => false,
         _ => true,
     };
@@ -106,6 +107,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
                 break;
 
             // A leader of an earlier release may complete a copy that does not fit here: see AwaitsWithdrawal.
+            // TryFinish loads the rest of the copy. If it fits, the next case adopts it.
             case SourceStep.FullSyncCompleted
                 when context.Version < GroupVersion.CheckedFullSyncs && _replacement.Copy?.TryFinish() == false:
                 _unloadedCopy = _replacement.Copy;
