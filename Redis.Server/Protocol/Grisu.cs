@@ -37,8 +37,11 @@ internal static class Grisu
         int exponent = biased - ExponentBias - shift;
 
         // Every number within half the gap to each neighbouring double reads back as this one.
-        ulong centre = significand << shift, above = 1UL << (shift - 1);
-        ulong below = significand == 1UL << FractionBits ? above / 2 : above;
+        // Below a power of two, the doubles are twice as dense.
+        ulong centre = significand << shift;
+        ulong above = 1UL << (shift - 1);
+        bool isPowerOfTwo = significand == 1UL << FractionBits;
+        ulong below = isPowerOfTwo ? above / 2 : above;
 
         // Find the smallest power of ten that raises the product's binary exponent to at least Alpha.
         int power = -(((exponent + 1 - Alpha) * Log10Of2) >> Log10Of2Bits);
@@ -54,6 +57,7 @@ internal static class Grisu
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static (ulong Digits, int Exponent) Shortest(Interval interval, int point)
     {
+        // "unit" is the value of the last digit, and "tooSmall" the largest candidate that lies below the interval.
         ulong digits = interval.High >> point, unit = 1UL << point;
         ulong tooSmall = (interval.Low - 1) >> point;
         int exponent = 0;
@@ -104,6 +108,7 @@ internal static class Grisu
     {
         public static Scale Of(int power)
         {
+            // Fixed point with this many fraction bits leaves even 10^MinPower more than 64 significant bits.
             const int ExtraBits = 1200;
             BigInteger one = BigInteger.One << ExtraBits, magnitude = BigInteger.Pow(10, Math.Abs(power));
             BigInteger wide = power < 0 ? one / magnitude : one * magnitude;

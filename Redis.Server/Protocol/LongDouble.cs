@@ -17,6 +17,12 @@ internal readonly struct LongDouble
     /// <summary>Redis's MAX_LONG_DOUBLE_CHARS: text of this length or more is not a number.</summary>
     private const int MaxTextLength = 5 * 1024;
 
+    // Both lie far outside the type's range. The first avoids computing a huge power, and the second an overflow.
+    private const int MaxPower = 60_000;
+    private const int MaxParsedExponent = 1_000_000;
+
+    private const int CaseBit = 0x20;
+
     // A finite value is _mantissa * 2^_exponent. _infinity is 1 or -1 for an infinity, and otherwise 0.
     private readonly BigInteger _mantissa;
     private readonly int _exponent;
@@ -61,7 +67,7 @@ internal readonly struct LongDouble
             return true;
         }
 
-        bool isHex = digits.Length > 2 && digits[0] == '0' && (digits[1] | 0x20) == 'x';
+        bool isHex = digits.Length > 2 && digits[0] == '0' && (digits[1] | CaseBit) == 'x';
         bool isNumber = isHex
             ? Scan(digits[2..], radix: 16, 'p', out BigInteger whole, out long power)
             : Scan(digits, radix: 10, 'e', out whole, out power);
@@ -70,8 +76,7 @@ internal readonly struct LongDouble
 
         if (whole.IsZero)
             return true;
-        // Far out of range: avoid computing a huge power.
-        if (Math.Abs(power) > 60_000)
+        if (Math.Abs(power) > MaxPower)
             return false;
         int numeratorPower = (int)Math.Max(0, power);
         int denominatorPower = (int)Math.Max(0, -power);
@@ -170,7 +175,7 @@ internal readonly struct LongDouble
     /// <summary>Parses a suffix such as "e-3", and adds its value to the power.</summary>
     private static bool TryScanExponent(ReadOnlySpan<byte> text, char mark, ref long power)
     {
-        if ((text[0] | 0x20) != mark || text.Length < 2)
+        if ((text[0] | CaseBit) != mark || text.Length < 2)
             return false;
         bool negative = text[1] == '-';
         int i = negative || text[1] == '+' ? 2 : 1;
@@ -181,7 +186,7 @@ internal readonly struct LongDouble
         {
             if (!char.IsAsciiDigit((char)text[i]))
                 return false;
-            exponent = Math.Min(exponent * 10 + (text[i] - '0'), 1_000_000);
+            exponent = Math.Min(exponent * 10 + (text[i] - '0'), MaxParsedExponent);
         }
 
         power += negative ? -exponent : exponent;
@@ -193,6 +198,7 @@ internal readonly struct LongDouble
     {
         if (numerator.IsZero)
             return default;
+        // Estimate the exponent from the lengths, and then correct it so that the mantissa has exactly 64 bits.
         int exponent = (int)(numerator.GetBitLength() - denominator.GetBitLength()) - MantissaBits;
         BigInteger mantissa = Quotient(numerator, denominator, exponent);
         if (mantissa.GetBitLength() < MantissaBits)

@@ -15,6 +15,9 @@ internal static class Numbers
     /// <summary>Enough for any double printed by <see cref="FormatDouble"/>.</summary>
     public const int MaxDoubleLength = 32;
 
+    // Setting this bit turns an ASCII letter into lower case.
+    private const int CaseBit = 0x20;
+
     /// <summary>10^0 to 10^18, each of which is also exact as a double.</summary>
     public static ReadOnlySpan<long> PowersOfTen =>
     [
@@ -41,7 +44,7 @@ internal static class Numbers
         bool negative = text[0] == '-';
         int i = negative ? 1 : 0;
         uint digit = (uint)(text[i] - '0');
-        if (digit - 1 > 8) // the first digit must be 1 to 9
+        if (digit - 1 > 8) // the first digit must be 1 to 9; for 0, the unsigned subtraction wraps around
             return false;
         ulong sum = digit;
         for (i++; i < text.Length; i++)
@@ -159,7 +162,7 @@ internal static class Numbers
             return true;
         }
 
-        if (digits.Length > 2 && digits[0] == '0' && (digits[1] | 0x20) == 'x')
+        if (digits.Length > 2 && digits[0] == '0' && (digits[1] | CaseBit) == 'x')
         {
             if (!HexFloat.TryParse(digits[2..], out value))
                 return false;
@@ -187,7 +190,7 @@ internal static class Numbers
 
     private static bool IsZero(ReadOnlySpan<byte> digits)
     {
-        bool isHex = digits.Length > 2 && (digits[1] | 0x20) == 'x';
+        bool isHex = digits.Length > 2 && (digits[1] | CaseBit) == 'x';
         ReadOnlySpan<byte> mantissa = isHex ? digits[2..] : digits;
         int end = mantissa.IndexOfAny(isHex ? "pP"u8 : "eE"u8);
         if (end >= 0)

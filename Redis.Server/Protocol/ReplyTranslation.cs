@@ -31,6 +31,7 @@ internal static class ReplyTranslation
 
     private static void Write(ReadOnlySpan<byte> line, ReadOnlySpan<byte> text, RespWriter to)
     {
+        // The types of RESP3: _ null, = verbatim string, % map, ~ set, "," double, ( big number, # boolean.
         switch (line[0])
         {
             case (byte)'$' when Number(line) < 0:

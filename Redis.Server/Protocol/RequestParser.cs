@@ -170,7 +170,7 @@ internal sealed class RequestParser
         int position = _position;
         int count = _count;
         int maxCount = Math.Min(_expected, ranges.Length);
-        // Each argument is "$d\r\n" or "$dd\r\n", followed by its bytes and "\r\n".
+        // Each argument is "$d\r\n" or "$dd\r\n", followed by its bytes and "\r\n", so it has at least six bytes.
         while (count < maxCount && position + 5 < input.Length && input[position] == '$')
         {
             uint length = (uint)(input[position + 1] - '0');
