@@ -17,6 +17,7 @@ internal sealed class ClusterBootstrap(
     /// </summary>
     public static bool MayImport(RaftLog log)
     {
+        // A bootstrap writes only a few entries, so a longer log need not be searched.
         const int maxBootstrapEntries = 100;
         if (log.Base.Index > 0 || log.Last.Index > maxBootstrapEntries)
             return false;

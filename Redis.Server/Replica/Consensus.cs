@@ -142,7 +142,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// </summary>
     public void OnLaneEnded(int from)
     {
-        if (!Replica.Read((_, _) => Mesh.HasInbound(from), true))
+        if (!Read((_, _) => Mesh.HasInbound(from), otherwise: true))
             Replica.Disconnected(from);
     }
 
@@ -343,8 +343,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// Also true for any write that has outlasted an outage, or whose client this node has closed.
     /// </summary>
     bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) => MustFindLeader(waiter)
-        || waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } or { Queue.Lifecycle.MayPropose: false }
-            or { Request.Action: not OutageAction.Wait };
+        || waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } // a blocked client has left
+            or { Queue.Lifecycle.MayPropose: false } // this node has closed the client
+            or { Request.Action: not OutageAction.Wait }; // this node has given up on the write
 
     /// <summary>
     /// Whether the client itself must take this write to the new leader. With raft.follower-proxy off, a deposed leader
@@ -357,8 +358,11 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     // abandoning a Subscribers entry would lose a subscription's position in the log, and abandoning a Claim entry
     // would lose the elements that it takes for blocked clients.
     bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) =>
-        Group.SupportsProposalIds && (waiter.Queue is { } queue ? OnOverdue(queue, waiter, mayCommit)
-            : payload is [EntryPayload.Subscribers, ..] || (mayCommit && payload is [EntryPayload.Claim, ..]));
+        Group.SupportsProposalIds
+        && (waiter.Queue is { } queue ? OnOverdue(queue, waiter, mayCommit) : AwaitsOwnEntry(payload, mayCommit));
+
+    private static bool AwaitsOwnEntry(ReadOnlySpan<byte> payload, bool mayCommit) =>
+        payload is [EntryPayload.Subscribers, ..] || (mayCommit && payload is [EntryPayload.Claim, ..]);
 
     /// <summary>
     /// Returns whether to keep waiting for a client's write that has timed out. If the outage has reached the stage
@@ -386,7 +390,14 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
         ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,
             waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null, id,
-            MayBeMissed: waiter.Queue is null && (id.Sequence > 0 || !Replica.IsCommittedByItsLeader(entry.Id))));
+            MayBeMissed: waiter.Queue is null && MayProposerMiss(id, entry)));
+
+    /// <summary>
+    /// Whether the node that owes an entry's replies may get the entry in a snapshot instead of applying it: the entry
+    /// was forwarded, or the leader that appended it is not known to have committed it.
+    /// </summary>
+    private bool MayProposerMiss(ProposalId id, in LogEntry entry) =>
+        id.Sequence > 0 || !Replica.IsCommittedByItsLeader(entry.Id);
 
     void IReplicaHost<RaftWaiter>.OnCoveredBySnapshot(in RaftWaiter waiter, ProposalId id, EntryId entry)
     {
@@ -421,6 +432,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         DismissIfGivenUp(waiter);
         byte[] reply = reason switch
         {
+            // A null reply ends an EXEC whose watched keys have changed, and a blocking command as if it timed out.
             ProposalRefusal.Aborted => queue.NullReply,
             ProposalRefusal.Withdrawn when queue.Lifecycle.MayPropose
                 && write is { MayBlock: true, Action: OutageAction.Wait } => queue.NullReply,

@@ -26,6 +26,7 @@ internal sealed class CoreOptions(ServerOptions options)
                 // LogDisableApply is for fault injection: a limit of 0 stops entries from being applied.
                 MaxUnappliedBytes = raft.Failures.LogDisableApply ? 0
                     : raft.QueueBytes ?? Math.Min(new RaftOptions().MaxUnappliedBytes, HeapBudget.QueueBytes),
+                // QueueBytes is null, except in the simulator, which uses it to resize both queues.
                 MaxUncommittedBytes = (4 * raft.QueueBytes) ?? new RaftOptions().MaxUncommittedBytes,
                 // The tail that is kept after a snapshot is limited only by DiskBudget, to a quarter of the log.
                 KeptEntries = int.MaxValue,

@@ -95,7 +95,9 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
             foreach (string name in configuration.Keys.Union((previous ?? NoValues).Keys))
             {
                 string? value = configuration.GetValueOrDefault(name);
-                if (previous is null ? !Overrides.ContainsKey(name) : value != previous.GetValueOrDefault(name))
+                bool isEdit =
+                    previous is null ? !Overrides.ContainsKey(name) : value != previous.GetValueOrDefault(name);
+                if (isEdit)
                     Overrides = Overrides.SetItem(name, value ?? OwnDefault);
             }
         }

@@ -25,6 +25,7 @@ internal sealed class GroupOptions
 
     // The options that were set before the node became a member. A node that joins must not override its group.
     private readonly HashSet<string> _early = [];
+    // This node's values: those from startup (Started), in its file (Saved), and uncommitted from CONFIG SET (Pending).
     private OwnOptions _own;
     private int _proposalsInFlight;
 
@@ -97,17 +98,7 @@ internal sealed class GroupOptions
         Affinity.Require(ThreadRole.Apply);
         OptionValues values = ValuesOf(changed.Where(option => option.Has(OptionFlags.Group)));
 
-        // After CONFIG REWRITE, take the rewritten file's values other than defaults. The option databases cannot
-        // change at run time, so it keeps its value from startup.
-        OptionValues saved = _own.Saved;
-        if (_options.Configured?.Rewritten is { } rewritten)
-        {
-            IEnumerable<string> atDefault =
-                rewritten.Keys.Where(name => rewritten[name] == _table.Find(name)!.DefaultText);
-            saved = rewritten.RemoveRange(atDefault)
-                .SetItems(_own.Started.Where(pair => pair.Key == GroupDatabases.Name));
-        }
-
+        OptionValues saved = ValuesInFile();
         if (values.IsEmpty && saved.SequenceEqual(_own.Saved))
             return false;
 
@@ -146,6 +137,19 @@ internal sealed class GroupOptions
 
     private static OptionValues ValuesOf(IEnumerable<Option> options) =>
         GroupOptionState.NoValues.SetItems(options.Select(option => KeyValuePair.Create(option.Name, option.FullText)));
+
+    /// <summary>
+    /// The configuration file's values other than defaults, which CONFIG REWRITE may have changed. The option databases
+    /// cannot change at run time, so it keeps its value from startup.
+    /// </summary>
+    private OptionValues ValuesInFile()
+    {
+        if (_options.Configured?.Rewritten is not { } rewritten)
+            return _own.Saved;
+
+        IEnumerable<string> atDefault = rewritten.Keys.Where(name => rewritten[name] == _table.Find(name)!.DefaultText);
+        return rewritten.RemoveRange(atDefault).SetItems(_own.Started.Where(pair => pair.Key == GroupDatabases.Name));
+    }
 
     private OptionAnnouncement NextAnnouncement() => new(_own, Origin,
         new RecordedOptions(!_state.IsEmpty, _state.ConfigurationOf(GroupOptionState.Initial),

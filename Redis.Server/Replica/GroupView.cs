@@ -53,6 +53,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         }
     }
 
+    /// <summary>Null if the free space is unknown, which the files report as long.MaxValue.</summary>
     public long? DiskFreeBytes => Replica.Files?.FreeBytes is < long.MaxValue and long free ? free : null;
 
     public Raft.Storage.Limping.LimpDetector Limping => Replica.Limping;
@@ -98,6 +99,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public PeerLink? LinkTo(int nodeId) => consensus.Mesh.LinkTo(nodeId);
 
+    /// <summary>Only the leader gets Raft messages from all members, so a follower relies on its own polls.</summary>
     public bool IsSilent(int nodeId) => State.Role == RaftRole.Leader
         ? Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true
         : nodeId != State.Leader && nodeStatus.SilentMembers.Contains(nodeId);

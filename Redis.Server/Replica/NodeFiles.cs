@@ -19,6 +19,7 @@ internal static class NodeFiles
         long began = Platform.Timestamp;
         while (true)
         {
+            // Only a node that sets both raft.log-filename and dbfilename can get a subdirectory.
             bool mayWait = SharedDirectory.SetsBothNames(options) && OwnerNote.Read(options.Directory) is null;
             try
             {

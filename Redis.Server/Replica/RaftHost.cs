@@ -51,20 +51,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         engine.Observers.ZerosAllocated = ResidentLimit.OfProcess is null ? null : ResidentLimit.Touch;
         ApplyLoop.EntriesApplied += SnapshotFormat.KeepPace;
         ApplyLoop.EntriesApplied += Consensus.OnApplied; // it retries the writes that KeepPace may have released
-        RespWriter reply = context.Reply;
-        reply.HasMemoryFor = HeapPressure.HasSpaceFor;
-
-        // Register what can be released when the heap runs short. A keeper holds old values of changed keys.
-        Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
-        Capacity.Heap.AddKeeper(() => digests.IsRunning, digests.Abandon);
-        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.WriteFrozenValues);
-        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.Finish);
-        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, () =>
-        {
-            _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");
-            SnapshotFormat.ReleaseView();
-        });
-        Capacity.Heap.Add(() => reply.Length > Responder.MaxInlineReply, reply.DropForMemory);
+        RegisterReleasableMemory(context, digests);
         HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger);
         ReplicaOptions settings = new()
         {
@@ -158,6 +145,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public EntryHolds Holds => Replica.Holds!;
 
+    /// <summary>Also true during the load at startup, when the members are not known yet.</summary>
     public bool HasPeers => Mesh.Links.Count > 0 || (Status.State == NodeState.Loading && !Replica.IsStarted);
 
     public string? AnnouncedAddress => Mesh.OwnAddress;
@@ -357,6 +345,26 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     /// </summary>
     private void RestartSoon() => Platform.Delay(_options.Raft.ElectionTimeout / 2).ConfigureAwait(false).GetAwaiter()
         .OnCompleted(() => _ended.TrySetException(new RestartException()));
+
+    /// <summary>
+    /// Registers what can be released when the heap runs short, in the order in which it is tried. Each call gives a
+    /// test for whether the memory is held, and the action that releases it. A keeper holds old values of changed keys.
+    /// </summary>
+    private void RegisterReleasableMemory(CommandContext context, ServerDigests digests)
+    {
+        RespWriter reply = context.Reply;
+        reply.HasMemoryFor = HeapPressure.HasSpaceFor;
+        Capacity.Heap.Add(() => context.Budget.NextString.IsHeld, context.Budget.NextString.Release);
+        Capacity.Heap.AddKeeper(() => digests.IsRunning, digests.Abandon);
+        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.WriteFrozenValues);
+        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, SnapshotFormat.Finish);
+        Capacity.Heap.AddKeeper(() => SnapshotFormat.IsCapturing, () =>
+        {
+            _logger.LogWarning("The snapshot is abandoned: the values that it still needs leave no memory for writes");
+            SnapshotFormat.ReleaseView();
+        });
+        Capacity.Heap.Add(() => reply.Length > Responder.MaxInlineReply, reply.DropForMemory);
+    }
 
     private void OnConfigurationApplied(ClusterConfiguration configuration)
     {

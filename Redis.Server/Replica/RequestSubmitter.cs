@@ -243,17 +243,25 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     private bool TryAnswerWithoutEntry(in WriteRun run, bool forwards)
     {
         bool isAborted = run.First.Watches is { AbortsExec: true };
-        Refusal? refusal = isAborted ? null
-            : !run.Queue.Lifecycle.MayPropose ? Refusal.NoLeader
-            : backpressure.IsOverdue ? Refusal.Overloaded
-            : null;
+        Refusal? refusal = isAborted ? null : RefusalOfAnyWrite(run.Queue);
+        byte[]? reply = isAborted ? run.Queue.NullReply : refusal?.Reply;
 
         // ForwardingRules checks the capacity for a forwarded write when the leader appends it.
-        byte[]? reply = isAborted ? run.Queue.NullReply : refusal?.Reply ?? (forwards ? null : capacity.RefusalOf(run));
-        for (int i = 0; reply is not null && i < run.Count; i++)
-            run[i].Resolve(reply, refusal);
+        if (!forwards)
+            reply ??= capacity.RefusalOf(run);
+        if (reply is null)
+            return false;
 
-        return reply is not null;
+        for (int i = 0; i < run.Count; i++)
+            run[i].Resolve(reply, refusal);
+        return true;
+    }
+
+    private Refusal? RefusalOfAnyWrite(RequestQueue queue)
+    {
+        if (!queue.Lifecycle.MayPropose)
+            return Refusal.NoLeader;
+        return backpressure.IsOverdue ? Refusal.Overloaded : null;
     }
 
     private ProposeResult Append(in WriteRun run)

@@ -17,7 +17,8 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
         if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0)
             return null;
 
-        // The new voters need not be asked if the limit holds even when they count as having no memory.
+        // The list holds the future voters, so IsVoter is false for those about to be promoted. They need not be asked
+        // if the limit holds even when they count as having no memory.
         long[] worstCase = [.. voters.Select(voter => voter.IsVoter ? RecordOf(voter) : 0)];
         if (RefusalFor(worstCase) is null)
             return null;

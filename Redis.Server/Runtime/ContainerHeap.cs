@@ -53,6 +53,7 @@ internal static class ContainerHeap
         if (long.TryParse(Environment.GetEnvironmentVariable(EarlierLimitVariable), CultureInfo.InvariantCulture,
             out long earlier))
         {
+            // This run is the re-execution, and already has the larger heap.
             NodeHeap.OfProcess = heap with { EarlierBytes = earlier };
             return;
         }

@@ -49,6 +49,7 @@ internal sealed class HangWatchdog : IDisposable
         if (_stoppingFor > stopTime && diskWait > LongestSync)
             return $"The files cannot be closed, because a write to disk has taken {(long)diskWait.TotalSeconds} s";
 
+        // stopTime includes the interval between ticks, so that a long interval is not mistaken for a hang.
         return _silentFor >= LongestSilence && _silentFor > 2 * stopTime
             ? $"The node has been blocked for {(long)_silentFor.TotalSeconds} s, probably by its disk" : null;
     }

@@ -58,6 +58,7 @@ internal sealed class NodeProcess(
         LogStartup(logger);
         using PosixSignalRegistration terminate = StopOn(PosixSignal.SIGTERM, sink, logger);
         using PosixSignalRegistration interrupt = StopOn(PosixSignal.SIGINT, sink, logger);
+        // SIGHUP is ignored, as in Redis.
         using PosixSignalRegistration hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP,
             context => context.Cancel = true);
         earlyStop.Dispose(); // the handlers above replace those that were active during startup
@@ -98,7 +99,7 @@ internal sealed class NodeProcess(
             {
                 sink.Dispose();
                 Reexecution.Run();
-                Environment.Exit(ExitCode.MustRestart);
+                Environment.Exit(ExitCode.MustRestart); // reached only if the re-execution has failed
             }
 
             ServiceNotification.Stopping();

@@ -104,13 +104,15 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     /// </summary>
     private long Load(Stream file, string path, SnapshotFields? fields)
     {
+        // An import may be refused if it exceeds this node's limits. A snapshot holds what the group has accepted.
+        bool isImport = fields is null;
         RdbReader reader = new(file, ReadOptions(file))
         {
-            Allocating = fields is null ? new HeapGuard().OnAllocating
+            Allocating = isImport ? new HeapGuard().OnAllocating
                 : static bytes => ResidentLimit.OfProcess?.MakeSpaceFor(bytes),
             KeyRead = new LoadingDelay(() => options.Raft.Failures.KeyLoadDelay).KeyLoaded,
             Loader = static () => Platform.IsSimulated ? new DirectKeyLoader() : new KeyLoader(),
-            DatabaseLimit = fields is null ? options.Data.Databases : int.MaxValue,
+            DatabaseLimit = isImport ? options.Data.Databases : int.MaxValue,
         };
         Databases loaded = new() { Now = fields?.Time ?? Platform.UnixMilliseconds };
         Progress = new LoadingProgress(reader, file.Length);

@@ -85,7 +85,10 @@ internal sealed class RdbSnapshots(
         backpressure.End();
     }
 
-    /// <summary>Writes the large values that are frozen. Apply thread only, also within a command.</summary>
+    /// <summary>
+    /// Writes the large values of which the snapshot holds a copy-on-write ("frozen") copy. Apply thread only, also
+    /// within a command.
+    /// </summary>
     public void WriteFrozenValues() => Advance(static view => view.HoldsFrozenValues, FullHeapDelay);
 
     /// <summary>Writes the rest of the snapshot. Apply thread only, also within a command.</summary>

@@ -22,8 +22,7 @@ internal sealed record MappedGroup(string Id, IReadOnlyList<(string Id, string A
     public static IReadOnlyList<MappedGroup> Parse(string text, out bool isFromLeader)
     {
         // The words of a line: [0] node id, which begins with the group's id; [1] host:port@cport; [2] flags; [8] and
-        // later, slots. Below, OrderBy sorts false before true, which puts the replying node's group and each leader
-        // first.
+        // later, slots.
         string[][] lines = [.. text.Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => line.Split(' ', StringSplitOptions.RemoveEmptyEntries))];
         string[] own = Array.Find(lines, words => words[2].StartsWith("myself", StringComparison.Ordinal)) ?? [];
@@ -31,11 +30,15 @@ internal sealed record MappedGroup(string Id, IReadOnlyList<(string Id, string A
         return
         [
             .. lines.GroupBy(words => words[0][..ShardGroup.IdLength])
-                .OrderBy(group => own.Length == 0 || !own[0].StartsWith(group.Key, StringComparison.Ordinal))
+                .OrderByDescending(group => IsOwn(group.Key))
                 .Select(group => new MappedGroup(group.Key,
-                    [.. group.OrderBy(words => !Leads(words)).Select(words => (words[0], words[1].Split('@')[0]))],
+                    [.. group.OrderByDescending(Leads).Select(IdAndAddress)],
                     [.. group.SelectMany(words => words.Skip(8))])),
         ];
+
+        bool IsOwn(string groupId) => own.Length > 0 && own[0].StartsWith(groupId, StringComparison.Ordinal);
+
+        static (string Id, string Address) IdAndAddress(string[] words) => (words[0], words[1].Split('@')[0]);
 
         static bool Leads(string[] words) => words[2].Contains("master", StringComparison.Ordinal);
     }
@@ -104,7 +107,8 @@ internal static class ClusterMap
             RespReply reply = client.Call("CLUSTER", "NODES");
             if (reply is { IsError: true, Text: ReportedRole.NoClusterSupport })
             {
-                // Unlike CLIENT SETNAME, HELLO needs no permission.
+                // A node that presents itself as a standalone Redis still answers a client with the tools' name.
+                // HELLO sets that name, because unlike CLIENT SETNAME it needs no permission.
                 client.Call("HELLO", "2", "SETNAME", ReportedRole.ToolName);
                 reply = client.Call("CLUSTER", "NODES");
             }

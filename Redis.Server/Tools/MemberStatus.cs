@@ -13,12 +13,16 @@ namespace Redis.Server.Tools;
 /// <param name="Failure">The reason why <paramref name="Info"/> is null; otherwise empty.</param>
 internal sealed record MemberStatus(long Id, string Address, bool IsVoting, RaftInfo? Info, string Failure)
 {
+    private const int MinAddressWidth = 22;
+    private const int MinRoleWidth = 10;
+
     /// <summary>The width of a column for these addresses.</summary>
-    public static int WidthOf(IEnumerable<string> addresses) => addresses.Select(one => one.Length).Append(22).Max();
+    public static int WidthOf(IEnumerable<string> addresses) =>
+        addresses.Select(one => one.Length).Append(MinAddressWidth).Max();
 
     /// <summary>The width of the column of roles, which grows for "pre-candidate".</summary>
     public static int RoleWidthOf(IEnumerable<MemberStatus> members) =>
-        members.Select(member => member.Info?.Role.Length ?? 0).Append(10).Max();
+        members.Select(member => member.Info?.Role.Length ?? 0).Append(MinRoleWidth).Max();
 
     /// <summary>The headings of the table.</summary>
     public static string Headings(int width, int roleWidth) =>
@@ -35,6 +39,13 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         long id = long.Parse(member.Id, CultureInfo.InvariantCulture);
         string failure = FailureOf(id, clusterId, answer, refusal);
         return new MemberStatus(id, member.Address, member.IsVoting, failure.Length == 0 ? answer : null, failure);
+    }
+
+    private static string RoleOf(RaftInfo info, bool isCurrentLeader)
+    {
+        if (info.IsLeader && !isCurrentLeader)
+            return "deposed"; // another node leads in a later term
+        return info.IsLearner ? "learner" : info.Role;
     }
 
     private static string FailureOf(long id, string clusterId, RaftInfo? answer, string refusal)
@@ -61,9 +72,7 @@ internal sealed record MemberStatus(long Id, string Address, bool IsVoting, Raft
         if (Info is null)
             return $"{Id,-5} {Address.PadRight(width)} {Failure}";
 
-        string role = Info.IsLeader && !isCurrentLeader ? "deposed" // another node leads in a later term
-            : Info.IsLearner ? "learner"
-            : Info.Role;
+        string role = RoleOf(Info, isCurrentLeader);
         string vote = Info.IsVoting ? "yes" : "no";
         long freeBytes = Info.Number("raft_disk_free_bytes");
         string free = freeBytes >= 0 ? InfoText.HumanBytes(freeBytes) : "unknown";

@@ -40,6 +40,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
         {
             string[] arguments = directory.Value is { } path ? [.. rest.Value, "--dir", path] : [.. rest.Value];
             ServerOptions options = CommandLine.Parse(context.Modules, arguments, TextReader.Null);
+            // One argument may hold both an option and its value, as in "--dir data".
             if (options.ConfigFile is null && !arguments.Any(argument => argument.Split(' ')[0] == "--dir"))
                 throw syntax.Invalid("name the data directory with --dir");
 

@@ -33,9 +33,11 @@ internal static class SkipCommand
                 when (exception is StorageException or IOException or UnauthorizedAccessException)
             {
                 context.Output.WriteLine(exception.Message);
-                return exception is DataDirectoryLockedException ? ExitCode.DirectoryLocked
-                    : (exception.InnerException ?? exception) is StorageException ? ExitCode.DataDamaged
-                    : ExitCode.DirectoryUnusable;
+                if (exception is DataDirectoryLockedException)
+                    return ExitCode.DirectoryLocked;
+
+                Exception cause = exception.InnerException ?? exception;
+                return cause is StorageException ? ExitCode.DataDamaged : ExitCode.DirectoryUnusable;
             }
         });
     }

@@ -35,11 +35,12 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             usual = options.DbFileName;
 
         string? snapshot = Choose(SnapshotOption, options.DbFileName, [.. snapshots.Keys], usual);
-        doubt = log is null ? Doubt("log", LogOption, logs)
-            : snapshot is null ? Doubt("snapshot", SnapshotOption, snapshots.Keys)
-            : "";
+        doubt = "";
         if (log is null || snapshot is null)
+        {
+            doubt = log is null ? Doubt("log", LogOption, logs) : Doubt("snapshot", SnapshotOption, snapshots.Keys);
             return null;
+        }
         bool isGuess = snapshots.Count == 0 && stamped is null && options.ConfigFile is null;
         return new SurvivorFiles(snapshot, log, isGuess && !IsGiven(SnapshotOption));
 
@@ -108,6 +109,7 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         Dictionary<string, long> found = [];
         foreach (FileInfo file in new DirectoryInfo(directory).EnumerateFiles())
         {
+            // On Windows, a snapshot has this suffix while a new one replaces it. It counts under its usual name.
             string name = file.Extension == SnapshotStore.DisplacedSuffix
                 ? Path.GetFileNameWithoutExtension(file.Name) : file.Name;
             if (file.Length > 0 && file.Extension != ".tmp" && !name.Contains(".rdb.", StringComparison.Ordinal)

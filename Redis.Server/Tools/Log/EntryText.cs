@@ -183,6 +183,11 @@ internal sealed class EntryText(string command, byte[] text)
         if (command.Length == 0 && HiddenCommand is { } hidden && Ascii.EqualsIgnoreCase(args[0], hidden))
             return false;
 
+        return ContainsPattern(args);
+    }
+
+    private bool ContainsPattern(CommandArgs args)
+    {
         bool contains = _pattern.Length == 0;
         for (int i = 0; i < args.Count && !contains; i++)
         {

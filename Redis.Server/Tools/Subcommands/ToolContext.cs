@@ -41,7 +41,8 @@ internal sealed record ToolContext(IReadOnlyList<ServerModule> Modules, List<Sub
 
         void OnSignal(PosixSignalContext context)
         {
-            context.Cancel = Interlocked.Increment(ref signals) == 1;
+            bool isFirst = Interlocked.Increment(ref signals) == 1;
+            context.Cancel = isFirst; // suppresses the signal's default action, which ends the process
             stop.Cancel();
         }
     }
