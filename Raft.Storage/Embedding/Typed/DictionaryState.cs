@@ -166,19 +166,19 @@ internal sealed record DictionaryState(
     {
         ImmutableList<DictionaryChange> history = History.Add(change);
         long bytes = HistoryBytes + SizeOf(change);
-        long before = HistoryBase;
+        long historyBase = HistoryBase;
 
         // Always keep the latest change, because restoring a snapshot takes the dictionary's version from it.
         while (history.Count > MaxHistoryCount || (bytes > MaxHistoryBytes && history.Count > 1))
         {
             bytes -= SizeOf(history[0]);
-            before = history[0].Version;
+            historyBase = history[0].Version;
             history = history.RemoveAt(0);
         }
 
         // The set compares only keys, so this removes the key's previous change.
         ImmutableSortedSet<DictionaryChange> others = Items.Remove(change);
         return new DictionaryState(
-            change.Value is null ? others : others.Add(change), history, bytes, change.Version, before);
+            change.Value is null ? others : others.Add(change), history, bytes, change.Version, historyBase);
     }
 }

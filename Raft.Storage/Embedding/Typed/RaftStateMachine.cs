@@ -70,12 +70,12 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         ArgumentNullException.ThrowIfNull(serializer);
         State = initial;
         _serializer = serializer;
-        _states = new StateCodec<TState>(serializer, GetType(), () => State, () => Logger, HasOlderImages);
-        _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger, HasOlderImages);
-        _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger, HasOlderImages);
+        _states = new StateCodec<TState>(serializer, GetType(), () => State, () => Logger, HasOlderReaders);
+        _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger, HasOlderReaders);
+        _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger, HasOlderReaders);
 
         // Whether a member may run release 0.5.0, which reads only the first form of images.
-        bool HasOlderImages() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
+        bool HasOlderReaders() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
     }
 
     /// <summary>
@@ -100,7 +100,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     {
         get
         {
-            // The program may keep the payload, so it never sees pooled memory.
+            // The program may keep the payload, so pooled memory, which exposes no array, is copied first.
             LogEntry entry = Current;
             if (!MemoryMarshal.TryGetArray(entry.Payload, out _))
                 _entry = entry with { Payload = entry.Payload.ToArray() };
@@ -122,7 +122,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual long DigestVersion =>
         (31 * IStateMachine<TResult>.BuildOf(GetType())) + IStateMachine<TResult>.BuildOf(typeof(TState));
 
-    // Earlier releases compute other digests from JSON, also for the same build of the program.
+    // Earlier releases compute other digests from JSON, also for the same build of the program. The protocol in the top
+    // byte keeps them from being compared with ours.
     long IStateMachine<TResult>.DigestVersion => DigestVersion ^ ((long)_states.DigestProtocol << 56);
 
     bool IStateMachine<TResult>.KeepsPayloads => false;
@@ -452,9 +453,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private Action<Stream> CaptureSnapshot(bool isBackup = false)
     {
         TState state = State;
-        bool hasOlderReaders = Protocol < NodeCodec.ImagesVersion;
+        bool needsLegacyJson = Protocol < NodeCodec.ImagesVersion;
         Action<Stream> writeTimers = _timers.Capture();
-        return snapshot => _states.Write(state, writeTimers, snapshot, hasOlderReaders, isBackup);
+        return snapshot => _states.Write(state, writeTimers, snapshot, needsLegacyJson, isBackup);
     }
 
     /// <summary>

@@ -19,7 +19,7 @@ internal sealed class ResultCodec<TResult>(
     // Stored in place of a result, followed by the reason. Since protocol 4.
     private static ReadOnlySpan<byte> LostMarker => "\0RFTLOST\u0001"u8;
 
-    // A custom serializer need not support results, so it makes no copies.
+    // A custom serializer need not support results, so copies are then made with the built-in JSON options.
     private JsonRaftSerializer JsonForCopies =>
         serializer as JsonRaftSerializer ?? new JsonRaftSerializer(BuiltInJson.Fallback);
 
@@ -54,6 +54,8 @@ internal sealed class ResultCodec<TResult>(
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
             Report(result, "stored, so a retry with the same token does not get it", exception);
+
+            // Release 0.3.0 does not know the marker, so it gets the serializer's output unchecked.
             return protocol >= NodeCodec.TypedVersion
                 ? [.. LostMarker, .. Encoding.UTF8.GetBytes(exception.Message)] : serializer.ToBytes(result);
         }

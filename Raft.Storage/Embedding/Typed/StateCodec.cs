@@ -11,17 +11,25 @@ namespace Raft.Storage.Typed;
 /// data. The first snapshot may be months away, so a small state also gets a trial after the first commands: it is
 /// written and read back in memory.
 /// </summary>
+/// <remarks>
+/// With JSON options, the state is stored as an image, which is the exact JSON of its object graph. A program with a
+/// custom serializer has no images, and that serializer's output is stored instead.
+/// </remarks>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
 /// <param name="current">The state. It is first called before any entry is applied.</param>
 /// <param name="logger">Gets the reason why no snapshot can be taken.</param>
-/// <param name="hasOlderImages">See <see cref="ImageFormat.HasOlderReaders"/>.</param>
+/// <param name="hasOlderReaders">See <see cref="ImageFormat.HasOlderReaders"/>.</param>
 internal sealed class StateCodec<TState>(
-    IRaftSerializer serializer, Type owner, Func<TState> current, Func<ILogger> logger, Func<bool> hasOlderImages)
+    IRaftSerializer serializer, Type owner, Func<TState> current, Func<ILogger> logger, Func<bool> hasOlderReaders)
 {
     // A snapshot is one of these bytes, then the timers, then the state.
     private const byte SerializerFormat = 1; // by a custom serializer, or as the JSON of releases 0.3.0 and 0.4.0
-    private const byte ExactFormat = 2; // since protocol 5
+    private const byte ExactFormat = 2; // an image; since protocol 5
+
+    // The protocols of the two releases that have changed the digests.
+    private const int ProtocolOfRelease06 = NodeCodec.ContentVersion;
+    private const int ProtocolOfRelease07 = NodeCodec.ApplicationVersionsVersion;
 
     private const int FirstTrials = 32;
     private const int MaxTrialBytes = 256 * 1024;
@@ -47,14 +55,14 @@ internal sealed class StateCodec<TState>(
                 return 0;
 
             // Release 0.6.0 digested the private fields of programs that were compiled for 0.5.0. Later releases do
-            // not, so the digests of those programs date from the next protocol.
+            // not, so the digests of those programs date from release 0.7.0.
             var release = _json.CompiledFor(owner);
             bool digestedPrivateFields = release >= Releases.Images && release < Releases.Inference;
-            return digestedPrivateFields ? NodeCodec.ApplicationVersionsVersion : NodeCodec.ContentVersion;
+            return digestedPrivateFields ? ProtocolOfRelease07 : ProtocolOfRelease06;
         }
     }
 
-    // These three are null for a custom serializer.
+    // The JSON of release 0.4.0. Like LegacyReader and Image, it is null for a custom serializer.
     private LegacyFormat? Legacy =>
         field ??= _json?.Extend(typeof(TState), _initial is null ? current() : ReadInitial());
 
@@ -62,8 +70,10 @@ internal sealed class StateCodec<TState>(
     private LegacyFormat? LegacyReader => field ??= _json?.Extend(
         typeof(TState), _initial is null ? current() : ReadInitial(), isStrict: !_json.IsEarlierProgram(owner));
 
+    // The first use takes the current state to be the initial one. SaveInitial makes that use, before any entry.
     private ImageFormat? Image => field ??= _json is null ? null : CreateImage(_json);
 
+    /// <summary>Keeps a serialized copy of the initial state. Call it before any entry is applied.</summary>
     public void SaveInitial()
     {
         try
@@ -99,20 +109,21 @@ internal sealed class StateCodec<TState>(
     /// <param name="state">The state.</param>
     /// <param name="writeTimers">Writes the timers.</param>
     /// <param name="snapshot">The destination.</param>
-    /// <param name="hasOlderReaders">Whether an earlier release may have to read the snapshot.</param>
+    /// <param name="needsLegacyJson">Whether a release without images may have to read the snapshot.</param>
     /// <param name="isBackup">Whether to use the current format if the earlier one would lose data.</param>
     /// <exception cref="IOException">The state would not be restored.</exception>
-    public void Write(TState state, Action<Stream> writeTimers, Stream snapshot, bool hasOlderReaders, bool isBackup)
+    public void Write(TState state, Action<Stream> writeTimers, Stream snapshot, bool needsLegacyJson, bool isBackup)
     {
         try
         {
-            // Only a small state is always read back, because that takes a second copy.
+            // This throws if a small state would not be restored. For a large one it gives up and returns false,
+            // which is no failure: reading that back would take a second copy of it.
             Image?.TryOut(state, MaxTrialBytes);
 
             // The output of a custom serializer, or the JSON for an earlier release, is buffered and read back first.
             // Null means that the state is written as an image, straight to the snapshot.
             using ChunkStream? verified = Image is null ? WriteCustom(state)
-                : hasOlderReaders ? WriteForUpgrade(state, mayUseImage: isBackup)
+                : needsLegacyJson ? WriteForUpgrade(state, mayUseImage: isBackup)
                 : null;
             snapshot.WriteByte(verified is null ? ExactFormat : SerializerFormat);
             writeTimers(snapshot);
@@ -167,13 +178,13 @@ internal sealed class StateCodec<TState>(
         if (_commands > FirstTrials && !BitOperations.IsPow2(_commands))
             return;
 
-        string? loss = TryOut(state, MaxTrialBytes, out _isLarge);
+        string? loss = RunTrial(state, MaxTrialBytes, out _isLarge);
         if (!_isLarge)
             Report(loss);
     }
 
     /// <summary>Describes what a snapshot would lose now; null if nothing.</summary>
-    public string? FindLoss(TState state) => TryOut(state, long.MaxValue, out _);
+    public string? FindLoss(TState state) => RunTrial(state, long.MaxValue, out _);
 
     /// <summary>A function that writes the digest; null if the JSON exceeds the limit, or cannot be written.</summary>
     public Action<Stream>? TryCaptureDigest(TState state, long limit)
@@ -215,12 +226,13 @@ internal sealed class StateCodec<TState>(
     /// <summary>
     /// Runs a trial. Returns what a snapshot would lose, or null; that counts only if the state is within the limit.
     /// </summary>
-    private string? TryOut(TState state, long limit, out bool isLarge)
+    private string? RunTrial(TState state, long limit, out bool isLarge)
     {
         using ChunkStream written = new(limit);
         try
         {
-            isLarge = Image?.TryOut(state, limit) == false;
+            bool? isImageWithinLimit = Image?.TryOut(state, limit);
+            isLarge = isImageWithinLimit == false;
             if (Image is null)
                 WriteCustom(state, written);
 
@@ -237,7 +249,7 @@ internal sealed class StateCodec<TState>(
     {
         ImageFormat image = new(json.Describe(typeof(TState), owner, ImagePurpose.State), typeof(TState), logger)
         {
-            HasOlderReaders = hasOlderImages,
+            HasOlderReaders = hasOlderReaders,
         };
         image.LearnInitialState(current());
         return image;

@@ -27,6 +27,12 @@ internal static class TypeFacts
     public static bool IsFramework(this Assembly assembly) =>
         Array.Exists(FrameworkPrefixes, prefix => assembly.FullName!.StartsWith(prefix, StringComparison.Ordinal));
 
+    /// <summary>Whether the compiler has generated the type, as for a closure or a collection expression.</summary>
+    public static bool IsGenerated(this Type type) => type.Name[0] == '<';
+
+    /// <summary>Whether the compiler has generated the field, as for an automatic property.</summary>
+    public static bool IsGenerated(this FieldInfo field) => field.Name[0] == '<';
+
     public static IEnumerable<Type> SelfAndBases(this Type type)
     {
         for (Type? level = type; level is not null; level = level.BaseType)
@@ -49,7 +55,7 @@ internal static class TypeFacts
     /// <summary>The automatic property that a field belongs to, or else the field.</summary>
     public static MemberInfo Declaration(this FieldInfo field)
     {
-        if (field.Name[0] != '<')
+        if (!field.IsGenerated())
             return field;
 
         PropertyInfo[] properties = field.DeclaringType!.GetProperties(Declared | BindingFlags.Static);
@@ -81,6 +87,7 @@ internal static class TypeFacts
     public static string DisplayName(this Type type) => type.IsGenericType
         ? $"{type.Name.Split('`')[0]}<{string.Join(", ", type.GenericTypeArguments.Select(DisplayName))}>" : type.Name;
 
+    // Probes a field by reading it without an instance. Native AOT throws NotSupportedException if it has left it out.
     private static bool IsCompiled(FieldInfo field)
     {
         try

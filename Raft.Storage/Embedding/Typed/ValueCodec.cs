@@ -21,7 +21,7 @@ internal sealed class ValueCodec<T>(
     public const byte ImageMarker = TypedEntry.ImageCommand;
 
     private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
-    private bool _hasWarned;
+    private bool _skipsUnknownMemberCheck;
 
     /// <summary>Null for a custom serializer.</summary>
     public ImageFormat? Image => field ??= _json is null ? null
@@ -78,6 +78,8 @@ internal sealed class ValueCodec<T>(
             IRaftSerializer writer = isPlain ? Plain : Legacy!;
             byte[] bytes = writer.ToBytes(value, header);
             EnsureRead(value, bytes.AsMemory(header.Length), writer);
+
+            // A member of release 0.3.0 will read the same bytes with the plain serializer.
             if (!isPlain && protocol < NodeCodec.TypedVersion)
                 EnsureRead(value, bytes.AsMemory(header.Length), Plain);
 
@@ -122,7 +124,7 @@ internal sealed class ValueCodec<T>(
         T value = (isPlain ? Plain : Legacy ?? Plain).FromBytes<T>(bytes);
 
         // Only a program that was compiled for release 0.5.0 or later gets this warning.
-        if (!_hasWarned && Image is { Catalog.EarlierRelease: null })
+        if (!_skipsUnknownMemberCheck && Image is { Catalog.EarlierRelease: null })
             WarnOfUnknownMembers(bytes);
 
         return value;
@@ -140,8 +142,9 @@ internal sealed class ValueCodec<T>(
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            // Only a JsonException is reported. Any other failure of the strict reader just ends these checks.
-            _hasWarned = exception is not JsonException || Image!.Warn(
+            // Only a JsonException is reported. Any other failure of the strict reader just ends these checks. They go
+            // on if Warn returns false, which means that there is no logger yet.
+            _skipsUnknownMemberCheck = exception is not JsonException || Image!.Warn(
                 $"A value of release 0.4.0 or earlier is read only in part. {exception.Message} If a member was "
                 + "renamed, give the new one the old name in [JsonPropertyName].");
         }

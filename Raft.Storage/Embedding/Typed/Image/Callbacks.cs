@@ -15,12 +15,15 @@ internal sealed record Callbacks(
         + "To change stored members on purpose, implement IJsonOnDeserialized instead.";
 
     /// <summary>Null if the type has none.</summary>
-    public static Callbacks? Of(Type type, ShapeCatalog catalog) => new Callbacks(
-        Find<IJsonOnSerializing, OnSerializingAttribute>(type, catalog, value => value.OnSerializing()),
-        Find<IJsonOnSerialized, OnSerializedAttribute>(type, catalog, value => value.OnSerialized()),
-        Find<IJsonOnDeserializing, OnDeserializingAttribute>(type, catalog, value => value.OnDeserializing()),
-        Find<IJsonOnDeserialized, OnDeserializedAttribute>(type, catalog, value => value.OnDeserialized()))
-        is not (null, null, null, null) and var found ? found : null;
+    public static Callbacks? Of(Type type, ShapeCatalog catalog)
+    {
+        Callbacks found = new(
+            Find<IJsonOnSerializing, OnSerializingAttribute>(type, catalog, value => value.OnSerializing()),
+            Find<IJsonOnSerialized, OnSerializedAttribute>(type, catalog, value => value.OnSerialized()),
+            Find<IJsonOnDeserializing, OnDeserializingAttribute>(type, catalog, value => value.OnDeserializing()),
+            Find<IJsonOnDeserialized, OnDeserializedAttribute>(type, catalog, value => value.OnDeserialized()));
+        return found is not (null, null, null, null) ? found : null;
+    }
 
     /// <summary>Calls <see cref="OnDeserialized"/> on an object that has been read.</summary>
     /// <remarks>
@@ -78,9 +81,11 @@ internal sealed record Callbacks(
         if (type.IsAssignableTo(typeof(TInterface)))
             return value => call((TInterface)value);
 
+        // The attributes count only in a program that was compiled for release 0.6.0 or later.
         if (!catalog.Infers)
             return null;
 
+        // The methods of base classes run first. Each gets the default value for its StreamingContext.
         Action<object>? all = null;
         foreach (MethodInfo method in type.SelfAndBases().Where(level => !level.IsFramework()).Reverse()
             .SelectMany(level => level.GetMethods(TypeFacts.Declared))

@@ -16,14 +16,7 @@ internal sealed class ChangeCheck(ImageFormat format)
     private HashSet<ScalarShape>? _aliased;
 
     public static SerializationException Lacks(ObjectShape shape, string name) => new(
-        $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. "
-        + (shape.Type.IsFramework() ? "Declare the member with the type that it had."
-            : shape.Package is { IsForeign: true }
-            ? "Go back to the version of the package that wrote it, give the type a JsonConverter, "
-                + "and store the data again before you update the package."
-            : $"If a newer build wrote it, deploy that build. If it was renamed, add [JsonPropertyName(\"{name}\")] to "
-                + "the new one. To drop it, mark the type "
-                + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)]."));
+        $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. " + RemedyFor(shape, name));
 
     /// <summary>Records a stored member that this build's class lacks.</summary>
     public void AddUnknown(ObjectShape holder, string name, bool hasData) =>
@@ -46,6 +39,15 @@ internal sealed class ChangeCheck(ImageFormat format)
         if (_otherKinds is not null || _aliased is not null)
             EnsureMeaningIsUnchanged(notes, isAdapted);
     }
+
+    private static string RemedyFor(ObjectShape shape, string name) =>
+        shape.Type.IsFramework() ? "Declare the member with the type that it had."
+        : shape.Package is { IsForeign: true }
+            ? "Go back to the version of the package that wrote it, give the type a JsonConverter, "
+                + "and store the data again before you update the package."
+        : $"If a newer build wrote it, deploy that build. If it was renamed, add [JsonPropertyName(\"{name}\")] to "
+            + "the new one. To drop it, mark the type "
+            + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)].";
 
     private void EnsureUnknownMembersAreUnset(JsonElement? notes)
     {

@@ -30,18 +30,25 @@ internal static class CodeValues
         object prototype = initializers.Prototype(Array.ConvertAll(initializers.ValuesOf(holder),
             value => value is not null && catalog.Of(value.GetType()).IsDeeplyImmutable ? value : null));
         object? made = slot.Field.GetValue(prototype);
-        return AreEquivalent(code, slot.Field.GetValue(holder) == code ? made : ComparerOf(made, catalog), 0);
+        object? madeCode = slot.Field.GetValue(holder) == code ? made : ComparerOf(made, catalog);
+        return AreEquivalent(code, madeCode, depth: 0);
 
-        // Delegates are compared by method and target, scalars by value, and other objects field by field. Code that
-        // captures the holder matches code that captures the prototype.
+        // Code that captures the holder matches code that captures the prototype.
         bool AreEquivalent(object? one, object? other, int depth) => one == other
             || (one == holder && other == prototype)
             || (one is not null && one.GetType() == other?.GetType() && depth < MaxDepth
-                && (one is Delegate first && other is Delegate second
-                    ? first.Method == second.Method && AreEquivalent(first.Target, second.Target, depth + 1)
-                    : catalog.Of(one.GetType()) is ScalarShape ? one.Equals(other)
-                    : one is not Array && one.GetType().AllFields().All(
-                        field => AreEquivalent(field.GetValue(one), field.GetValue(other), depth + 1))));
+                && HaveEquivalentContent(one, other, depth));
+
+        bool HaveEquivalentContent(object one, object? other, int depth) =>
+            one is Delegate first && other is Delegate second ? AreEquivalentDelegates(first, second, depth)
+            : catalog.Of(one.GetType()) is ScalarShape ? one.Equals(other)
+            : one is not Array && HaveEquivalentFields(one, other, depth);
+
+        bool AreEquivalentDelegates(Delegate first, Delegate second, int depth) =>
+            first.Method == second.Method && AreEquivalent(first.Target, second.Target, depth + 1);
+
+        bool HaveEquivalentFields(object one, object? other, int depth) => one.GetType().AllFields().All(
+            field => AreEquivalent(field.GetValue(one), field.GetValue(other), depth + 1));
     }
 
     /// <summary>
@@ -53,18 +60,24 @@ internal static class CodeValues
         List<object?> key = [];
         return catalog.Of(code.GetType()) is CodeShape && Add(code, 0) ? key : null;
 
-        // Appends a value and all that it captures to the key. Below the top level, the only mutable objects allowed
-        // are delegates and the compiler's closures, whose type names begin with '<'.
+        // Appends a value and all that it captures to the key. Returns false if any of that is mutable or too deep.
         bool Add(object? value, int depth)
         {
             bool isLeaf = value is null || (value is not Delegate && catalog.Of(value.GetType()).IsDeeplyImmutable);
             key.Add(isLeaf ? value : (value as Delegate)?.Method ?? (MemberInfo)value!.GetType());
-            return isLeaf || (depth < MaxDepth && (value is Delegate function ? Add(function.Target, depth + 1)
-                : (depth == 0 || value!.GetType().Name[0] == '<')
-                    && value!.GetType().AllFields().All(field => Add(field.GetValue(value), depth + 1))));
+            return isLeaf || (depth < MaxDepth && AddCaptured(value!, depth));
         }
+
+        // Below the top level, the only mutable objects allowed are delegates and the compiler's closures.
+        bool AddCaptured(object value, int depth) => value is Delegate function
+            ? Add(function.Target, depth + 1)
+            : (depth == 0 || value.GetType().IsGenerated()) && AddFields(value, depth);
+
+        bool AddFields(object value, int depth) =>
+            value.GetType().AllFields().All(field => Add(field.GetValue(value), depth + 1));
     }
 
+    /// <summary>The comparer of a collection, or of an object that derives from one; null for the default.</summary>
     public static object? ComparerOf(object? collection, ShapeCatalog catalog) =>
         collection is not null && catalog.Of(collection.GetType()) is var shape
             ? ((shape as ObjectShape)?.Collection ?? shape as CollectionShape)?.ComparerOf(collection) : null;

@@ -10,19 +10,21 @@ namespace Raft.Storage.Typed;
 
 // In all these shapes, Value is null for a collection of single elements, such as a list or a set. Otherwise the
 // elements are pairs, and each takes two consecutive items of a CollectionContent: its key, and then its value.
+// A shell is an empty instance that other objects can refer to before its content has been read.
 
 /// <summary>An array. Its layout is the length of each dimension, followed by the lower bounds.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = Kept)]
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "Without the instantiation, there is a slower way.")]
 internal sealed class ArrayShape : CollectionShape
 {
-    private readonly Type _buffer;
+    private readonly Type _bufferType;
 
     public ArrayShape(ShapeCatalog catalog, Type type)
         : base(catalog, type)
     {
         Type element = type.GetElementType()!;
-        _buffer = RuntimeFeature.IsDynamicCodeSupported ? typeof(List<>).MakeGenericType(element) : typeof(ArrayList);
+        _bufferType = RuntimeFeature.IsDynamicCodeSupported
+            ? typeof(List<>).MakeGenericType(element) : typeof(ArrayList);
         try
         {
             Empty = type.IsSZArray
@@ -48,7 +50,7 @@ internal sealed class ArrayShape : CollectionShape
     public override bool Accepts(int[] layout, int count) => !Type.IsSZArray || layout.SequenceEqual([count, 0]);
 
     [UnconditionalSuppressMessage("Trimming", "IL2077", Justification = Kept)]
-    public override IList CreateBuffer() => (IList)Activator.CreateInstance(_buffer)!;
+    public override IList CreateBuffer() => (IList)Activator.CreateInstance(_bufferType)!;
 
     public override object? CreateShell(int[]? layout) => layout is null ? null
         : Array.CreateInstanceFromArrayType(Type, layout[..(layout.Length / 2)], layout[(layout.Length / 2)..]);
@@ -101,7 +103,7 @@ internal sealed class MutableCollectionShape : CollectionShape
     public MutableCollectionShape(ShapeCatalog catalog, Type type)
         : base(catalog, type)
     {
-        MethodInfo add = AdderOf(type, Value is null ? 1 : 2);
+        MethodInfo add = AdderOf(type, ItemsPerElement);
         _add = MethodInvoker.Create(add);
         _create = ConstructorInvoker.Create(type.GetConstructor(Comparer is null ? [] : [Comparer.Type])!);
         _heap = type.GetProperty(nameof(PriorityQueue<,>.UnorderedItems));
@@ -129,10 +131,12 @@ internal sealed class MutableCollectionShape : CollectionShape
 
     public override object Build(CollectionContent content)
     {
+        // For a list, CreateBuffer has returned the list itself.
         if (_isList)
             return content.Items;
 
-        (IList items, int width) = (content.Items, Value is null ? 1 : 2);
+        IList items = content.Items;
+        int width = ItemsPerElement;
         int count = items.Count / width;
         object built = content.Layout is { } layout && Accepts(layout, count) ? _layout!.Build(content, count, Add)
             : Fill(Comparer is null ? _create.Invoke() : _create.Invoke(content.Comparer));
@@ -177,7 +181,7 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         _toBuilder = type.GetMethod("ToBuilder");
         _toImmutable = _toBuilder?.ReturnType.GetMethod("ToImmutable");
         _valueComparer = type.GetProperty("ValueComparer");
-        _add = AdderOf(_toBuilder?.ReturnType ?? type, Value is null ? 1 : 2);
+        _add = AdderOf(_toBuilder?.ReturnType ?? type, ItemsPerElement);
     }
 
     public override object? ComparerOf(object collection) =>
@@ -192,19 +196,23 @@ internal sealed class ImmutableCollectionShape : CollectionShape
             return built;
 
         // Most types are filled through a builder. A stack or a queue has none, so each addition returns a new
-        // collection. A stack lists its top first, and is therefore filled in reverse.
-        built = _toBuilder?.Invoke(built, null) ?? built;
-        for (int i = 0; i < items.Count; i += Value is null ? 1 : 2)
+        // collection.
+        object target = _toBuilder?.Invoke(built, null) ?? built;
+        for (int i = 0; i < items.Count; i += ItemsPerElement)
         {
-            object? added = _add.Invoke(built, Value is not null ? [items[i], items[i + 1]]
-                : [items[_add.Name == "Push" ? items.Count - 1 - i : i]]);
-            built = _toBuilder is null ? added! : built;
+            object?[] arguments = Value is not null ? [items[i], items[i + 1]] : [ElementToAdd(items, i)];
+            object? added = _add.Invoke(target, arguments);
+            if (_toBuilder is null)
+                target = added!;
         }
 
-        built = _toImmutable?.Invoke(built, null) ?? built;
+        built = _toImmutable?.Invoke(target, null) ?? target;
         EnsureCount(built, items);
         return built;
     }
+
+    // A stack lists its top first, and is therefore filled in reverse.
+    private object? ElementToAdd(IList items, int i) => items[_add.Name == "Push" ? items.Count - 1 - i : i];
 }
 
 /// <summary>The builder of an immutable collection.</summary>
@@ -265,7 +273,7 @@ internal sealed class FrozenShape : CollectionShape
     /// </summary>
     public override object Build(CollectionContent content)
     {
-        object?[][] entries = [.. content.Items.Cast<object?>().Chunk(Value is null ? 1 : 2)];
+        object?[][] entries = [.. content.Items.Cast<object?>().Chunk(ItemsPerElement)];
         object frozen = Freeze(entries);
         return Entries(frozen).Select(entry => entry.Key).SequenceEqual(entries.Select(entry => entry[0]))
             ? frozen : Freeze(Enumerable.Reverse(entries));
@@ -292,15 +300,14 @@ internal sealed class FSharpShape(ShapeCatalog catalog, Type type) : CollectionS
 
     private readonly ConstructorInfo _create = type.GetConstructors().Single();
 
-    // The key field and the value field of a Map's KeyValuePair. Entries looks them up when it reads the first key.
-    private FieldInfo[]? _pair;
+    // The key field and the value field of a Map's KeyValuePair.
+    private FieldInfo[]? _pairFields;
 
     public override bool ComparesKeys => true;
 
     public override IEnumerable<(object? Key, object? Value)> Entries(object collection) => Value is null
         ? base.Entries(collection)
-        : ((IEnumerable)collection).Cast<object>().Select(
-            pair => ((_pair ??= [.. pair.GetType().OwnFields()])[0].GetValue(pair), _pair[1].GetValue(pair)));
+        : ((IEnumerable)collection).Cast<object>().Select(pair => SplitPair(pair));
 
     public override object Build(CollectionContent content)
     {
@@ -316,5 +323,11 @@ internal sealed class FSharpShape(ShapeCatalog catalog, Type type) : CollectionS
         object built = _create.Invoke([source]);
         EnsureCount(built, items);
         return built;
+    }
+
+    private (object? Key, object? Value) SplitPair(object pair)
+    {
+        _pairFields ??= [.. pair.GetType().OwnFields()];
+        return (_pairFields[0].GetValue(pair), _pairFields[1].GetValue(pair));
     }
 }

@@ -69,6 +69,9 @@ internal abstract class CollectionShape : Shape
     /// <summary>The values or priorities; null unless the elements are pairs.</summary>
     public Place? Value { get; }
 
+    /// <summary>How many items of a content make one element: two for a key and its value, or else one.</summary>
+    public int ItemsPerElement => Value is null ? 1 : 2;
+
     /// <summary>Null unless building the collection compares its elements.</summary>
     public Place? Comparer { get; }
 
@@ -81,13 +84,13 @@ internal abstract class CollectionShape : Shape
     /// <summary>Whether it is sorted by keys that the default comparer cannot compare.</summary>
     public bool NeedsComparer => Comparer?.Type.Is(typeof(IComparer<>)) == true
         && Comparer.Type.GenericTypeArguments[0] is { IsAbstract: false } key && key != typeof(object)
-        && !(Nullable.GetUnderlyingType(key) ?? key).GetInterfaces().Any(
-            contract => contract == typeof(IComparable) || contract.Is(typeof(IComparable<>)));
+        && !IsComparable(key);
 
     public override IEnumerable<Place> Places => Value is null ? [Key] : [Key, Value];
 
     private FieldInfo[] Fields => field ??= [.. Type.AllFields()];
 
+    // Found by building an empty collection without a comparer.
     private object? DefaultComparer => field ??= _comparer?.GetValue(Build(new(CreateBuffer(), null, null)));
 
     /// <summary>Null if the type is not one of the known collections.</summary>
@@ -220,4 +223,7 @@ internal abstract class CollectionShape : Shape
                 + "you change a key, its equality, or the type of the collection.");
         }
     }
+
+    private static bool IsComparable(Type key) => (Nullable.GetUnderlyingType(key) ?? key).GetInterfaces().Any(
+        contract => contract == typeof(IComparable) || contract.Is(typeof(IComparable<>)));
 }

@@ -19,6 +19,8 @@ internal sealed class ConstructorGuard
     public ConstructorGuard(ConstructorInfo constructor)
     {
         _constructor = constructor;
+
+        // Ldftn only makes a delegate of a method, and does not call it.
         MethodBase[] callees = [.. MethodBodies.Trace(constructor, followsAll: true)
             .Where(step => step.Code != ILOpCode.Ldftn).Select(step => step.Operand).OfType<MethodBase>().Distinct()];
         _asserts = Array.Exists(callees, callee => callee.Name is nameof(Debug.Assert) or nameof(Debug.Fail)
@@ -29,8 +31,7 @@ internal sealed class ConstructorGuard
         bool getsZeros = Array.Exists(constructor.GetParameters(), parameter => !parameter.HasDefaultValue);
         MayEndProcess = Array.Exists(callees, callee => callee.DeclaringType == typeof(Environment)
             ? callee.Name is nameof(Environment.FailFast) or nameof(Environment.Exit)
-            : getsZeros && (callee == constructor || (callee.DeclaringType?.IsFramework() == false
-                && MethodBodies.OperandsOf(callee).Exists(step => step.Operand == callee))));
+            : getsZeros && (callee == constructor || IsRecursiveProgramMethod(callee)));
     }
 
     /// <summary>Whether the constructor must not run merely to show its initial values.</summary>
@@ -53,6 +54,9 @@ internal sealed class ConstructorGuard
             _isConstructing = wasConstructing;
         }
     }
+
+    private static bool IsRecursiveProgramMethod(MethodBase callee) => callee.DeclaringType?.IsFramework() == false
+        && MethodBodies.OperandsOf(callee).Exists(step => step.Operand == callee);
 
     /// <summary>
     /// Runs before the default listener, which ends the process. It throws for an assertion within a guarded

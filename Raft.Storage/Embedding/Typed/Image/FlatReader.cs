@@ -17,7 +17,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
     private const int MaxTypes = 64;
 
     // A string needs no unescaping if the first of these bytes in it is its closing quote.
-    private static readonly SearchValues<byte> Special =
+    private static readonly SearchValues<byte> QuoteOrEscape =
         SearchValues.Create([(byte)'"', (byte)'\\', .. Enumerable.Range(0, ' ').Select(control => (byte)control)]);
 
     // A race may lose an element, which is then learned again.
@@ -51,22 +51,29 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
         // A head is either Start alone, or TypedStart with a type's name, a closing quote and a comma.
         Shape shape = head.Length == Start.Length ? root.Shape
             : catalog.Of(catalog.Names.Resolve(Encoding.UTF8.GetString(head[TypedStart.Length..^2]), root.Type));
-        ObjectShape? flat = shape is ObjectShape { Collection: null, NeedsConstructor: false, Callbacks: null } one
-            && Array.TrueForAll(one.Slots, slot => slot.Shape is ScalarShape { Aliases: [] } || IsBytes(slot))
-                ? one : null;
+        ObjectShape? flat = shape is ObjectShape candidate && IsFlat(candidate) ? candidate : null;
         byte[][] labels = [.. (flat?.Slots ?? []).Select(
             (slot, index) => Encoding.UTF8.GetBytes($"{(index == 0 ? "" : ",")}\"{slot.JsonName}\":"))];
         _templates = [.. _templates, new Template(head.ToArray(), flat, labels)];
     }
 
+    private static bool IsFlat(ObjectShape shape) =>
+        shape is { Collection: null, NeedsConstructor: false, Callbacks: null }
+        && Array.TrueForAll(shape.Slots, slot => slot.Shape is ScalarShape { Aliases: [] } || IsBytes(slot));
+
     private static bool IsBytes(Slot slot) => slot.Shape is ArrayShape && slot.Type == typeof(byte[]);
 
     /// <summary>What precedes the first field; empty if the image is no object.</summary>
-    private static ReadOnlySpan<byte> HeadOf(ReadOnlySpan<byte> image) => !image.StartsWith(TypedStart)
-        ? image.StartsWith(Start) ? Start : []
-        : image[TypedStart.Length..].IndexOfAny(Special) is >= 0 and int length
-            && image[(TypedStart.Length + length)..].StartsWith("\","u8)
-                ? image[..(TypedStart.Length + length + 2)] : [];
+    private static ReadOnlySpan<byte> HeadOf(ReadOnlySpan<byte> image) =>
+        image.StartsWith(TypedStart) ? TypedHeadOf(image) : UntypedHeadOf(image);
+
+    private static ReadOnlySpan<byte> UntypedHeadOf(ReadOnlySpan<byte> image) => image.StartsWith(Start) ? Start : [];
+
+    // The head includes the two bytes after the type's name: its closing quote, and a comma.
+    private static ReadOnlySpan<byte> TypedHeadOf(ReadOnlySpan<byte> image) =>
+        image[TypedStart.Length..].IndexOfAny(QuoteOrEscape) is >= 0 and int nameLength
+        && image[(TypedStart.Length + nameLength)..].StartsWith("\","u8)
+            ? image[..(TypedStart.Length + nameLength + 2)] : [];
 
     private static object? TryRead(ReadOnlySpan<byte> rest, ObjectShape shape, byte[][] labels)
     {
@@ -79,7 +86,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
             rest = rest[labels[i].Length..];
 
             // A string's length includes its two quotes. One with an escape is cut short, and TrySet then rejects it.
-            int length = rest is [(byte)'"', ..] ? rest[1..].IndexOfAny(Special) + 2 : rest.IndexOfAny(",}"u8);
+            int length = rest is [(byte)'"', ..] ? rest[1..].IndexOfAny(QuoteOrEscape) + 2 : rest.IndexOfAny(",}"u8);
             if (length <= 0 || !TrySet(target, shape.Slots[i], rest[..length]))
                 return null;
 
@@ -123,7 +130,8 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
         if (text.Length < 4)
             return null;
 
-        byte[] bytes = new byte[(text.Length / 4 * 3) - (text[^1] != '=' ? 0 : text[^2] != '=' ? 1 : 2)];
+        int padding = text[^1] != '=' ? 0 : text[^2] != '=' ? 1 : 2;
+        byte[] bytes = new byte[(text.Length / 4 * 3) - padding];
         return Base64.DecodeFromUtf8(text, bytes, out _, out int count) == OperationStatus.Done && count == bytes.Length
             ? bytes : null;
     }

@@ -86,13 +86,9 @@ internal static class FrameworkTypes
             ?? Lookups.InterfaceOf(type) ?? type;
 
     /// <summary>Whether the fields that a framework type declares can be stored.</summary>
-    public static bool HasPlainFields(Type type) => type.IsValueType ? !ValidInOneProcess.Contains(type.Definition())
-        : ByFields.Contains(type.Definition()) || type.IsAssignableTo(typeof(ITuple))
-            || ByFieldsElsewhere.Contains(type.FullName ?? "") || IsPlainBindingList(type)
-            || type.DeclaringType == typeof(ObservableCollection<>) || type.DeclaringType == typeof(SortedList)
-            || type.IsAssignableTo(typeof(Exception)) || type.Namespace == typeof(NameValueCollection).Namespace
-            || (type.DeclaringType ?? type).FullName == "System.Collections.ListDictionaryInternal" // Exception.Data
-            || (type.DeclaringType == typeof(Random) && !type.Name.StartsWith("ThreadSafe", StringComparison.Ordinal));
+    public static bool HasPlainFields(Type type) => type.IsValueType
+        ? !ValidInOneProcess.Contains(type.Definition())
+        : IsPlainClass(type);
 
     /// <summary>The instances that the framework shares, by the names of their public members.</summary>
     [DynamicDependency(Used, typeof(Comparer<>))]
@@ -112,7 +108,10 @@ internal static class FrameworkTypes
                 ("IPv6Any", IPAddress.IPv6Any), ("IPv6Loopback", IPAddress.IPv6Loopback),
             }.Where(known => Nominal(known.Instance.GetType()) == type);
 
-    /// <summary>Null unless the type is stored as the arguments that create it.</summary>
+    /// <summary>
+    /// Null unless the type is stored as its parts, which are the arguments that create it. Each case gives the types
+    /// of the parts, a function that splits a value into them, and one that joins them again.
+    /// </summary>
     public static PartsShape? PartsOf(ShapeCatalog catalog, Type type)
     {
         if (type.IsGenericType)
@@ -126,7 +125,7 @@ internal static class FrameworkTypes
             return Of<object>([typeof(string)], name => [name.ToString()], parts => get.Invoke(null, parts)!, false);
         }
 
-        if (type.IsAssignableTo(typeof(JsonNode)) && !(type.IsAbstract && type != typeof(JsonValue)))
+        if (IsConcreteJsonNode(type))
         {
             // A node in a state keeps its place in its tree, which may be stored through other members too. The parts
             // are the parent and the index in it, or else the JSON text and whether names ignore case.
@@ -134,8 +133,7 @@ internal static class FrameworkTypes
             return Of<JsonNode>(
                 [typeof(JsonNode), typeof(int), typeof(string), typeof(bool)],
                 node => hasParents && node.Parent is { } parent
-                    ? [parent, parent is JsonObject map ? map.IndexOf(node.GetPropertyName()) : node.GetElementIndex(),
-                        null, false]
+                    ? [parent, IndexIn(parent, node), null, false]
                     : [null, 0, node.ToJsonString(), node.Options?.PropertyNameCaseInsensitive == true],
                 parts => parts[0] is JsonNode parent ? parent[(int)parts[1]!]! : JsonNode.Parse(
                     (string)parts[2]!, parts[3] is true ? new() { PropertyNameCaseInsensitive = true } : null,
@@ -192,13 +190,15 @@ internal static class FrameworkTypes
     /// <summary>An inline array or a fixed buffer has one field for all elements, so its bytes are stored.</summary>
     public static PartsShape BytesOf(ShapeCatalog catalog, Type type) => new(
         type, Places(catalog, typeof(byte[])),
-        value => [Pin(value, (address, bytes) => Marshal.Copy(address, bytes, 0, bytes.Length))],
+        value => [PinWithBuffer(value, (address, bytes) => Marshal.Copy(address, bytes, 0, bytes.Length))],
         parts =>
         {
             object value = type.Zero();
-            Pin(value, (address, bytes) => Marshal.Copy(
-                parts[0] is byte[] stored && stored.Length == bytes.Length
-                    ? stored : throw new FormatException("The buffer has another size."), 0, address, bytes.Length));
+            PinWithBuffer(value, (address, buffer) =>
+            {
+                int size = buffer.Length;
+                Marshal.Copy(RequireBytes(parts[0], size), 0, address, size);
+            });
             return value;
         });
 
@@ -230,6 +230,8 @@ internal static class FrameworkTypes
 
         if (type.Is(typeof(Lazy<>)))
         {
+            // A Lazy that has run is stored as its value. Until then it holds only a delegate, and so counts as code,
+            // for which only its origin is stored (see CodeValues).
             ConstructorInfo create = type.GetConstructor(type.GenericTypeArguments)!;
             return new PartsShape(type, Places(catalog, type.GenericTypeArguments),
                 value => [type.GetProperty("Value")!.GetValue(value)], create.Invoke)
@@ -271,6 +273,7 @@ internal static class FrameworkTypes
 
         object Join(object?[] parts)
         {
+            // The parts are the items, the capacity (-1 if unbounded), and whether adding is completed.
             object joined = Activator.CreateInstance(type, parts[1] is > 0 ? parts[..2] : parts[..1])!;
             if (parts[2] is true)
                 type.GetMethod(nameof(BlockingCollection<>.CompleteAdding))!.Invoke(joined, null);
@@ -278,6 +281,34 @@ internal static class FrameworkTypes
             return joined;
         }
     }
+
+    private static bool IsPlainClass(Type type) =>
+        ByFields.Contains(type.Definition())
+        || type.IsAssignableTo(typeof(ITuple))
+        || ByFieldsElsewhere.Contains(type.FullName ?? "")
+        || IsPlainBindingList(type)
+        || IsNestedInPlainCollection(type)
+        || type.IsAssignableTo(typeof(Exception))
+        || type.Namespace == typeof(NameValueCollection).Namespace
+        || IsExceptionData(type)
+        || IsRandomAlgorithm(type);
+
+    private static bool IsNestedInPlainCollection(Type type) =>
+        type.DeclaringType == typeof(ObservableCollection<>) || type.DeclaringType == typeof(SortedList);
+
+    private static bool IsExceptionData(Type type) =>
+        (type.DeclaringType ?? type).FullName == "System.Collections.ListDictionaryInternal";
+
+    // The class of Random.Shared is excluded, because it keeps its state per thread.
+    private static bool IsRandomAlgorithm(Type type) =>
+        type.DeclaringType == typeof(Random) && !type.Name.StartsWith("ThreadSafe", StringComparison.Ordinal);
+
+    // JsonValue is abstract, but stands for its internal subclasses (see Families).
+    private static bool IsConcreteJsonNode(Type type) =>
+        type.IsAssignableTo(typeof(JsonNode)) && (!type.IsAbstract || type == typeof(JsonValue));
+
+    private static int IndexIn(JsonNode parent, JsonNode node) =>
+        parent is JsonObject map ? map.IndexOf(node.GetPropertyName()) : node.GetElementIndex();
 
     // A BindingList subscribes to items that have change events, and a restore would not do that again.
     private static bool IsPlainBindingList(Type type) =>
@@ -319,8 +350,12 @@ internal static class FrameworkTypes
         return bytes;
     }
 
+    private static byte[] RequireBytes(object? part, int size) => part is byte[] stored && stored.Length == size
+        ? stored : throw new FormatException("The buffer has another size.");
+
+    /// <summary>Calls an action with a struct's address and a new buffer of its size. Returns that buffer.</summary>
     /// <exception cref="ArgumentException">The struct holds references.</exception>
-    private static byte[] Pin(object boxed, Action<nint, byte[]> use)
+    private static byte[] PinWithBuffer(object boxed, Action<nint, byte[]> use)
     {
         byte[] bytes = new byte[RuntimeHelpers.SizeOf(boxed.GetType().TypeHandle)];
         GCHandle pinned = GCHandle.Alloc(boxed, GCHandleType.Pinned);

@@ -3,6 +3,7 @@ namespace Raft.Storage.Typed;
 /// <summary>A collection that others already refer to, and whose elements have been read.</summary>
 internal sealed class PendingCollection(CollectionShape shape, object shell, CollectionContent content)
 {
+    /// <summary>The instance that the others refer to. It is empty until it is built.</summary>
     public object Shell => shell;
 
     public CollectionContent Content { get; set; } = content;
@@ -34,7 +35,8 @@ internal sealed class GraphCompletion(ShapeCatalog catalog)
     /// </summary>
     public void Run()
     {
-        foreach (PendingCollection collection in _pending.Count > 1 || _keys is not null ? _pending : [])
+        bool needsProvisionalBuild = _pending.Count > 1 || _keys is not null;
+        foreach (PendingCollection collection in needsProvisionalBuild ? _pending : [])
         {
             try
             {
@@ -55,7 +57,8 @@ internal sealed class GraphCompletion(ShapeCatalog catalog)
     {
         foreach ((object target, ObjectShape shape, bool lacksMembers) in _callbacks)
         {
-            if (ofKeys == (_keys?.Contains(target) == true))
+            bool isKey = _keys?.Contains(target) == true;
+            if (isKey == ofKeys)
                 shape.Callbacks!.Complete(target, shape, catalog, lacksMembers);
         }
     }

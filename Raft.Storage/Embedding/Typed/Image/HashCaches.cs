@@ -19,11 +19,7 @@ internal static class HashCaches
     /// <summary>The fields that GetHashCode uses, and that are assigned right after a hash code is computed.</summary>
     public static FieldInfo[] Find(Type type, IEnumerable<FieldInfo> fields)
     {
-        // A cache is an integer of 32 or 64 bits or a Lazy<int>. A bool may say whether it is filled.
-        FieldInfo[] candidates = [.. fields.Where(field => !field.DeclaringType!.IsFramework()
-            && (IsFlag(field) || field.FieldType == typeof(Lazy<int>)
-                || Type.GetTypeCode(Nullable.GetUnderlyingType(field.FieldType) ?? field.FieldType)
-                    is >= TypeCode.Int32 and <= TypeCode.UInt64))];
+        FieldInfo[] candidates = [.. fields.Where(field => !field.DeclaringType!.IsFramework() && HasCacheType(field))];
         if (candidates.Length == 0 || type.GetMethod(nameof(GetHashCode), []) is not { } hashing
             || hashing.DeclaringType!.IsFramework() || hashing.IsDefined(typeof(CompilerGeneratedAttribute)))
         {
@@ -32,23 +28,21 @@ internal static class HashCaches
 
         // A Native AOT program has no IL to inspect, so the fields are chosen by their declarations.
         if (MethodBodies.FieldsUsedBy(hashing) is not { } used)
-            return Array.FindAll(candidates, field => field.IsHashCode() && field.IsPrivate && field.Name[0] != '<');
+            return Array.FindAll(candidates, field => field.IsHashCode() && field.IsPrivate && !field.IsGenerated());
 
         candidates = Array.FindAll(candidates, field => used.Any(field.HasSameMetadataDefinitionAs));
         HashSet<FieldInfo> caches = [];
         foreach (MethodBase method in candidates.Length == 0 ? [] : MethodsOf(type))
         {
-            bool hasHashed = false;
+            // The first candidate that is assigned after each computation of a hash code is taken to hold it.
+            bool hasUnstoredHash = false;
             foreach ((ILOpCode code, MemberInfo operand) in MethodBodies.Trace(method))
             {
-                // A base class may leave the computation to an override or a delegate, which cannot be traced.
-                hasHashed |= DependsOnProcess(operand) || (method.Name == nameof(GetHashCode)
-                    && operand is MethodInfo { IsVirtual: true, IsFinal: false, DeclaringType: { } owner } callee
-                    && callee.ReturnType == typeof(int) && (type.IsAssignableTo(owner) || callee.Name == "Invoke"));
-                if (hasHashed && Assigned(code, operand) is { } field && !IsFlag(field))
+                hasUnstoredHash |= DependsOnProcess(operand) || DelegatesHashing(type, method, operand);
+                if (hasUnstoredHash && Assigned(code, operand) is { } field && !IsFlag(field))
                 {
                     caches.Add(field);
-                    hasHashed = false;
+                    hasUnstoredHash = false;
                 }
             }
         }
@@ -67,9 +61,7 @@ internal static class HashCaches
         HashSet<MemberInfo> helpers = [.. MethodBodies.Trace(type.GetMethod(nameof(GetHashCode), [])!)
             .Select(step => step.Operand).Where(callee => callee is MethodInfo { IsPrivate: true })];
         return (field.IsPrivate || field.IsFamily) && MethodsOf(type).All(method =>
-            method is { IsConstructor: true } or { Name: nameof(GetHashCode) or nameof(Equals) or "op_Equality" }
-            || helpers.Any(method.HasSameMetadataDefinitionAs) || !MethodBodies.OperandsOf(method).Exists(
-                step => step.Code != ILOpCode.Stfld && step.Operand.HasSameMetadataDefinitionAs(field)));
+            MayReadCache(method) || helpers.Any(method.HasSameMetadataDefinitionAs) || !Reads(method, field));
     }
 
     /// <summary>
@@ -89,7 +81,10 @@ internal static class HashCaches
         string fault = $"{shape.Type.DisplayName()}.{shape.HashCaches[0].SourceName()} caches a hash code, which is "
             + "valid in one process only, and no constructor computes it again. Mark it [JsonIgnore], and compute it "
             + "on demand or in OnDeserialized.";
-        format.Warn(catalog.EarlierRelease is null ? throw new SerializationException(fault) : fault);
+        if (catalog.EarlierRelease is null)
+            throw new SerializationException(fault);
+
+        format.Warn(fault);
 
         // Returns a constructor argument that a real restore would pass too: an immutable value, or a copy of an
         // unshared collection of such values; otherwise null. The constructor must not get hold of live objects that it
@@ -119,6 +114,25 @@ internal static class HashCaches
             && Array.TrueForAll(shape.HashCaches, field => field.FieldType == typeof(Lazy<int>)
                 || Equals(field.GetValue(original), field.GetValue(rebuilt)));
     }
+
+    // A cache is an integer of 32 or 64 bits or a Lazy<int>. A bool may say whether it is filled.
+    private static bool HasCacheType(FieldInfo field) => IsFlag(field) || field.FieldType == typeof(Lazy<int>)
+        || Type.GetTypeCode(Nullable.GetUnderlyingType(field.FieldType) ?? field.FieldType)
+            is >= TypeCode.Int32 and <= TypeCode.UInt64;
+
+    // A base class may leave the computation to an override or a delegate, which cannot be traced.
+    private static bool DelegatesHashing(Type type, MethodBase method, MemberInfo operand) =>
+        method.Name == nameof(GetHashCode)
+        && operand is MethodInfo { IsVirtual: true, IsFinal: false, DeclaringType: { } owner } callee
+        && callee.ReturnType == typeof(int)
+        && (type.IsAssignableTo(owner) || callee.Name == "Invoke");
+
+    private static bool MayReadCache(MethodBase method) =>
+        method is { IsConstructor: true } or { Name: nameof(GetHashCode) or nameof(Equals) or "op_Equality" };
+
+    // Any use of the field other than a store (Stfld) counts as a read.
+    private static bool Reads(MethodBase method, FieldInfo field) => MethodBodies.OperandsOf(method).Exists(
+        step => step.Code != ILOpCode.Stfld && step.Operand.HasSameMetadataDefinitionAs(field));
 
     private static bool IsFlag(FieldInfo field) => field.FieldType == typeof(bool);
 

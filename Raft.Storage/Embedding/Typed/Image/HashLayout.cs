@@ -48,6 +48,7 @@ internal abstract class HashLayout
         private readonly FieldInfo _freeList = Field(type, "_freeList");
         private readonly FieldInfo _next = Field(Field(type, "_entries").FieldType.GetElementType()!, "next");
 
+        // The free slots must be distinct, and lie within a table that holds both them and the elements.
         public override bool Accepts(int[] layout, int count) =>
             layout.Distinct().Count(slot => slot >= 0 && slot < count + layout.Length) == layout.Length;
 

@@ -40,7 +40,8 @@ internal sealed class IdentitySet
 
     private static ref Entry Find(Entry[] entries, object value)
     {
-        // The runtime's hash codes have only 26 bits. Multiplying spreads them over a larger table too.
+        // The runtime's hash codes have only 26 bits. Multiplying spreads them over a larger table too. The factor
+        // is about 2^32 divided by the golden ratio, and the product's top bits are the index (Fibonacci hashing).
         uint hash = unchecked((uint)RuntimeHelpers.GetHashCode(value) * 0x9E37_79B1);
         int index = (int)(((ulong)hash * (uint)entries.Length) >> 32);
         while (entries[index].Value is { } other && other != value)

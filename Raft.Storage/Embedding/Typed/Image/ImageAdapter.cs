@@ -11,6 +11,10 @@ namespace Raft.Storage.Typed;
 /// sharing, are dropped where they no longer fit. What cannot be adapted is copied, so that the reader refuses it with
 /// the member's name.
 /// </summary>
+/// <remarks>
+/// A shape says how this build stores a type. A place is where a value is declared, and a slot is a place that is a
+/// field. Follow resolves a stored reference, and Bare takes a value out of the JSON object that holds its metadata.
+/// </remarks>
 internal sealed class ImageAdapter(
     ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json, Func<string, bool> warn)
 {
@@ -61,9 +65,7 @@ internal sealed class ImageAdapter(
         if (shape != place.Shape && Member(stored, ImageFormat.Value) is { } inner && TryConvert(inner, shape))
             return;
 
-        shape = shape is ConvertedShape ? catalog.WithoutConverter(shape.Type)
-            : shape is not (null or CollectionShape { Comparer: not null }) && TakesInitialKind(place, shape)
-                ? place.Shape : shape;
+        shape = ShapeToWrite(shape, place);
         if (shape is null || Member(stored, ImageFormat.Code) is not null)
         {
             Copy(stored);
@@ -89,6 +91,15 @@ internal sealed class ImageAdapter(
         if (json.BytesPending > ImageWriter.FlushBytes)
             json.Flush();
     }
+
+    /// <summary>
+    /// A value that its converter could not read is written as if there were none. A list that must become like its
+    /// member's initializer takes the member's shape. A collection with a comparer is left to ReplaceLostComparer.
+    /// </summary>
+    private Shape? ShapeToWrite(Shape? shape, Place place) =>
+        shape is ConvertedShape ? catalog.WithoutConverter(shape.Type)
+        : shape is not (null or CollectionShape { Comparer: not null }) && TakesInitialKind(place, shape) ? place.Shape
+        : shape;
 
     /// <summary>
     /// Reads a value with its JsonConverter, and passes the result to the reader. False if there is no converter, or if
@@ -125,6 +136,7 @@ internal sealed class ImageAdapter(
         if (Member(stored, ImageFormat.Type)?.GetString() is not { } name)
             return FindOnlyClass(stored, declared) ?? declared;
 
+        // The writer notes a class if another one has the same name. That other one must not be taken for it.
         bool hasNamesake = _notes?.TryGetProperty(name, out _) == true;
         return catalog.Names.FindChanged(name, place.Type, mayHaveMoved: !hasNamesake) is { } type
             ? catalog.Of(type)
@@ -174,6 +186,8 @@ internal sealed class ImageAdapter(
         if (known is null)
         {
             forms.Add((shape, id = ++_lastId));
+
+            // One level of objects takes up to three levels of JSON: a wrapper, its array, and a pair.
             if (json.CurrentDepth < 3 * ImageWriter.InlineDepth
                 || shape is not ObjectShape { IsDeeplyImmutable: false } fields || !HasFieldsOf(value, fields))
             {
@@ -204,6 +218,7 @@ internal sealed class ImageAdapter(
         }
     }
 
+    /// <summary>Whether a value was stored field by field, in a form that this shape can read.</summary>
     private bool HasFieldsOf(JsonElement value, ObjectShape shape)
     {
         if (value.ValueKind != JsonValueKind.Object
@@ -282,8 +297,7 @@ internal sealed class ImageAdapter(
         foreach (JsonProperty field in FieldsOf(value))
         {
             Slot? slot = shape.TryFind(field.Name, out int index) ? shape.Slots.ElementAtOrDefault(index)
-                : shape.FindRespelled(field.Name) is { } similar && !value.TryGetProperty(similar.StoredName, out _)
-                    ? similar : null;
+                : FindRespelledSlot(value, shape, field.Name);
 
             // For a field that this build lacks, write only whether it held data.
             json.WritePropertyName(slot?.StoredName ?? field.Name);
@@ -296,6 +310,10 @@ internal sealed class ImageAdapter(
         if (shape.Collection is { } collection)
             WriteItems(value, _graph.ItemsOf(Bare(value)), collection, collection.Key, isShared: false);
     }
+
+    // The slot whose name is another spelling of a stored name, unless the value has data for that slot too.
+    private static Slot? FindRespelledSlot(JsonElement value, ObjectShape shape, string name) =>
+        shape.FindRespelled(name) is { } similar && !value.TryGetProperty(similar.StoredName, out _) ? similar : null;
 
     private void WriteSequence(
         JsonElement value, Shape shape, CollectionShape content, string? storedType, bool isShared)
@@ -359,6 +377,8 @@ internal sealed class ImageAdapter(
         }
 
         int[]? layout = Member(value, ImageFormat.Layout)?.EnumerateArray().Select(one => one.GetInt32()).ToArray();
+
+        // The reader creates a shared array before its elements, and so needs its length and lower bound.
         layout = isShared && shape.Type.IsSZArray ? [items?.Count ?? 0, 0] : layout;
         if (layout is not null && shape.Accepts(layout, items?.Count ?? 0))
             ImageWriter.WriteLayout(json, layout);

@@ -57,7 +57,7 @@ internal sealed class ImageFormat
     private readonly FlatReader _flat;
     private readonly ConcurrentDictionary<string, bool> _warned = new();
     private readonly Dictionary<string, object> _initialCode = [];
-    private readonly ConcurrentBag<Scratch> _idle = [];
+    private readonly ConcurrentBag<Scratch> _scratchPool = [];
 
     /// <param name="catalog">The shapes.</param>
     /// <param name="root">The declared type of the values.</param>
@@ -103,10 +103,12 @@ internal sealed class ImageFormat
         Queue<(Place Place, string Path)> open = new([(Root, Root.Type.DisplayName())]);
         while (open.TryDequeue(out (Place Place, string Path) next) && seen.Count < MaxCheckedShapes)
         {
+            // A member of a refused type can still hold a subclass if the type is abstract, or a static instance.
             if (next.Place.Shape is RefusedShape { Type.IsAbstract: false, Statics: null } refused)
                 return $"{next.Path}: {refused.Refusal.Message}";
 
-            foreach (Place part in seen.Add(next.Place.Shape) ? next.Place.Shape.Places : [])
+            bool isNewShape = seen.Add(next.Place.Shape);
+            foreach (Place part in isNewShape ? next.Place.Shape.Places : [])
                 open.Enqueue((part, next.Path + part.Name));
         }
 
@@ -117,11 +119,11 @@ internal sealed class ImageFormat
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
     public byte[] ToBytes(object? value, ReadOnlySpan<byte> header = default)
     {
-        Scratch scratch = _idle.TryTake(out Scratch? idle) ? idle : new Scratch(new ImageWriter(this));
+        Scratch scratch = _scratchPool.TryTake(out Scratch? idle) ? idle : new Scratch(new ImageWriter(this));
         byte[] bytes = [.. header, .. scratch.Write(value, Root)];
         bool needsReadBack = scratch.Writer.NeedsReadBack;
         if (bytes.Length < MaxReusedBytes && !scratch.Writer.HasSharedObjects)
-            _idle.Add(scratch);
+            _scratchPool.Add(scratch);
 
         if (needsReadBack)
             ReadExactly(bytes.AsSpan(header.Length), Root);
@@ -299,6 +301,8 @@ internal sealed class ImageFormat
         try
         {
             using JsonDocument stored = JsonDocument.Parse(image, AnyDepth);
+
+            // One level of objects takes up to three levels of JSON: a wrapper, its array, and a pair.
             using Utf8JsonWriter json = new(adapted, ImageWriter.Options with { MaxDepth = 3 * ImageWriter.MaxDepth });
             adapter = new ImageAdapter(Catalog, stored.RootElement, json, Warn);
             adapter.WriteAll(root);

@@ -51,11 +51,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     public static bool? Find(JsonElement? stored, Type holder, string member, TypeNames names) =>
         stored is not { } notes ? null
         : notes.TryGetProperty(NameOf(holder, member), out JsonElement own) ? own.GetBoolean()
-        : notes.EnumerateObject()
-            .Where(note => note.Name.Split('.', 2) is [var type, var name] && name == member
-                && !names.Classes.Contains(type))
-            .Select(note => note.Value.ValueKind).Distinct().ToList() is var verdicts
-            && verdicts.Contains(JsonValueKind.True) ? true : verdicts is [JsonValueKind.False] ? false : null;
+        : FindInUnknownClasses(notes, member, names);
 
     /// <summary>
     /// Whether the writer itself has put a collection into a member that <see cref="Slot.NeedsInitialKind"/>; if not,
@@ -137,20 +133,20 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         {
             // Only UnsetButNotZero and SetToZero contradict what a reader assumes by default.
             if (_seen[member.Number] is > Seen.Unset and < Seen.Data and var seen)
-                Begin().WriteBoolean(member.Name, seen >= Seen.SetToZero);
+                EnsureOpen().WriteBoolean(member.Name, seen >= Seen.SetToZero);
 
             // Another class may have data in a member of the same name. If that class is renamed, Find would apply the
             // "false" above to it. A null note without a class name prevents that, since not all notes are false.
             if (_holders.Count > 1 && _seen[member.Number] is > Seen.Unset and < Seen.SetToZero
                 && MayHaveData(member.StoredName))
             {
-                Begin().WriteNull($".{member.StoredName}");
+                EnsureOpen().WriteNull($".{member.StoredName}");
             }
         }
 
         if (ListsKinds || _kinds.Count > 0)
         {
-            Begin().WriteStartArray(Kinds);
+            EnsureOpen().WriteStartArray(Kinds);
             foreach (string name in _kinds)
                 json.WriteStringValue(name);
 
@@ -158,10 +154,10 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         }
 
         foreach (string name in _classes)
-            Begin().WriteBoolean(name, true);
+            EnsureOpen().WriteBoolean(name, true);
 
         if (_numbers.Count > 0)
-            Begin().WriteStartObject(Enums);
+            EnsureOpen().WriteStartObject(Enums);
 
         foreach ((string name, decimal? number) in _numbers)
         {
@@ -172,7 +168,8 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         while (json.CurrentDepth > depth)
             json.WriteEndObject();
 
-        Utf8JsonWriter Begin()
+        // Opens the element at the first note, so that an image without notes has none.
+        Utf8JsonWriter EnsureOpen()
         {
             if (json.CurrentDepth == depth)
             {
@@ -197,5 +194,16 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         }
 
         return false;
+    }
+
+    private static bool? FindInUnknownClasses(JsonElement notes, string member, TypeNames names)
+    {
+        List<JsonValueKind> verdicts = notes.EnumerateObject()
+            .Where(note => note.Name.Split('.', 2) is [var type, var name] && name == member
+                && !names.Classes.Contains(type))
+            .Select(note => note.Value.ValueKind).Distinct().ToList();
+        return verdicts.Contains(JsonValueKind.True) ? true
+            : verdicts is [JsonValueKind.False] ? false
+            : null;
     }
 }

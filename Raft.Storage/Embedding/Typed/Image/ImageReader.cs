@@ -9,6 +9,10 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>Reads one image into new objects. <see cref="ImageFormat"/> describes the JSON.</summary>
+/// <remarks>
+/// A shape says how this build stores a type. A place is where a value is declared, and a slot is a place that is a
+/// field. A shell is an empty collection that others can refer to before it is filled.
+/// </remarks>
 /// <param name="format">The shapes of this build, which may differ from the writer's.</param>
 /// <param name="passed">For a copy, <see cref="ImageWriter.Passed"/>; or <see cref="ImageAdapter.Passed"/>.</param>
 internal sealed class ImageReader(ImageFormat format, List<object>? passed = null)
@@ -20,7 +24,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private Dictionary<int, object>? _objects;
     private HashSet<int>? _awaited; // referred to, but written after the root
     private Dictionary<int, byte[]>? _dropped; // first written in a field that this build has removed
-    private HashSet<object>? _entangled; // shared, or incomplete until the end
+    private HashSet<object>? _sharedOrIncomplete; // a constructor gets these only if they are immutable
     private GraphCompletion? _completion;
     private ChangeCheck? _changes;
     private JsonElement? _notes;
@@ -123,7 +127,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             body.AddRange(json.Capture());
         }
 
-        Drop([.. body, (byte)'}']);
+        KeepSharedObjectsOf([.. body, (byte)'}']);
     }
 
     private object? Read(ref JsonCursor json, Place place, bool mayBeCode = false)
@@ -227,6 +231,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return value;
     }
 
+    // Records a collection of another kind than its member's initializer. A copy comes from this build, and is exempt.
     private void NoteKind(Place place, Shape shape)
     {
         if (place is Slot slot && (passed is null || IsAdapted) && slot.NeedsInitialKind(shape))
@@ -253,19 +258,22 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (id != 0)
         {
             (_objects ??= [])[id] = value;
-            Entangle(value);
+            MarkSharedOrIncomplete(value);
         }
 
         return value;
     }
 
-    private void Entangle(object value) => (_entangled ??= new(ReferenceEqualityComparer.Instance)).Add(value);
+    private void MarkSharedOrIncomplete(object value) =>
+        (_sharedOrIncomplete ??= new(ReferenceEqualityComparer.Instance)).Add(value);
 
     /// <summary>Returns the object with an id. One that comes later in the image is created empty for now.</summary>
     private object Resolve(int id, Shape shape, Place place)
     {
         if (_objects?.GetValueOrDefault(id) is not { } value)
         {
+            // An object in a removed field is read at once, unless it is an ordinary mutable one, which can be
+            // filled later.
             if (_dropped?.GetValueOrDefault(id) is { } bytes && (shape is not ObjectShape { Package: null }
                 || IsStatic(bytes) || shape.IsDeeplyImmutable))
             {
@@ -290,7 +298,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     }
 
     /// <summary>Keeps the shared objects in a removed field, since other fields may refer to them.</summary>
-    private void Drop(ReadOnlySpan<byte> value)
+    private void KeepSharedObjectsOf(ReadOnlySpan<byte> value)
     {
         if (value.IndexOf("\"$id\""u8) < 0)
             return;
@@ -311,7 +319,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         json.Require(JsonTokenType.EndObject);
-        Entangle(instance ?? throw new SerializationException(
+        MarkSharedOrIncomplete(instance ?? throw new SerializationException(
             $"The data is the static instance {name} of {shape.Type.DisplayName()}, which this build lacks. If it was "
             + "renamed, keep a field with the old name that refers to the new one."));
         return instance;
@@ -340,15 +348,17 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             }
             else
             {
-                index = FindSlot(ref json, shape, isStored ??= Stored(slots.Length, next));
+                index = FindSlot(ref json, shape, isStored ??= FlagFirst(slots.Length, next));
             }
 
             if (index == ObjectShape.Dropped)
                 continue;
 
             object? value = Read(ref json, slots[index], mayBeCode: true);
+
+            // A slot with code counts as not stored, so that Initialize fills it.
             if (value == FromConstructor)
-                ((isStored ??= Stored(slots.Length, next))[index], codeSlots) = (false, codeSlots + 1);
+                ((isStored ??= FlagFirst(slots.Length, next))[index], codeSlots) = (false, codeSlots + 1);
             else
                 slots[index].Field.SetValue(target, value);
 
@@ -363,7 +373,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (shape.NeedsConstructor || needComparers is not null || missing > 0
             || shape.Callbacks?.OnDeserializing is not null)
         {
-            Initialize(shape, target, isStored ?? Stored(slots.Length, next), needComparers ?? []);
+            Initialize(shape, target, isStored ?? FlagFirst(slots.Length, next), needComparers ?? []);
         }
 
         if (shape.Collection is not null)
@@ -380,7 +390,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
         return target;
 
-        static bool[] Stored(int length, int count)
+        static bool[] FlagFirst(int length, int count)
         {
             bool[] flags = new bool[length];
             flags.AsSpan(0, count).Fill(true);
@@ -412,7 +422,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         if (!isKnown && (!shape.SkipsUnknownMembers || shape.Package is { IsForeign: true }))
             Changes.AddUnknown(shape, name, hasData: !ImageNotes.IsZero(value));
 
-        Drop(value);
+        KeepSharedObjectsOf(value);
         return ObjectShape.Dropped;
     }
 
@@ -420,7 +430,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         ObjectShape shape, object target, bool[] isStored, List<(int Slot, PendingCollection Collection)> needComparers)
     {
         object?[] made = shape.Initializers.Run(target, isStored,
-            value => _entangled?.Contains(value) != true || format.Catalog.Of(value.GetType()).IsDeeplyImmutable);
+            value => _sharedOrIncomplete?.Contains(value) != true
+                || format.Catalog.Of(value.GetType()).IsDeeplyImmutable);
         foreach ((int slot, PendingCollection collection) in needComparers)
         {
             object? comparer = CodeValues.ComparerOf(made[slot], format.Catalog);
@@ -547,7 +558,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         _openReferences++;
-        Entangle(collection.Shell);
+        MarkSharedOrIncomplete(collection.Shell);
         Completion.Add(collection);
     }
 }

@@ -25,7 +25,8 @@ internal enum ImageDetail
 /// <summary>Writes one object graph. <see cref="ImageFormat"/> describes the JSON.</summary>
 /// <remarks>
 /// Only shared objects get an id, and which those are is known after a first pass. If there are none, the output of
-/// that pass is the image.
+/// that pass is the image. A shape says how a type is stored. A place is where a value is declared, and a slot is a
+/// place that is a field.
 /// </remarks>
 internal sealed class ImageWriter(ImageFormat format)
 {
@@ -50,7 +51,7 @@ internal sealed class ImageWriter(ImageFormat format)
     private readonly Queue<(object Value, ObjectShape Shape)> _deferred = new();
 
     // The objects being written that a reader can create only from their complete content.
-    private readonly List<object> _open = [];
+    private readonly List<object> _indivisible = [];
     private Utf8JsonWriter _json = null!;
 
     // The field that is being written, and its object. Holder is null within elements and parts.
@@ -157,7 +158,7 @@ internal sealed class ImageWriter(ImageFormat format)
             if (value is null)
                 _json.WriteNullValue();
             else if (_hasOlderReaders && Described is not null && place.Shape is ScalarShape { EarlierText: { } text })
-                _json.WriteStringValue(text(value)); // that release compares the text with its own
+                _json.WriteStringValue(text(value)); // release 0.5.0 compares the text with its own
             else if (_takesNotes && place.Shape is ScalarShape { EnumText: not null } choice)
                 WriteEnum(value, choice);
             else if (place.Shape is ScalarShape scalar)
@@ -318,9 +319,10 @@ internal sealed class ImageWriter(ImageFormat format)
     private bool TryWriteReference(object value, Shape shape, string? typeName, out int id)
     {
         id = 0;
-        if (_isFirstPass ? !_seen.Add(value) : _ids.TryGetValue(value, out id))
+        bool wasMetBefore = _isFirstPass ? !_seen.Add(value) : _ids.TryGetValue(value, out id);
+        if (wasMetBefore)
         {
-            if (_open.Contains(value, ReferenceEqualityComparer.Instance))
+            if (_indivisible.Contains(value, ReferenceEqualityComparer.Instance))
                 throw new SerializationException($"A {shape.Type.DisplayName()} cannot be a part of itself.");
 
             _shared.Add(value);
@@ -364,6 +366,8 @@ internal sealed class ImageWriter(ImageFormat format)
         shape.Callbacks?.OnSerializing?.Invoke(value);
         bool wasInPackage = _isInPackage;
         _isInPackage |= shape.Package is not null;
+
+        // Warn only of the outermost class from a package. The holder of a deferred object (Path.Start) is unknown.
         if (_isInPackage && !wasInPackage && Path.Start is null && Described is null)
             WarnOfPackage(shape.Type);
 
@@ -418,13 +422,13 @@ internal sealed class ImageWriter(ImageFormat format)
         }
 
         _member.Holder = null;
-        _open.Add(value);
+        _indivisible.Add(value);
         _json.WriteStartArray();
         for (int i = 0; i < parts.Length; i++)
             Write(parts[i], shape.Parts[i]);
 
         _json.WriteEndArray();
-        _open.RemoveAt(_open.Count - 1);
+        _indivisible.RemoveAt(_indivisible.Count - 1);
     }
 
     private void WriteCollection(object value, CollectionShape shape, string? typeName, int id)
@@ -475,7 +479,7 @@ internal sealed class ImageWriter(ImageFormat format)
             entries = entries.OrderBy(entry => entry.Key!.ToString(), StringComparer.Ordinal);
 
         if (shape is FrozenShape)
-            _open.Add(value);
+            _indivisible.Add(value);
 
         // A constructor can only supply code that its object holds directly.
         _member.Holder = null;
@@ -489,8 +493,7 @@ internal sealed class ImageWriter(ImageFormat format)
             int references = _openReferences;
             Write(key, shape.Key);
             hasOpenKeys |= references != _openReferences;
-            orderCanChange = orderCanChange || (_isFirstPass && shape.Comparer is not null && key is not null
-                && shape.Key.Shape is not ScalarShape && !_catalog.Of(key.GetType()).IsDeeplyImmutable);
+            orderCanChange = orderCanChange || (_isFirstPass && IsMutableComparedKey(key, shape));
             if (shape.Value is not null)
             {
                 Write(item, shape.Value);
@@ -504,11 +507,15 @@ internal sealed class ImageWriter(ImageFormat format)
 
         if (shape is FrozenShape)
         {
-            _open.RemoveAt(_open.Count - 1);
+            _indivisible.RemoveAt(_indivisible.Count - 1);
             if (hasOpenKeys)
                 throw new SerializationException("A frozen collection needs keys that share no mutable object.");
         }
     }
+
+    private bool IsMutableComparedKey(object? key, CollectionShape shape) =>
+        shape.Comparer is not null && key is not null
+        && shape.Key.Shape is not ScalarShape && !_catalog.Of(key.GetType()).IsDeeplyImmutable;
 
     /// <summary>Writes a query as its result, and a collection whose class does not matter as the usual one.</summary>
     private bool TryWriteAsItems(object value, Shape shape, Place place)
@@ -518,19 +525,22 @@ internal sealed class ImageWriter(ImageFormat format)
 
         bool isQuery = shape is RefusedShape && _catalog.Purpose != ImagePurpose.State && usual.Value is null
             && usual.Comparer is null;
-        bool isView = Detail == ImageDetail.Content || (Detail == ImageDetail.State
-            && (place.Type.Is(typeof(IEnumerable<>)) || place.Type.Is(typeof(IReadOnlyList<>))
-                || place.Type.Is(typeof(IReadOnlyCollection<>))));
-        if (!isQuery && !(isView && (shape.Type.IsFramework() || shape.Type.IsArray || shape.Type.Name[0] == '<')
-            && (usual.Value is null || value is IDictionary)))
-        {
+        bool isView = Detail == ImageDetail.Content || (Detail == ImageDetail.State && IsReadOnlySequence(place.Type));
+        if (!isQuery && !(isView && CanBeWrittenAs(usual, value, shape)))
             return false;
-        }
 
         HasMutableObjects = true;
         WriteEntries(usual.Value is null ? ((IEnumerable)value).Cast<object?>().ToList() : value, usual, false);
         return true;
     }
+
+    private static bool IsReadOnlySequence(Type type) =>
+        type.Is(typeof(IEnumerable<>)) || type.Is(typeof(IReadOnlyList<>)) || type.Is(typeof(IReadOnlyCollection<>));
+
+    // Only the collections of the framework and of the compiler qualify.
+    private static bool CanBeWrittenAs(CollectionShape usual, object value, Shape shape) =>
+        (shape.Type.IsFramework() || shape.Type.IsArray || shape.Type.IsGenerated())
+        && (usual.Value is null || value is IDictionary);
 
     // A mutable state that is itself held by a static field is the live state, so it is written as ordinary data.
     private string? StaticNameOf(object value, Shape shape) =>

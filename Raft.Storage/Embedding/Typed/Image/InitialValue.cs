@@ -8,7 +8,10 @@ using System.Text.Json;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>What a member holds until the program sets it.</summary>
+/// <summary>
+/// What a member holds until the program sets it. A writer notes which members still have that value, so that a build
+/// without such a member may drop it.
+/// </summary>
 /// <param name="Name">The member's name in the <see cref="ImageNotes"/>.</param>
 /// <param name="Number">Identifies that name within its catalog.</param>
 /// <param name="Value">The value of its initializer, or else the default.</param>
@@ -36,7 +39,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     {
         // No sample object is created of the framework's or the compiler's types, or of a class whose finalizer would
         // then run on it.
-        if (shape.Type.IsFramework() || shape.Type.Name[0] == '<'
+        if (shape.Type.IsFramework() || shape.Type.IsGenerated()
             || shape.Type.GetMethod("Finalize", TypeFacts.Instance, [])?.DeclaringType?.IsFramework() == false)
         {
             return new InitialValue?[shape.Slots.Length];
@@ -52,8 +55,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
             string name = ImageNotes.NameOf(shape.Type, slot.StoredName);
             bool lacksCollection = slot.Type != typeof(string) && slot.Type.IsAssignableTo(typeof(IEnumerable))
                 && (value is null || (slot.Type.Is(typeof(ImmutableArray<>)) && IsEmpty(value, catalog)));
-            return !sharesName && !lacksCollection
-                && (value is null ? slot.IsReference : !slot.AllowsNull && IsZero(value)) ? null
+            return !sharesName && !lacksCollection && IsDefaultOf(slot, value) ? null
                 : new InitialValue(JsonEncodedText.Encode(name, ImageWriter.Encoder), catalog.NumberOf(name), value)
                 {
                     StoredName = slot.StoredName,
@@ -77,12 +79,16 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
             && (one is string or Enum or int or bool or Guid ? one.Equals(other)
                 : HaveSameContent(one, other, catalog.Of(one.GetType()), catalog, depth + 1)));
 
+    // Null for a reference, or zero for a value that cannot be null. A reader assumes these without a note.
+    private static bool IsDefaultOf(Slot slot, object? value) =>
+        value is null ? slot.IsReference : !slot.AllowsNull && IsZero(value);
+
     private static bool IsEmpty(object value, ShapeCatalog catalog) => catalog.Of(value.GetType()) switch
     {
         CollectionShape items => value is ICollection counted ? counted.Count == 0 : !items.Entries(value).Any(),
         PartsShape { Parts: [{ Shape: ArrayShape }] } array => array.Split(value)[0] is null or Array { Length: 0 },
         ObjectShape { Type: var wrapper } =>
-            (wrapper.IsFramework() || wrapper.Name[0] == '<') && value is ICollection { Count: 0 },
+            (wrapper.IsFramework() || wrapper.IsGenerated()) && value is ICollection { Count: 0 },
         _ => false,
     };
 
@@ -130,7 +136,8 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
 
     /// <summary>
     /// Whether a constructor may run just to reveal the initial values. It must not if it counts or registers its
-    /// instances in a static field.
+    /// instances in a static field. Native AOT has no IL to show that, so there the class must have a public
+    /// constructor and no static instances.
     /// </summary>
     private static bool MayConstruct(ObjectShape shape, ShapeCatalog catalog) => !RuntimeFeature.IsDynamicCodeSupported
         ? shape.Type.GetConstructors().Length > 0 && shape.Statics is null
@@ -141,14 +148,18 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     {
         // Looks for a static field of the program that may be assigned, or whose mutable object is used.
         return steps.Where((step, i) => step.Operand is FieldInfo { IsStatic: true, DeclaringType: { } holder } field
-            && !holder.IsFramework() && holder.Name[0] != '<'
-            && ((step.Code != ILOpCode.Ldsfld && !field.IsInitOnly)
-                || (catalog.ImpliedBy(field.FieldType) is { IsMutable: true }
-                    and (MutableCollectionShape or ObjectShape) && !IsOnlyAssigned(field, i)))).Any();
+            && !holder.IsFramework() && !holder.IsGenerated()
+            && (MayBeAssigned(field, step.Code) || (HoldsMutableObject(field) && !IsOnlyCopied(field, i)))).Any();
+
+        // Ldsfld only loads the value. The other instructions store one, or take the field's address.
+        static bool MayBeAssigned(FieldInfo source, ILOpCode code) => code != ILOpCode.Ldsfld && !source.IsInitOnly;
+
+        bool HoldsMutableObject(FieldInfo source) =>
+            catalog.ImpliedBy(source.FieldType) is { IsMutable: true } and (MutableCollectionShape or ObjectShape);
 
         // Whether the static field is only copied into a member that the constructor does not use otherwise, as in the
         // initializer "= Settings.Default".
-        bool IsOnlyAssigned(FieldInfo source, int index) =>
+        bool IsOnlyCopied(FieldInfo source, int index) =>
             steps.ElementAtOrDefault(index + 1) is (ILOpCode.Stfld, FieldInfo target)
             && source.FieldType.IsAssignableTo(target.FieldType)
             && !source.FieldType.IsAssignableTo(target.DeclaringType)

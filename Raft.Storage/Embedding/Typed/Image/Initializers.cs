@@ -9,7 +9,7 @@ namespace Raft.Storage.Typed;
 /// <summary>
 /// Runs the initializers of the fields that an image (the JSON of an object graph) lacks. The compiler puts
 /// initializers into the constructors, so one of those runs on the restored object, and the stored fields are set again
-/// afterwards.
+/// afterwards. A slot is a field that this build stores; the other fields are omitted.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
@@ -35,7 +35,7 @@ internal sealed class Initializers
     public bool HasRun { get; private set; }
 
     /// <summary>Whether a member that is left out could refer to a stored object.</summary>
-    private bool IsWiring => Array.Exists(
+    private bool HasOmittedReferences => Array.Exists(
         _shape.Omitted, omitted => !omitted.FieldType.IsValueType && !ObjectShape.IsLock(omitted.FieldType));
 
     /// <summary>
@@ -58,6 +58,8 @@ internal sealed class Initializers
     public object?[] Run(object target, bool[] isStored, Func<object, bool> isExclusive)
     {
         Slot[] slots = _shape.Slots;
+
+        // A tuple may have gained items. Any other class of the framework needs all its fields.
         if (_shape.Type.IsFramework() && isStored.Contains(false))
         {
             return _shape.Type.IsAssignableTo(typeof(ITuple)) ? ValuesOf(target) : throw new SerializationException(
@@ -68,8 +70,8 @@ internal sealed class Initializers
         object?[] stored = ValuesOf(target);
         object?[] arguments = [.. stored.Select(
             (value, i) => value is not null && isStored[i] && isExclusive(value) ? value : null)];
-        Candidate[] constructors = isStored.Contains(false) && Array.Exists(SetByPublic, slot => !isStored[slot])
-            ? [.. Public, .. _constructors] : _constructors;
+        bool needsPublic = isStored.Contains(false) && Array.Exists(SetByPublic, slot => !isStored[slot]);
+        Candidate[] constructors = needsPublic ? [.. Public, .. _constructors] : _constructors;
         if (Construct(constructors, target, arguments, isExclusive) is { } failure)
             EnsureInitialized(target, isStored, failure);
 
@@ -166,10 +168,11 @@ internal sealed class Initializers
         && stored.GetType() == slot.Shape.Type && made.GetType() == slot.Shape.Type && slot.Shape switch
         {
             // An object that its own constructor has wired must stay the one that was restored.
-            ObjectShape child => (child.HasEvents || (IsWiring && child.IsMutable)) && child.Callbacks is null
+            ObjectShape child => (child.HasEvents || (HasOmittedReferences && child.IsMutable))
+                && child.Callbacks is null
                 && Array.TrueForAll(child.Omitted, IsEventOrLock)
                 && !Array.Exists(child.Slots, part => part.Shape is ObjectShape { HasEvents: true }),
-            MutableCollectionShape => IsWiring,
+            MutableCollectionShape => HasOmittedReferences,
             _ => false,
         };
 
@@ -185,10 +188,10 @@ internal sealed class Initializers
         Type type = parameter.ParameterType;
         int named = Array.FindIndex(
             _shape.Slots, slot => IsNamedLike(slot.Field, parameter) && slot.Field.FieldType.IsAssignableTo(type));
-        return named < 0 && parameters.Count(other => other.ParameterType == type) == 1
+        bool matchesByType = named < 0 && parameters.Count(other => other.ParameterType == type) == 1
             && _shape.Slots.Count(slot => slot.Field.FieldType == type) == 1
-            && !Array.Exists(_shape.Omitted, field => IsNamedLike(field, parameter))
-                ? Array.FindIndex(_shape.Slots, slot => slot.Field.FieldType == type) : named;
+            && !Array.Exists(_shape.Omitted, field => IsNamedLike(field, parameter));
+        return matchesByType ? Array.FindIndex(_shape.Slots, slot => slot.Field.FieldType == type) : named;
     });
 
     /// <summary>Tries each constructor, and then each again with empty strings and arrays in place of null.</summary>
@@ -207,9 +210,10 @@ internal sealed class Initializers
             foreach (Slot slot in _shape.Slots)
                 slot.Field.SetValue(target, null);
 
+            // Without isExclusive, the constructor may change its arguments, so nothing is saved.
             List<(Shape Shape, object Copy, object Value)> saved = [];
             foreach (int source in isExclusive is null ? [] : sources.Where(source => source >= 0))
-                Save(arguments[source], isExclusive!, saved);
+                SaveForUndo(arguments[source], isExclusive!, saved);
 
             try
             {
@@ -235,7 +239,7 @@ internal sealed class Initializers
     /// already includes those changes, such as an addition to a list or to a counter of the owner. The copy ends at the
     /// fields of a shared object, which may lead to the whole state.
     /// </summary>
-    private void Save(object? value, Func<object, bool> isExclusive, List<(Shape, object, object)> saved)
+    private void SaveForUndo(object? value, Func<object, bool> isExclusive, List<(Shape, object, object)> saved)
     {
         if (value is null || _catalog.Of(value.GetType()) is not { IsDeeplyImmutable: false } shape)
             return;
@@ -249,8 +253,8 @@ internal sealed class Initializers
             bool hasOnlyScalars = items is { Key.Shape: ScalarShape, Value: null or { Shape: ScalarShape } };
             foreach ((object? key, object? item) in hasOnlyScalars ? [] : items.Entries(value))
             {
-                Save(key, isExclusive, saved);
-                Save(item, isExclusive, saved);
+                SaveForUndo(key, isExclusive, saved);
+                SaveForUndo(item, isExclusive, saved);
             }
         }
 
@@ -265,7 +269,7 @@ internal sealed class Initializers
             {
                 object? part = slot.Field.GetValue(value);
                 slot.Field.SetValue(copy, part);
-                Save(descends ? part : null, isExclusive, saved);
+                SaveForUndo(descends ? part : null, isExclusive, saved);
             }
 
             fields.Collection?.Move(fields.Collection.ShallowCopy(value), copy);
@@ -279,6 +283,7 @@ internal sealed class Initializers
     /// </summary>
     private void EnsureInitialized(object target, bool[] isStored, Exception failure)
     {
+        // The failure is that of the last constructor. Without IL to inspect, it is taken to assign every field.
         HashSet<FieldInfo>? assigned = MethodBodies.FieldsUsedBy(_constructors[^1].Constructor);
         foreach (FieldInfo field in _shape.Slots.Where((_, i) => !isStored[i]).Select(slot => slot.Field)
             .Concat(_shape.Omitted))

@@ -114,6 +114,7 @@ internal ref struct JsonCursor
         _bytes = _buffer.AsSpan(0, rest.Length + count);
         _start = consumed - dropped;
         _kept = _kept == NothingKept ? NothingKept : 0;
-        _reader = new Utf8JsonReader(_bytes[_start..], count == 0 || count < free.Length, _reader.CurrentState);
+        bool isFinalBlock = count == 0 || count < free.Length;
+        _reader = new Utf8JsonReader(_bytes[_start..], isFinalBlock, _reader.CurrentState);
     }
 }

@@ -14,6 +14,7 @@ internal static class Lookups
     public static Type? InterfaceOf(Type type) => type.IsClass && type.Assembly == typeof(Enumerable).Assembly
         ? Array.Find(type.GetInterfaces(), IsKnown) : null;
 
+    /// <summary>How a lookup or a group is split into stored parts and joined again; null for other types.</summary>
     public static PartsShape? PartsOf(ShapeCatalog catalog, Type type) => !IsKnown(type) ? null
         : (PartsShape)typeof(Lookups).GetMethod(
             type.Is(typeof(ILookup<,>)) ? nameof(OfLookup) : nameof(OfGroup))!
@@ -29,6 +30,7 @@ internal static class Lookups
 
     public static PartsShape OfLookup<TKey, TElement>(ShapeCatalog catalog)
     {
+        // The parts are the comparer (0), the keys (1), and the elements of each key (2).
         return new PartsShape(
             typeof(ILookup<TKey, TElement>),
             FrameworkTypes.Places(catalog, typeof(IEqualityComparer<TKey>), typeof(TKey[]), typeof(TElement[][])),

@@ -30,6 +30,13 @@ internal static class MethodBodies
         Follow(start);
         return steps;
 
+        bool IsCallWithinClass(ILOpCode code, Type owner) =>
+            code is ILOpCode.Call or ILOpCode.Callvirt && start.DeclaringType!.IsAssignableTo(owner);
+
+        // Ldftn makes a delegate without calling it. A function that returns an int may compute a hash code.
+        bool IsFollowedElsewhere(ILOpCode code, MethodBase callee) =>
+            followsAll ? code != ILOpCode.Ldftn : (callee as MethodInfo)?.ReturnType == typeof(int);
+
         void Follow(MethodBase method)
         {
             foreach ((ILOpCode code, MemberInfo operand) in OperandsOf(method))
@@ -37,9 +44,7 @@ internal static class MethodBodies
                 steps.Add((code, operand));
                 if (operand is MethodBase { DeclaringType: { } owner } callee
                     && seen.Count < MaxMethods
-                    && ((code is ILOpCode.Call or ILOpCode.Callvirt && start.DeclaringType!.IsAssignableTo(owner))
-                        || (!owner.IsFramework() && (followsAll ? code != ILOpCode.Ldftn
-                            : (callee as MethodInfo)?.ReturnType == typeof(int))))
+                    && (IsCallWithinClass(code, owner) || (!owner.IsFramework() && IsFollowedElsewhere(code, callee)))
                     && seen.Add(callee))
                 {
                     Follow(callee);
@@ -60,11 +65,8 @@ internal static class MethodBodies
         {
             // Of the opcodes of interest, only ldftn has two bytes (FE 06). Each is followed by a four-byte token.
             ILOpCode operation = i > 0 && code.AsSpan(i - 1) is [0xFE, 0x06, ..] ? ILOpCode.Ldftn : (ILOpCode)code[i];
-            if (operation is not ((>= ILOpCode.Ldfld and <= ILOpCode.Stsfld) or ILOpCode.Call or ILOpCode.Callvirt
-                or ILOpCode.Newobj or ILOpCode.Ldftn))
-            {
+            if (!IsFieldAccessOrCall(operation))
                 continue;
-            }
 
             try
             {
@@ -84,6 +86,11 @@ internal static class MethodBodies
 
         return members;
     }
+
+    // The six opcodes that load, store or address a field are consecutive.
+    private static bool IsFieldAccessOrCall(ILOpCode operation) => operation
+        is (>= ILOpCode.Ldfld and <= ILOpCode.Stsfld) or ILOpCode.Call or ILOpCode.Callvirt
+        or ILOpCode.Newobj or ILOpCode.Ldftn;
 
     private static byte[]? TryGetCode(MethodBase method)
     {

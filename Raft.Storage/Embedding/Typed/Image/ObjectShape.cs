@@ -30,7 +30,7 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
     /// </summary>
     public bool NeedsInitialKind(Shape shape) => shape is CollectionShape { Comparer: not null }
         ? Initial is { HasComparer: true } initial && initial.Kind == shape
-        : shape != Shape && (shape is ArrayShape || shape.Type.Name[0] == '<')
+        : shape != Shape && (shape is ArrayShape || shape.Type.IsGenerated())
             && (Type.Is(typeof(IList<>)) || Type.Is(typeof(ICollection<>))) && Initial?.Kind is MutableCollectionShape;
 }
 
@@ -85,15 +85,11 @@ internal sealed class ObjectShape : Shape
         FieldInfo[] unstorable = isCopy ? [] : [.. all.Except(omitted).Where(catalog.StaysLeftOut)];
         FieldInfo[] hashes = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
         FieldInfo? visibleHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
+
+        // Cached hash codes are left out only if no other code reads any of them.
         HashCaches = visibleHash is null ? hashes : [];
         omitted = [.. omitted, .. unstorable, .. HashCaches];
-        Warning = unstorable.Length > 0
-            ? $"{string.Join(", ", unstorable.Select(one => $"{type.DisplayName()}.{one.SourceName()}"))} cannot be "
-                + "stored, and gets its initial value in a restore, as in the release that the program was compiled "
-                + "for. Mark it [JsonIgnore] if it holds no data."
-            : visibleHash is null ? null
-            : $"{type.DisplayName()}.{visibleHash.SourceName()} is stored as it is. If it holds a hash code, that is "
-                + "valid in one process only: mark it [JsonIgnore], and compute it on demand or in OnDeserialized.";
+        Warning = unstorable.Length > 0 ? UnstorableWarning(type, unstorable) : HashWarning(type, visibleHash);
         FieldInfo[] stored = [.. all.Except(omitted)];
         Slots = [.. stored.Select((one, i) => new Slot(catalog, this, i, one, UniqueName(one, stored)))];
         IndexNames(levels);
@@ -190,6 +186,16 @@ internal sealed class ObjectShape : Shape
         && name != slot.StoredName && name == NameOf(property)
             ? _catalog.ConverterOf(property.PropertyType, property.GetCustomAttribute<JsonConverterAttribute>()) : null;
 
+    private static string UnstorableWarning(Type type, FieldInfo[] unstorable) =>
+        $"{string.Join(", ", unstorable.Select(one => $"{type.DisplayName()}.{one.SourceName()}"))} cannot be "
+        + "stored, and gets its initial value in a restore, as in the release that the program was compiled "
+        + "for. Mark it [JsonIgnore] if it holds no data.";
+
+    private static string? HashWarning(Type type, FieldInfo? visibleHash) => visibleHash is null ? null
+        : $"{type.DisplayName()}.{visibleHash.SourceName()} is stored as it is. If it holds a hash code, that is "
+            + "valid in one process only: mark it [JsonIgnore], and compute it on demand or in OnDeserialized.";
+
+    // Ignores case, the prefix "m_", underscores at either end, and the "@" that F# appends to its fields.
     private static bool AreAlike(string one, string other)
     {
         return Stem(one).Equals(Stem(other), StringComparison.OrdinalIgnoreCase);
@@ -218,6 +224,7 @@ internal sealed class ObjectShape : Shape
 
     private static string QualifiedName(FieldInfo field) => $"{field.DeclaringType!.Name}.{NameOf(field)}";
 
+    // The shortest of three names that no other field shares. A leading '$' is reserved for metadata.
     private static string UniqueName(FieldInfo field, FieldInfo[] fields) =>
         NameOf(field) is var name && !name.StartsWith('$') && fields.Count(other => NameOf(other) == name) == 1 ? name
         : fields.Count(other => QualifiedName(other) == QualifiedName(field)) == 1 ? QualifiedName(field)
@@ -231,6 +238,7 @@ internal sealed class ObjectShape : Shape
     {
         foreach (PropertyInfo property in ignored.Length == 0 ? [] : Type.GetProperties(TypeFacts.Instance))
         {
+            // Only a hand-written property that System.Text.Json would both write and set counts.
             if (property is not { GetMethod: { } getter, SetMethod: { } setter } || getter.GetParameters().Length > 0
                 || !(setter.IsPublic || property.IsDefined(typeof(JsonIncludeAttribute)))
                 || property.GetCustomAttribute<JsonIgnoreAttribute>()?.Condition == JsonIgnoreCondition.Always
@@ -242,7 +250,7 @@ internal sealed class ObjectShape : Shape
             // A native program has no IL. There, a stored field of the property's type counts as its source.
             FieldInfo[] sources = MethodBodies.FieldsUsedBy(getter) is { } used
                 ? [.. all.Where(one => used.Any(one.HasSameMetadataDefinitionAs))]
-                : [.. ignored.Union(all.Where(one => one.FieldType == property.PropertyType && one.Name[0] != '<'))];
+                : [.. ignored.Union(all.Where(one => one.FieldType == property.PropertyType && !one.IsGenerated()))];
             foreach (FieldInfo source in sources.All(ignored.Contains) ? sources : [])
                 yield return source;
         }

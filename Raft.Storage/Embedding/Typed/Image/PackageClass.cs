@@ -17,9 +17,7 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
     // Plain JSON does not preserve object identity, so the value must contain nothing mutable that the rest of the
     // state may refer to.
     private bool _triesJson = IsPackage(shape.Type.Assembly, catalog) && shape is { Collection: null, Callbacks: null }
-        && Array.TrueForAll(shape.Slots, slot => IsConstant(slot)
-            || (slot.Shape is CollectionShape && slot.Shape.Places.All(IsPlain) && !slot.Field.IsPublic
-                && !shape.Type.GetProperties().Any(property => property.PropertyType.IsAssignableFrom(slot.Type))));
+        && Array.TrueForAll(shape.Slots, slot => IsConstant(slot) || IsUnexposedPlainCollection(slot, shape));
 
     /// <summary>False for a class of the program that only derives from one of a package.</summary>
     public bool IsForeign { get; } = IsPackage(shape.Type.Assembly, catalog);
@@ -33,14 +31,17 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
 
     /// <summary>
     /// Whether an assembly is a third-party package. Those that declare the state and the commands belong to the
-    /// program, even if it has no .deps.json. The fields of F#'s lists and options are as stable as the framework's.
+    /// program, even if it has no .deps.json. That does not hold for the values of a RaftDictionary.
+    /// The fields of F#'s lists and options are as stable as the framework's.
     /// </summary>
     private static bool IsPackage(Assembly assembly, ShapeCatalog catalog) =>
         assembly != catalog.Owner.Assembly && assembly != Assembly.GetEntryAssembly() && !assembly.IsFramework()
         && assembly.GetName().Name is { } name and not "FSharp.Core" && !Projects.Value.Contains(name)
-        && (catalog.Owner.Is(typeof(RaftDictionary<>)) || !catalog.Owner.SelfAndBases()
-            .SelectMany(level => level.GenericTypeArguments)
-            .Any(root => !root.IsGenericType && root.Assembly == assembly));
+        && (catalog.Owner.Is(typeof(RaftDictionary<>)) || !DeclaresTypeArgumentOf(catalog.Owner, assembly));
+
+    private static bool DeclaresTypeArgumentOf(Type stateMachine, Assembly assembly) => stateMachine.SelfAndBases()
+        .SelectMany(level => level.GenericTypeArguments)
+        .Any(root => !root.IsGenericType && root.Assembly == assembly);
 
     /// <summary>Warns once that a member or the root is stored as the private fields of such a class.</summary>
     public static void Warn(ImageFormat format, Place place, Type type)
@@ -64,8 +65,7 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
             if (_triesJson && catalog.PlainJson.TryGetTypeInfo(shape.Type, out JsonTypeInfo? contract)
                 && JsonSerializer.SerializeToUtf8Bytes(value, contract) is var json && !"{}"u8.SequenceEqual(json)
                 && JsonSerializer.Deserialize(json, contract) is var copy && InitialValue.AreSame(value, copy, catalog)
-                && Array.TrueForAll(shape.Slots, slot => CodeValues.ComparerOf(slot.Field.GetValue(value), catalog)
-                    == CodeValues.ComparerOf(slot.Field.GetValue(copy), catalog)))
+                && HaveSameComparers(value, copy))
             {
                 return json;
             }
@@ -79,7 +79,15 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         return null;
     }
 
+    private bool HaveSameComparers(object value, object? copy) => Array.TrueForAll(shape.Slots, slot =>
+        CodeValues.ComparerOf(slot.Field.GetValue(value), catalog)
+        == CodeValues.ComparerOf(slot.Field.GetValue(copy), catalog));
+
     private static bool IsConstant(Place place) => place.Type.IsSealed && place.Shape.IsDeeplyImmutable;
+
+    private static bool IsUnexposedPlainCollection(Slot slot, ObjectShape holder) =>
+        slot.Shape is CollectionShape && slot.Shape.Places.All(IsPlain) && !slot.Field.IsPublic
+        && !holder.Type.GetProperties().Any(property => property.PropertyType.IsAssignableFrom(slot.Type));
 
     private static bool IsPlain(Place place) =>
         IsConstant(place) || (place.Shape is CollectionShape && place.Shape.Places.All(IsPlain));

@@ -55,6 +55,8 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         [typeof(Half)] = Fraction<Half>(Half.IsFinite),
         [typeof(float)] = Fraction<float>(float.IsFinite),
         [typeof(double)] = Fraction<double>(double.IsFinite),
+
+        // The digits of a negative zero would lose its sign.
         [typeof(decimal)] = Fraction<decimal>(static value => value != 0 || !decimal.IsNegative(value)),
         [typeof(Guid)] = ((json, value) => json.WriteStringValue((Guid)value), (ref json) => json.Reader.GetGuid()),
         [typeof(DateTime)] = (WriteTime, (ref json) => ReadTime(ref json)),
@@ -105,24 +107,27 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     /// </summary>
     public void Adapt(JsonElement stored, Utf8JsonWriter json, JsonElement? notes)
     {
+        // If the member was an enum, its stored name becomes the number that the writer has noted.
         if (!Type.IsEnum && Type != typeof(string) && Type != typeof(char))
             stored = ImageNotes.FindNumber(notes, stored) ?? stored;
 
-        bool isBinary = Type == typeof(double) || Type == typeof(float);
-        if (stored.ValueKind == JsonValueKind.Number && !isBinary && Type != typeof(decimal) && Type != typeof(Half)
-            && double.IsFinite(stored.GetDouble())
+        bool isFloatOrDouble = Type == typeof(double) || Type == typeof(float);
+        if (stored.ValueKind == JsonValueKind.Number && !isFloatOrDouble && Type != typeof(decimal)
+            && Type != typeof(Half) && double.IsFinite(stored.GetDouble())
             && BigInteger.TryParse(stored.GetRawText(), NumberStyles.Float, Invariant, out BigInteger whole))
         {
+            // A whole number such as 2.0 or 1E+3 gets the form of an integer.
             json.WriteRawValue(whole.ToString(Invariant));
         }
         else if (Type == typeof(string) && StoredGraph.IsArrayOf(stored, 2)
             && stored[1].ValueKind is JsonValueKind.True or JsonValueKind.False)
         {
-            stored[0].WriteTo(json); // a Uri
+            stored[0].WriteTo(json); // a Uri, stored as its text and whether it is absolute
         }
-        else if (isBinary && $"{stored}".Split(BitsPrefix) is ["", { } bits]
+        else if (isFloatOrDouble && $"{stored}".Split(BitsPrefix) is ["", { } bits]
             && bits.Length == 2 * (Type == typeof(double) ? sizeof(float) : sizeof(double)))
         {
+            // An infinity or a NaN of the other width, stored as two hex digits for each byte.
             Write(json, Type == typeof(double) ? (double)BitConverter.ToSingle(Convert.FromHexString(bits))
                 : (object)(float)BitConverter.ToDouble(Convert.FromHexString(bits)));
         }
@@ -151,9 +156,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The members of an enum are never trimmed.")]
     private static ScalarShape ForEnum(Type type)
     {
-        Dictionary<string, string> stored = [];
-        Dictionary<string, string> declared = [];
-        Dictionary<ulong, string> members = [];
+        Dictionary<string, string> stored = []; // the stored name for a name in the source
+        Dictionary<string, string> declared = []; // the reverse
+        Dictionary<ulong, string> members = []; // the stored name for a value, or for a single flag
         List<EnumMember> all = [];
         bool isFlags = type.IsDefined(typeof(FlagsAttribute));
         foreach (FieldInfo member in type.GetFields(BindingFlags.Public | BindingFlags.Static))
@@ -187,15 +192,18 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
                 $"The data has '{text}', which {type.DisplayName()} lacks. If a newer build wrote it, deploy that "
                 + "build. If a member was renamed, give it the old name in [JsonStringEnumMemberName].");
 
+        // Names the flags from the lowest bit upwards, and clears each. If any has no name, the number is written.
         string Combine(object value)
         {
             (string? text, ulong rest) = (null, BitsOf(value));
-            for (; isFlags && rest != 0 && members.TryGetValue(rest & ~(rest - 1), out string? flag); rest &= rest - 1)
+            for (; isFlags && rest != 0 && members.TryGetValue(LowestBit(rest), out string? flag); rest &= rest - 1)
                 text = text is null ? flag : $"{text}, {flag}";
 
             return rest == 0 && text is not null ? text
                 : Convert.ToDecimal(value, Invariant).ToString(Invariant);
         }
+
+        static ulong LowestBit(ulong flags) => flags & ~(flags - 1);
 
         static ulong BitsOf(object value) => unchecked(Type.GetTypeCode(value.GetType()) switch
         {
@@ -303,6 +311,8 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             ReadOnlySpan<byte> stored = json.GetNumber();
             T value = T.Parse(stored, NumberStyles.Float, Invariant);
             Span<byte> digits = stackalloc byte[maxLength];
+
+            // The type holds the number exactly if it formats it as the same number, perhaps in another spelling.
             return value.TryFormat(digits, out int length, default, Invariant)
                 && (stored.SequenceEqual(digits[..length]) || (T.IsFinite(value)
                     && JsonElement.DeepEquals(JsonElement.Parse(stored), JsonElement.Parse(digits[..length]))))

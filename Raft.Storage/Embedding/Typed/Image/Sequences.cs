@@ -36,6 +36,7 @@ internal static class Sequences
         [typeof(IImmutableDictionary<,>)] = typeof(ImmutableDictionary<,>),
     };
 
+    /// <summary>Whether a stored type name is that of an ImmutableArray or a Memory, and not of an array.</summary>
     public static bool IsArrayInStruct(string? typeName) => typeName?.EndsWith("[]", StringComparison.Ordinal) == false
         && Array.Exists(ArraysInStructs, type => typeName.StartsWith($"{type.FullName}[", StringComparison.Ordinal));
 

@@ -8,6 +8,8 @@ namespace Raft.Storage.Typed;
 /// <summary>How the values of one runtime type appear in an image (the JSON of an object graph).</summary>
 internal abstract class Shape(Type type)
 {
+    private const int MaxDepth = 16;
+
     private bool? _isDeeplyImmutable;
 
     public Type Type { get; } = type;
@@ -33,9 +35,10 @@ internal abstract class Shape(Type type)
     private bool IsImmutableWithin(HashSet<Shape> enclosing)
     {
         // The depth limit stops the recursion for generic types that expand forever.
-        if (IsMutable || enclosing.Count > 16 || !enclosing.Add(this))
+        if (IsMutable || enclosing.Count > MaxDepth || !enclosing.Add(this))
             return false;
 
+        // A place whose type is not sealed might hold a mutable subclass.
         bool isImmutable = Contents.All(place => place.Type.IsSealed
             && (place.Shape._isDeeplyImmutable ??= place.Shape.IsImmutableWithin(enclosing)));
         enclosing.Remove(this);
@@ -86,7 +89,7 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
 {
     // The start of an object, up to its first colon, that is known to be the converter's.
     private byte[]? _ownStart;
-    private bool _canRead;
+    private bool _hasTestedConverter;
 
     public override bool IsMutable => true;
 
@@ -96,10 +99,10 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
     /// </summary>
     public void Write(Utf8JsonWriter writer, object value)
     {
-        if (!_canRead)
+        if (!_hasTestedConverter)
         {
             Read(JsonSerializer.SerializeToUtf8Bytes(value, json));
-            _canRead = true;
+            _hasTestedConverter = true;
         }
 
         JsonSerializer.Serialize(writer, value, json);

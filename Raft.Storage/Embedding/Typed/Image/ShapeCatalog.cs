@@ -88,9 +88,7 @@ internal sealed class ShapeCatalog(
             return Of(declared);
 
         Type definition = declared.Definition();
-        Type? usual = definition == typeof(IEnumerable<>) || definition == typeof(ICollection<>)
-            || definition == typeof(IList<>) || definition == typeof(IReadOnlyCollection<>)
-            || definition == typeof(IReadOnlyList<>) ? typeof(List<>)
+        Type? usual = IsListInterface(definition) ? typeof(List<>)
             : definition == typeof(ISet<>) || definition == typeof(IReadOnlySet<>) ? typeof(HashSet<>)
             : definition == typeof(IDictionary<,>) || definition == typeof(IReadOnlyDictionary<,>)
                 ? typeof(Dictionary<,>) : null;
@@ -148,10 +146,16 @@ internal sealed class ShapeCatalog(
 
         // Release 0.4.0 already refused a collection of unstorable data. Such a collection is therefore skipped only if
         // it holds services, or if the program is older.
-        bool HoldsUnstorable(Type one) => (one.IsArray ? [one.GetElementType()!]
-            : one.IsFramework() ? one.GenericTypeArguments : []).Any(part => HoldsUnstorable(part)
-                || (IsUnstorable(part) && (IsService(part) || EarlierRelease < new Version(0, 4))));
+        bool HoldsUnstorable(Type one) => ElementTypesOf(one).Any(part => HoldsUnstorable(part)
+            || (IsUnstorable(part) && (IsService(part) || EarlierRelease < new Version(0, 4))));
     }
+
+    private static bool IsListInterface(Type definition) =>
+        definition == typeof(IEnumerable<>) || definition == typeof(ICollection<>) || definition == typeof(IList<>)
+        || definition == typeof(IReadOnlyCollection<>) || definition == typeof(IReadOnlyList<>);
+
+    private static Type[] ElementTypesOf(Type type) => type.IsArray ? [type.GetElementType()!]
+        : type.IsFramework() ? type.GenericTypeArguments : [];
 
     private static bool IsService(Type type) => type.IsAssignableTo(typeof(IDisposable))
         || type == typeof(IServiceProvider)
@@ -243,7 +247,7 @@ internal sealed class ShapeCatalog(
         if (type.IsAbstract)
             return new RefusedShape(type, "is abstract, and the data names no other type.");
 
-        if (ObjectShape.IsLeftOut(type) || (type.Name[0] == '<' && type.IsAssignableTo(typeof(IEnumerator))))
+        if (ObjectShape.IsLeftOut(type) || (type.IsGenerated() && type.IsAssignableTo(typeof(IEnumerator))))
             return new RefusedShape(type, $"is not data. {Cure}");
 
         if (type.IsDefined(typeof(InlineArrayAttribute)) || type.IsDefined(typeof(UnsafeValueTypeAttribute)))
@@ -277,6 +281,7 @@ internal sealed class ShapeCatalog(
         [JsonIgnore]
         private long Value { get; set; }
 
+        // The increment is there to use the field, so that the compiler keeps it.
         [MethodImpl(MethodImplOptions.NoInlining)]
         public static bool IsVisible(object probe) => ++((Probe)probe).Value > 0
             && probe.GetType().AllFields().ToArray() is [{ } field] && ObjectShape.IsIgnored(field);

@@ -25,7 +25,10 @@ internal sealed class StaticContents(ImageFormat format)
             byte[] content = ImageFormat.ToBytes(
                 new(format) { Described = instance, Nesting = nesting + 1, HasOlderReaders = hasOlderReaders },
                 instance, PlaceOf(shape));
-            return isConstant && shape.Statics?.NameOf(instance) is not null ? _constants[instance] = content : content;
+
+            // A copy that is described only for a comparison has no name, and is not cached.
+            bool isCached = isConstant && shape.Statics?.NameOf(instance) is not null;
+            return isCached ? _constants[instance] = content : content;
         }
         catch (SerializationException)
         {
@@ -41,16 +44,24 @@ internal sealed class StaticContents(ImageFormat format)
 
         // The same content may have had another form, or its field another name.
         object copy = format.Read(stored, PlaceOf(shape))!;
-        if (FindEqual(copy, shape, instance is not null ? [instance]
-            : shape is ObjectShape { IsMutable: false, Slots.Length: > 0 } ? shape.Statics?.All : null) is { } equal)
-        {
+        IEnumerable<object>? candidates = instance is not null ? [instance] : RenamingCandidates(shape);
+        if (FindEqual(copy, shape, candidates) is { } equal)
             return equal;
-        }
 
         format.Warn(
             $"The static field {name} does not hold what was stored from it, so the stored value is used as a copy.");
         return copy;
     }
+
+    // Only an immutable object with fields can be recognized by its content alone.
+    private static IEnumerable<object>? RenamingCandidates(Shape shape) =>
+        shape is ObjectShape { IsMutable: false, Slots.Length: > 0 } ? shape.Statics?.All : null;
+
+    private static bool NamesType(JsonElement value) => value.TryGetProperty(ImageFormat.Type.Value, out _);
+
+    private static bool AddsOnlyZeros(JsonElement smaller, JsonElement larger) => StoredGraph.FieldsOf(larger).All(
+        added => smaller.TryGetProperty(added.Name, out _)
+            || ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(added.Value)));
 
     // Compares two JSON values, of which either may have added fields. Without mayAddData, those fields must be null, 0
     // or false.
@@ -62,9 +73,8 @@ internal sealed class StaticContents(ImageFormat format)
         JsonValueKind.Object when one.GetPropertyCount() > other.GetPropertyCount() => Agree(other, one, mayAddData),
         JsonValueKind.Object => one.EnumerateObject().All(member =>
                 other.TryGetProperty(member.Name, out JsonElement value) && Agree(member.Value, value, mayAddData))
-            && one.TryGetProperty(ImageFormat.Type.Value, out _) == other.TryGetProperty(ImageFormat.Type.Value, out _)
-            && (mayAddData || StoredGraph.FieldsOf(other).All(added => one.TryGetProperty(added.Name, out _)
-                || ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(added.Value)))),
+            && NamesType(one) == NamesType(other)
+            && (mayAddData || AddsOnlyZeros(one, other)),
         JsonValueKind.Array => one.GetArrayLength() == other.GetArrayLength()
             && one.EnumerateArray().Zip(other.EnumerateArray()).All(pair => Agree(pair.First, pair.Second, mayAddData)),
         _ => one.GetRawText() == other.GetRawText(),

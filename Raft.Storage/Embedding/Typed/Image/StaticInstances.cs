@@ -76,7 +76,7 @@ internal sealed class StaticInstances
 
     private static IEnumerable<FieldInfo> DistinctiveFields(Assembly assembly)
     {
-        return assembly.LoadableTypes().Where(holder => holder.Name[0] != '<').SelectMany(holder =>
+        return assembly.LoadableTypes().Where(holder => !holder.IsGenerated()).SelectMany(holder =>
         {
             try
             {

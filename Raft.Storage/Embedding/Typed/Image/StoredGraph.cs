@@ -10,6 +10,8 @@ internal sealed class StoredGraph
 {
     // The framework's and the compiler's wrappers are stored as fields. One of these holds the wrapped collection.
     private static readonly string[] WrappedFields = ["items", "list", "m_dictionary", "_set", "_items"];
+
+    // A wrapper may also have these fields, which hold no elements of their own.
     private static readonly string[] HelperFields = ["_monitor", "_blockReentrancyCount", "_keys", "_values"];
 
     private readonly Dictionary<int, JsonElement> _objects = [];
@@ -36,6 +38,8 @@ internal sealed class StoredGraph
     public JsonElement Unwrap(JsonElement value)
     {
         value = Follow(value);
+
+        // A wrapper has exactly one field besides its helpers. The depth limit ends a cycle of references.
         for (int depth = 0; depth < JsonCursor.MaxDepth
             && Array.FindAll(FieldsOf(value), field => !HelperFields.Contains(field.Name)) is [var only]
             && WrappedFields.Contains(only.Name); depth++)

@@ -25,13 +25,14 @@ internal sealed class TypeNames
     private const string CollectionExpressionPrefix = "<>z__";
 
     // The compiler emits these classes only while a program has such expressions, so a later build may lack them.
+    // These samples make it emit all three here: for one element, for several, and for an unknown number.
     private static readonly Type[] CollectionExpressions = Array.ConvertAll<IEnumerable<int>, Type>(
         [[1], [1, 2], [.. Enumerable.Range(0, 1).Where(int.IsPositive)]], items => items.GetType().Definition());
 
     private readonly JsonSerializerOptions _json;
     private readonly Dictionary<Type, int> _instantiations = [];
     private readonly ConcurrentDictionary<(Type, Type), string> _names = new();
-    private readonly ConcurrentDictionary<(string, Type), Type> _types = new();
+    private readonly ConcurrentDictionary<(string Name, Type Declared), Type> _types = new();
     private readonly ConcurrentDictionary<(string, Type, bool), Type?> _changed = new();
     private readonly ConcurrentDictionary<Type, Type[]> _derived = new();
 
@@ -55,7 +56,7 @@ internal sealed class TypeNames
 
     /// <summary>The classes outside the framework, by their names without namespace.</summary>
     public ILookup<string, Type> Classes => field ??= Assemblies.Where(assembly => !assembly.IsFramework())
-        .SelectMany(TypeFacts.LoadableTypes).Where(type => type.Name[0] != '<').ToLookup(type => type.Name);
+        .SelectMany(TypeFacts.LoadableTypes).Where(type => !type.IsGenerated()).ToLookup(type => type.Name);
 
     /// <summary>The program's concrete classes that fit a declared type.</summary>
     public Type[] ClassesOf(Type declared) => _derived.GetOrAdd(declared, _ =>
@@ -76,10 +77,10 @@ internal sealed class TypeNames
 
     /// <exception cref="SerializationException">This build has no such type.</exception>
     public Type Resolve(string name, Type declared) => _types.GetOrAdd((name, declared), static (key, self) =>
-        self.Find(key.Item1, key.Item2) ?? throw new SerializationException(
-            $"The data is a {key.Item1}, which this build lacks. If it was renamed, "
-            + (key.Item2.IsFramework() ? "keep a class with the old name."
-                : $"add [JsonDerivedType(typeof(NewName), \"{key.Item1}\")] to {key.Item2.DisplayName()}.")), this);
+        self.Find(key.Name, key.Declared) ?? throw new SerializationException(
+            $"The data is a {key.Name}, which this build lacks. If it was renamed, "
+            + (key.Declared.IsFramework() ? "keep a class with the old name."
+                : $"add [JsonDerivedType(typeof(NewName), \"{key.Name}\")] to {key.Declared.DisplayName()}.")), this);
 
     /// <summary>Finds the type for a name that another build wrote; null if none fits the declared type.</summary>
     public Type? FindChanged(string name, Type declared, bool mayHaveMoved) =>
@@ -88,7 +89,7 @@ internal sealed class TypeNames
             Type? found = Find(name, declared) ?? (mayHaveMoved ? Find(Relocate(name, declared), declared) : null);
 
             // A generic class stays the same if its arguments have changed along with those of the declared type.
-            if (!declared.IsAssignableFrom(found) && name.Split('[') is [{ } outer, _, ..] && name[^2] != '['
+            if (!declared.IsAssignableFrom(found) && name.Split('[') is [{ } outer, _, ..] && !IsArrayName(name)
                 && Find(outer, declared) is { IsGenericTypeDefinition: true } definition
                 && definition.GetGenericArguments().Length == declared.GenericTypeArguments.Length)
             {
@@ -100,7 +101,13 @@ internal sealed class TypeNames
 
     /// <summary>The type of the elements in the name of a sequence, if it fits their declared type.</summary>
     public Type? FindElement(string? name, Type declared) => name is not [.., _, ']'] || declared.IsSealed ? null
-        : FindChanged(name[^2] == '[' ? name[..^2] : name[(name.IndexOf('[') + 1)..^1], declared, mayHaveMoved: true);
+        : FindChanged(ElementNameIn(name), declared, mayHaveMoved: true);
+
+    // The name of an array is "Element[]", and that of a generic class is "List`1[Element]".
+    private static bool IsArrayName(string name) => name[^2] == '[';
+
+    private static string ElementNameIn(string name) =>
+        IsArrayName(name) ? name[..^2] : name[(name.IndexOf('[') + 1)..^1];
 
     private static IEnumerable<Type> Components(Type type) => type.HasElementType
         ? Components(type.GetElementType()!) : type.GenericTypeArguments.SelectMany(Components).Prepend(type);
@@ -114,10 +121,15 @@ internal sealed class TypeNames
             string part = name[range];
             Type[] candidates = part.Length == 0 || Find(part, declared) is not null ? []
                 : [.. Classes[part.Split('.', '+')[^1]].Where(type => part != name || type.IsAssignableTo(declared))];
+
+            // The declared type narrows nothing if it is object, or if this is only a part of the name. Among
+            // several candidates, those that the program's declarations reach are then preferred.
             candidates = candidates.Length > 1 && (declared == typeof(object) || part != name)
                 ? Array.FindAll(candidates, Reached.Contains) : candidates;
+
+            int separatorLength = range.End.Value < name.Length ? 1 : 0;
             moved.Append(candidates is [{ } only] ? only.FullName : part)
-                .Append(name, range.End.Value, range.End.Value < name.Length ? 1 : 0);
+                .Append(name, range.End.Value, separatorLength);
         }
 
         return moved.ToString();
@@ -165,8 +177,7 @@ internal sealed class TypeNames
             foreach (Type type in Components(next).Append(next))
             {
                 if (!Reached.Add(type) || type.IsFramework() || type.HasElementType
-                    || (_instantiations[type.Definition()] = _instantiations.GetValueOrDefault(type.Definition()) + 1)
-                        > MaxInstantiations)
+                    || CountInstantiation(type) > MaxInstantiations)
                 {
                     continue;
                 }
@@ -180,4 +191,8 @@ internal sealed class TypeNames
             }
         }
     }
+
+    // Counts one more type with this definition, and returns how many there are now.
+    private int CountInstantiation(Type type) =>
+        _instantiations[type.Definition()] = _instantiations.GetValueOrDefault(type.Definition()) + 1;
 }

@@ -75,7 +75,6 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     public bool IsEarlierProgram(Type owner) => CompiledFor(owner) < Releases.Images;
 
     /// <summary>The release that the class of a state machine was compiled for, whose rules it keeps.</summary>
-    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
     public Version CompiledFor(Type owner)
     {
         Assembly library = typeof(ImageFormat).Assembly;
@@ -83,9 +82,7 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         // The release is the version of this library that the program's assembly references. For one of the library's
         // own state machines, the program is the entry assembly. A native program, or one without such a reference,
         // gets the newest rules.
-        return ActsAsCompiledFor ?? (!RuntimeFeature.IsDynamicCodeSupported ? null
-            : (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
-                .FirstOrDefault(used => used.Name == library.GetName().Name)?.Version) ?? Releases.CheckedCallbacks;
+        return ActsAsCompiledFor ?? ReferencedVersion(owner, library) ?? Releases.CheckedCallbacks;
     }
 
     /// <summary>Creates the shapes for images of a type. They use only the converters of these options.</summary>
@@ -103,6 +100,12 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         JsonSerializer.Serialize(destination, value, TypeInfo<T>());
 
     public T Deserialize<T>(Stream source) => JsonSerializer.Deserialize(source, TypeInfo<T>())!;
+
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
+    private static Version? ReferencedVersion(Type owner, Assembly library) =>
+        !RuntimeFeature.IsDynamicCodeSupported ? null
+        : (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
+            .FirstOrDefault(used => used.Name == library.GetName().Name)?.Version;
 
     private static bool Knows(JsonSerializerOptions json, Type type)
     {

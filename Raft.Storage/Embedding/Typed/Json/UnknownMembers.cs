@@ -19,6 +19,11 @@ internal sealed class UnknownMembers(Type holder) : Dictionary<string, JsonEleme
         }
     }
 
+    /// <summary>
+    /// Gives a contract an extension-data property, into which the serializer puts all unknown members. The setter
+    /// above checks them and keeps nothing, so one instance serves all objects. That needs reflection; without it,
+    /// even empty unknown members are refused. A type's own setting for unmapped members stays in force.
+    /// </summary>
     [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Trimming turns the feature switch off.")]
     public static void RefuseData(JsonTypeInfo json)
     {

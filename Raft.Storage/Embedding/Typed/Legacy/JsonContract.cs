@@ -54,6 +54,7 @@ internal sealed class JsonContract
         }
         finally
         {
+            // A failed read leaves the slots of its unfinished objects behind.
             while (_reading.Count > depth)
                 _reading.Pop();
         }
@@ -68,6 +69,13 @@ internal sealed class JsonContract
         && member.Type.IsAssignableTo(typeof(IEnumerable))
         && (CollectionAccess.Of(member.Type).HasComparer || member.Type.Is(typeof(ImmutableStack<>))
             || member.Type.IsInterface);
+
+    private static bool NeedsCompletion(MemberShape member) => member.Kind == MemberKind.Stored
+        ? MayNeedAdjusting(member) : member.Kind is not (MemberKind.Unstored or MemberKind.Index);
+
+    // An ImmutableArray has the hash code of its array, or 0 if it has none.
+    private static bool IsDefaultImmutableArray(Type type, object value) =>
+        type.Is(typeof(ImmutableArray<>)) && value.GetHashCode() == 0;
 
     /// <summary>Calls a getter of an object that may be incomplete.</summary>
     private static object? Peek(MemberShape member, object owner)
@@ -149,6 +157,7 @@ internal sealed class JsonContract
         if (shape.Create is not null)
             json.CreateObject = shape.Create;
 
+        // Public fields that only the extended options include are removed again unless they can be stored.
         foreach (JsonPropertyInfo field in json.Properties.Where(_shapes.IsNewField).ToArray())
         {
             if (field is { CustomConverter: null, AssociatedParameter: null, IsRequired: false }
@@ -158,8 +167,7 @@ internal sealed class JsonContract
             }
         }
 
-        MemberShape[] members = [.. shape.Members.Where(member => member.Kind == MemberKind.Stored
-            ? MayNeedAdjusting(member) : member.Kind is not (MemberKind.Unstored or MemberKind.Index))];
+        MemberShape[] members = [.. shape.Members.Where(NeedsCompletion)];
         if (_isStrict && !json.Type.IsFramework() && !json.Properties.Any(property => property.IsExtensionData))
         {
             members = [.. FormerMembers(json, shape, members), .. members];
@@ -328,7 +336,7 @@ internal sealed class JsonContract
         if (member.Type.IsScalar() || current is null || value is null)
             return Equals(current, value);
 
-        return !(member.Type.Is(typeof(ImmutableArray<>)) && current.GetHashCode() == 0)
+        return !IsDefaultImmutableArray(member.Type, current)
             && new ValueComparison(_shapes, toleratesForms: false, this)
                 .FindDifference(value, current, member.Type) is null;
     }

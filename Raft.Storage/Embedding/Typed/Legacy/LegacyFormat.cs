@@ -25,7 +25,7 @@ internal sealed class LegacyFormat : IRaftSerializer
         JsonSerializerOptions options = Extend(json, includesFields: true);
         try
         {
-            options.TryGetTypeInfo(type, out _);
+            options.TryGetTypeInfo(type, out _); // throws if the contract is invalid
         }
         catch (Exception exception) when (exception is InvalidOperationException or NotSupportedException)
         {
@@ -33,8 +33,9 @@ internal sealed class LegacyFormat : IRaftSerializer
             options = Extend(json, json.IncludeFields);
         }
 
-        // PublishAot also clears IsDynamicCodeSupported during development.
-        Shapes = new TypeShapes(type, options, json.IncludeFields, RuntimeFeature.IsDynamicCodeSupported);
+        // PublishAot also clears IsDynamicCodeSupported during development, so both builds store the same fields.
+        Shapes = new TypeShapes(
+            type, options, hadFields: json.IncludeFields, usesPrivateFields: RuntimeFeature.IsDynamicCodeSupported);
         _contract = new JsonContract(Shapes, initial, isStrict);
     }
 

@@ -39,7 +39,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     /// starts empty, such as a queue of pending jobs, usually stays empty even if each object is stored elsewhere.
     /// </summary>
     public static bool MayBeRebuilt(MemberShape index, object? restored) =>
-        restored is null ? index.IsAssignable : IsNamed(index, "cache", "memo", "scratch");
+        restored is null ? index.IsAssignable : IsPrivateNamed(index, "cache", "memo", "scratch");
 
     /// <summary>Whether a type is immutable in itself, whatever the types of its members and elements.</summary>
     private static bool IsFrozen(TypeShape shape) => shape.Type.IsScalar() || (shape.IsCollection
@@ -50,16 +50,19 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     private static bool IsPublicData(MemberShape member) =>
         member is { Kind: MemberKind.Stored or MemberKind.Restored or MemberKind.View, IsComputed: false };
 
-    private static bool IsNamed(MemberShape member, params string[] words) =>
+    private static bool IsPrivateNamed(MemberShape member, params string[] words) =>
         member.IsPrivate && words.Any(word => member.Name.Contains(word, StringComparison.OrdinalIgnoreCase));
 
     // "buil" matches both "build" and "built".
     private static bool IsValidityFlag(MemberShape member) => member.Type == typeof(bool)
-        && IsNamed(member, "dirty", "stale", "fresh", "valid", "buil", "cache", "index", "computed", "loaded");
+        && IsPrivateNamed(member, "dirty", "stale", "fresh", "valid", "buil", "cache", "index", "computed", "loaded");
 
     private static bool IsNullableData(MemberShape member) =>
         (!member.Type.IsValueType || member.Type.Is(typeof(Nullable<>)))
-        && !IsNamed(member, "buil", "cache", "index", "computed", "version");
+        && !IsPrivateNamed(member, "buil", "cache", "index", "computed", "version");
+
+    private static bool MayBeOmittedCache(MemberShape member) => member.IsPrivate
+        && member.Type != typeof(object) && member.Kind != MemberKind.Added && !member.Type.IsScalar();
 
     private static bool IsQueue(MemberShape member) =>
         member.Type.Name.Split('`')[0] is "Queue" or "Stack" or "ConcurrentQueue" or "ConcurrentStack";
@@ -194,6 +197,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     {
         Type type = shape.Type;
         List<FieldInfo> fields = [.. type.AllFields()];
+
+        // The fields that no JSON property has accounted for yet. Those left at the end are added to the JSON.
         List<FieldInfo> remaining = [.. fields.Where(field => !field.IsInfrastructure())];
         bool hasConstructor = HasConstructor(json);
         List<FieldInfo> ignored = [];
@@ -202,6 +207,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         {
             MemberInfo? declaration = property.AttributeProvider as MemberInfo;
             FieldInfo? field = FieldOf(declaration?.Name ?? property.Name, fields);
+
+            // A property with [JsonIgnore] stays in the contract, but has no getter.
             if (property.Get is null && field is not null && field.SourceName() != declaration?.Name)
                 continue; // ignoring a getter does not make the field behind it a cache
 
@@ -264,13 +271,13 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         bool isPopulated = !property.PropertyType.IsScalar() && (property.ObjectCreationHandling
             ?? owner.PreferredPropertyObjectCreationHandling ?? options.PreferredObjectCreationHandling)
             == JsonObjectCreationHandling.Populate;
-        bool isRead = property.AssociatedParameter is not null ? hasConstructor
+        bool isReadByJson = property.AssociatedParameter is not null ? hasConstructor
             : (property.Set is not null || isPopulated)
                 && (!IsNewField(property) || owner.Type.IsTuple() || property.PropertyType.IsScalar());
-        if (!isRead && (field?.IsInfrastructure() ?? (set is null && usesPrivateFields)))
+        if (!isReadByJson && (field?.IsInfrastructure() ?? (set is null && usesPrivateFields)))
             return null;
 
-        MemberKind kind = isRead ? MemberKind.Stored : set is not null ? MemberKind.Restored : MemberKind.View;
+        MemberKind kind = isReadByJson ? MemberKind.Stored : set is not null ? MemberKind.Restored : MemberKind.View;
         return new MemberShape(name, property.Name, property.PropertyType, kind, get)
         {
             Field = usesPrivateFields ? field : null,
@@ -292,8 +299,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
         // If a cache is not stored, other private fields may record whether it is valid, and must be reset with it. So
         // no private field is stored. All except the obvious validity flags must still compare equal after a restore.
-        bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || members.Exists(member => member.IsPrivate
-            && member.Type != typeof(object) && member.Kind != MemberKind.Added && !member.Type.IsScalar());
+        bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || members.Exists(MayBeOmittedCache);
         if (hasCache || outline.HasIgnoredMember)
         {
             bool hasFlag = members.RemoveAll(IsValidityFlag) > 0;
@@ -324,7 +330,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         };
     }
 
-    private bool IsUnstorableCache(MemberShape member) => IsNamed(member, "cache", "memo", "scratch")
+    private bool IsUnstorableCache(MemberShape member) => IsPrivateNamed(member, "cache", "memo", "scratch")
         && Reach(member.Type, IsPublicData)
             .Any(part => part.Shape.Fault is not null || part.Shape.Type == typeof(object));
 

@@ -143,8 +143,8 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
     {
         foreach (MemberShape member in shape.Members)
         {
-            bool isIndex = member.Kind == MemberKind.Index && TypeShapes.MayBeRebuilt(member, member.Get(copy));
-            if (!isIndex && CompareMember(value, copy, shape, member) is { } difference)
+            bool mayBeRebuilt = member.Kind == MemberKind.Index && TypeShapes.MayBeRebuilt(member, member.Get(copy));
+            if (!mayBeRebuilt && CompareMember(value, copy, shape, member) is { } difference)
                 return $".{member.Name}{difference}";
         }
 
