@@ -18,6 +18,8 @@ internal sealed class DiskLoad
     public void OnWriting(long unsyncedBytes)
     {
         long doneAt = Platform.TickCount + (unsyncedBytes / SlowestBytesPerMillisecond);
+
+        // Raise the time atomically, unless another writer has set a later one.
         while (Volatile.Read(ref _doneAt) is var before && before < doneAt)
             Interlocked.CompareExchange(ref _doneAt, doneAt, before);
     }

@@ -28,11 +28,14 @@ public static class FileSync
     /// <param name="temporaryPath">The file's name during the deletion. A crash may leave a part of it there.</param>
     public static void DeleteGradually(string path, string temporaryPath)
     {
+        // This links the file under the temporary name. Null means that the file is simply deleted at once.
         GradualRemoval? removal = GradualRemoval.Begin(path, temporaryPath);
         try
         {
             File.Delete(path);
-            if (removal is not null) // or a crash could bring the name back, for a truncated file
+
+            // Make the deletion durable before End truncates the file, or a crash could bring it back cut short.
+            if (removal is not null)
                 new PosixDisk().SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
         }
         catch when (removal is not null)

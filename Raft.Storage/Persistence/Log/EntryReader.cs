@@ -15,10 +15,11 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
 
     // Load collects a window's entries in this list, and then stores them in the array below.
     private readonly List<LogEntry> _loading = [];
-    private LogEntry[] _slice = [];
+    private LogEntry[] _window = [];
     private BackgroundRead? _background;
 
-    public bool IsInWindow(long index) => _slice.Length > 0 && index >= _slice[0].Index && index <= _slice[^1].Index;
+    public bool IsInWindow(long index) =>
+        _window.Length > 0 && index >= _window[0].Index && index <= _window[^1].Index;
 
     /// <summary>Returns consecutive entries from an index on, up to the end of one window.</summary>
     public ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes)
@@ -26,22 +27,22 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         if (!IsInWindow(first))
             Load(first);
 
-        int start = (int)(first - _slice[0].Index);
-        int count = 1;
-        for (long bytes = _slice[start].Payload.Length; start + count < _slice.Length && count < maxCount; count++)
+        int start = (int)(first - _window[0].Index);
+        int count = 1; // the first entry is returned even if it exceeds maxBytes
+        for (long bytes = _window[start].Payload.Length; start + count < _window.Length && count < maxCount; count++)
         {
-            bytes += _slice[start + count].Payload.Length;
+            bytes += _window[start + count].Payload.Length;
             if (bytes > maxBytes)
                 break;
         }
 
-        return _slice.AsMemory(start, count);
+        return _window.AsMemory(start, count);
     }
 
     /// <summary>Discards the window. Call it when the log is truncated, compacted or reset.</summary>
     public void Invalidate()
     {
-        _slice = [];
+        _window = [];
         _background = null;
     }
 
@@ -69,7 +70,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         if (!_background.IsDoneElseRequestCallback() || _background.Position != position)
             return false;
 
-        _slice = _background.Entry is { } entry && entry.Id == entries.IdAt(index) ? [entry] : [];
+        _window = _background.Entry is { } entry && entry.Id == entries.IdAt(index) ? [entry] : [];
         _background = null;
         return true;
     }
@@ -120,7 +121,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         if (_loading.Count == 0)
             throw Damaged(segment, start.Offset, $"entry {first} cannot be read there any more");
 
-        _slice = [.. _loading];
+        _window = [.. _loading];
         _loading.Clear();
     }
 

@@ -103,7 +103,7 @@ internal sealed class EntryTable
         int limit = (int)Math.Min(Math.Min(maxCount, ChunkSize - slot), Last.Index - first + 1);
         LogEntry[] entries = ChunkOf(first).Entries!;
         Invariant.Check(entries[slot].Index == first, "a slice begins at the requested entry");
-        int count = 1;
+        int count = 1; // the first entry is returned even if it exceeds maxBytes
         for (long bytes = entries[slot].Payload.Length; count < limit; count++)
         {
             bytes += entries[slot + count].Payload.Length;

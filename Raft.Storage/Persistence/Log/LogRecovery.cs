@@ -187,6 +187,7 @@ internal sealed class LogRecovery
         }
 
         // Every entry before the first segment must have been compacted, according to the replayed records.
+        // Without any Start record, only a new log is valid, and that begins at segment 1.
         if (_entries.Base != _base || (!_hasStart && _segments[0].Sequence > 1))
         {
             throw new LogDamagedException(
@@ -198,23 +199,23 @@ internal sealed class LogRecovery
     /// Returns true if the log ends at the first unreadable position, and false if it continues in the next segment.
     /// Records a warning for a torn tail, and throws for corruption.
     /// </summary>
-    private bool IsTail(int at, RecordReader reader, LogPosition stop)
+    private bool IsTail(int current, RecordReader reader, LogPosition stop)
     {
         bool hasTornTail = false;
-        for (int i = at; i < _segments.Count; i++)
+        for (int i = current; i < _segments.Count; i++)
         {
-            if (i > at)
+            if (i > current)
                 reader = new RecordReader(_segments[i]);
 
-            long from = i == at ? stop.Offset : SegmentFile.HeaderSize;
-            if (i > at && reader.TryRead(from, out LogRecord start) && start.Durable == stop)
+            long from = i == current ? stop.Offset : SegmentFile.HeaderSize;
+            if (i > current && reader.TryRead(from, out LogRecord start) && start.Durable == stop)
                 return false; // the segment is full, and was synced before the next one was started
 
             // If a later record proves that the unreadable position was durable, the log is corrupt. A scan that
             // exceeds its work limit counts as corruption too; "later" is then the default value.
             if (reader.TryFind(from, record => record.Durable > stop, out LogRecord later))
             {
-                throw new LogDamagedException(_segments[at].File.Path, stop.Offset, later == default
+                throw new LogDamagedException(_segments[current].File.Path, stop.Offset, later == default
                     ? "what follows cannot be read."
                     : $"there is no valid record, although entry {later.Id} was written later.");
             }
@@ -225,7 +226,7 @@ internal sealed class LogRecovery
         if (hasTornTail)
         {
             _warnings.Add(
-                $"The log ends in a record that was not completely written: '{_segments[at].File.Path}' was cut "
+                $"The log ends in a record that was not completely written: '{_segments[current].File.Path}' was cut "
                 + $"off at offset {stop.Offset}. The last entry is {_entries.Last}. "
                 + "A crash during a write leaves such a record.");
         }
@@ -253,6 +254,7 @@ internal sealed class LogRecovery
                 record.Position.Offset, $"{record.Kind} {record.Id} does not follow entry {_entries.Last}.");
         }
 
+        // List the small entries that begin with the byte that the log's owner has asked for.
         if (_options?.NotedKind is { } kind
             && record is { Kind: RecordKind.Application, Size: <= RecordReader.WindowSize }
             && reader.Payload(record).StartsWith(kind))
@@ -313,7 +315,7 @@ internal sealed class LogRecovery
 
         _base = through;
         if (through.Index < _entries.Base.Index)
-            return true;
+            return true; // these entries were in deleted segments
 
         bool holds = _entries.IdAt(through.Index) == through;
         if (holds)

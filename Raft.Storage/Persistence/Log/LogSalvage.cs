@@ -39,6 +39,7 @@ internal sealed class LogSalvage(RaftLog target)
             offset = record.End.Offset;
         }
 
+        // Write the copies, and let the cache drop those that are durable, so that a long log fits in memory.
         target.StartSync();
         target.ReleaseApplied(target.Last.Index);
     }

@@ -34,8 +34,8 @@ internal sealed class LogSyncer : IDisposable
     private readonly Func<bool> _hasWork;
     private readonly Thread? _thread;
     private readonly SharedJob? _job; // in place of the thread
-    private TimeSpan _markDueAt;
-    private TimeSpan _markTimerAt;
+    private TimeSpan _markDueAt; // for the job: when the log counts as idle; each sync postpones it
+    private TimeSpan _markTimerAt; // when the job's timer fires, which may be earlier
     private WriteBatch _batch = new();
     private SegmentFile? _segment;
     private LogPosition _written;
@@ -225,6 +225,7 @@ internal sealed class LogSyncer : IDisposable
 
     private void Drain()
     {
+        // Write all batches that are still pending.
         while (SyncOnce())
         {
         }
@@ -277,6 +278,7 @@ internal sealed class LogSyncer : IDisposable
     /// </summary>
     private void WriteBlock(Span<byte> block)
     {
+        // The records from start to end are sealed, but not yet written.
         int start = 0;
         int end = 0;
         while (end < block.Length)
@@ -383,8 +385,10 @@ internal sealed class LogSyncer : IDisposable
     /// whose first files seem lost. The log is also synced at a stop, so that the next start can treat a missing tail
     /// as a loss.
     /// </summary>
-    private bool NeedsSync() =>
-        DoesSync || _stop || (_batch.FreeBelow > 1 && _segments.Find(_batch.FreeBelow - 1) is not null);
+    private bool NeedsSync() => DoesSync || _stop || BatchFreesSegment();
+
+    // Segments are numbered from 1.
+    private bool BatchFreesSegment() => _batch.FreeBelow > 1 && _segments.Find(_batch.FreeBelow - 1) is not null;
 
     private void SyncSegment()
     {
@@ -434,17 +438,18 @@ internal sealed class LogSyncer : IDisposable
 
         // The share to fill rises from 0 at a quarter of this segment to 1 at three quarters. It is rounded to chunks.
         double share = (2.0 * _written.Offset / _options.BytesOf(_segment.Sequence)) - 0.5;
-        long due = ((long)(share * _options.BytesOf(next) / SegmentFile.FillChunk) + 1) * SegmentFile.FillChunk;
-        bool completes = !preallocate || due >= _options.BytesOf(next);
-        bool hasMoreToDo = completes || due > _nextFilled;
+        long chunks = (long)(share * _options.BytesOf(next) / SegmentFile.FillChunk) + 1;
+        long fillTarget = chunks * SegmentFile.FillChunk;
+        bool completes = !preallocate || fillTarget >= _options.BytesOf(next);
+        bool hasMoreToDo = completes || fillTarget > _nextFilled;
         if (!hasMoreToDo || _segments.Find(next) is not null)
             return;
 
         bool wasPreparing = Interlocked.Exchange(ref _isPreparing, 1) != 0;
         if (!wasPreparing)
         {
-            _nextFilled = due;
-            Prepare(next, preallocate, completes ? null : due);
+            _nextFilled = fillTarget;
+            Prepare(next, preallocate, completes ? null : fillTarget);
         }
     }
 

@@ -143,6 +143,7 @@ internal sealed class LogWriter
     {
         lock (_gate)
         {
+            // Even an empty segment needs its Start record before another one follows it.
             if (_next.Offset == SegmentFile.HeaderSize)
                 PutStart();
 

@@ -179,6 +179,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// </summary>
     internal long? SnapshotTime { get; set; }
 
+    private bool CanRepairDamage => SnapshotTime is not null;
+
     /// <summary>Whether the directory holds a log.</summary>
     public static bool Exists(DataDirectory directory, string fileName) =>
         directory.Disk.List(directory.Path).Any(name => SegmentFile.TryParseName(fileName, name, out _));
@@ -229,7 +231,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
         {
             return Slice(first, maxCount, maxBytes);
         }
-        catch (LogDamagedException) when (SnapshotTime is not null)
+        catch (LogDamagedException) when (CanRepairDamage)
         {
             return default;
         }
@@ -261,7 +263,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
             return IsUncached(index) ? _reader.HeaderOf(index).PayloadLength
                 : Slice(index, 1, long.MaxValue).Span[0].Payload.Length;
         }
-        catch (LogDamagedException) when (SnapshotTime is not null)
+        catch (LogDamagedException) when (CanRepairDamage)
         {
             return 0; // a damaged entry will be compacted, and never sent
         }

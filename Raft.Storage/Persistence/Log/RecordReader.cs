@@ -79,10 +79,9 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
             }
 
             // The candidate is invalid. Count the bytes that were checksummed in vain.
-            effort += LogRecord.TryRead(At(offset, LogRecord.HeadSize), new LogPosition(segment, (uint)offset),
-                out LogRecord claimed)
-                ? Math.Min(claimed.Size, _length)
-                : LogRecord.HeadSize;
+            bool hasValidHeader = LogRecord.TryRead(
+                At(offset, LogRecord.HeadSize), new LogPosition(segment, (uint)offset), out LogRecord claimed);
+            effort += hasValidHeader ? Math.Min(claimed.Size, _length) : LogRecord.HeadSize;
             if (effort > _length * MaxScanFactor)
                 return true;
 
@@ -98,8 +97,8 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
         // In a header, the offset and the segment number follow the checksum and the payload length.
         const int offsetAt = 8;
         const int segmentAt = offsetAt + sizeof(uint);
-        Span<byte> ours = stackalloc byte[sizeof(uint)];
-        BinaryPrimitives.WriteUInt32LittleEndian(ours, segment);
+        Span<byte> segmentNumber = stackalloc byte[sizeof(uint)];
+        BinaryPrimitives.WriteUInt32LittleEndian(segmentNumber, segment);
         while (offset + LogRecord.HeadSize <= _length)
         {
             // Move the window here if necessary, then search all of it for this segment's number.
@@ -108,7 +107,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
             if (bytes.Length < LogRecord.HeadSize)
                 break; // the file became shorter
 
-            int found = bytes[segmentAt..].IndexOf(ours);
+            int found = bytes[segmentAt..].IndexOf(segmentNumber);
             if (found < 0)
             {
                 // Continue with an overlap, because the number may straddle the end of the window.
@@ -139,7 +138,7 @@ internal sealed class RecordReader(IDiskFile file, uint segment, uint salt, byte
             if (content >= 0)
                 return offset + content;
 
-            offset += Math.Max(bytes.Length, 1);
+            offset += Math.Max(bytes.Length, 1); // advances even if the file became shorter
         }
 
         return _length;

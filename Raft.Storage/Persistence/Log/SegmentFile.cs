@@ -36,10 +36,15 @@ internal sealed class SegmentFile : IDisposable
     /// <summary>File name suffix of an obsolete segment that is kept for recycling.</summary>
     public const string SpareSuffix = ".spare";
 
-    // The header's fields by offset, little-endian: 0 magic, 8 format version, 12 sequence number, 16 node id, 20
-    // cluster id, 52 salt, 60 CRC-32C of the preceding bytes.
-    private const int UsedHeaderSize = 64;
+    // The offsets of the header's little-endian fields, which follow the magic number.
+    private const int VersionAt = 8;
+    private const int SequenceAt = 12;
+    private const int NodeIdAt = 16;
+    private const int ClusterIdAt = 20;
     private const int SaltAt = 52;
+    private const int CrcAt = 60; // the CRC-32C of the preceding bytes
+    private const int UsedHeaderSize = 64;
+
     private const ulong Magic = 0x0047_4F4C_5446_4152; // "RAFTLOG"
     private const uint UnsaltedVersion = 1;
     private const uint SaltedVersion = 2;
@@ -159,12 +164,12 @@ internal sealed class SegmentFile : IDisposable
         Span<byte> header = stackalloc byte[UsedHeaderSize];
         if (file.Read(header, 0) < UsedHeaderSize
             || BinaryPrimitives.ReadUInt64LittleEndian(header) != Magic
-            || BinaryPrimitives.ReadUInt32LittleEndian(header[60..]) != Crc32C.Of(header[..60]))
+            || BinaryPrimitives.ReadUInt32LittleEndian(header[CrcAt..]) != Crc32C.Of(header[..CrcAt]))
         {
             throw new LogDamagedException(file.Path, 0, "the header of the file cannot be read.");
         }
 
-        uint version = BinaryPrimitives.ReadUInt32LittleEndian(header[8..]);
+        uint version = BinaryPrimitives.ReadUInt32LittleEndian(header[VersionAt..]);
         if (version is not (UnsaltedVersion or SaltedVersion))
         {
             throw new FilesRefusedException(
@@ -173,9 +178,9 @@ internal sealed class SegmentFile : IDisposable
         }
 
         return new SegmentHeader(
-            BinaryPrimitives.ReadUInt32LittleEndian(header[12..]),
-            BinaryPrimitives.ReadInt32LittleEndian(header[16..]),
-            Encoding.ASCII.GetString(header[20..52].TrimEnd((byte)0)),
+            BinaryPrimitives.ReadUInt32LittleEndian(header[SequenceAt..]),
+            BinaryPrimitives.ReadInt32LittleEndian(header[NodeIdAt..]),
+            Encoding.ASCII.GetString(header[ClusterIdAt..SaltAt].TrimEnd((byte)0)),
             BinaryPrimitives.ReadUInt32LittleEndian(header[SaltAt..]));
     }
 
@@ -209,12 +214,12 @@ internal sealed class SegmentFile : IDisposable
         Span<byte> header = stackalloc byte[UsedHeaderSize];
         header.Clear();
         BinaryPrimitives.WriteUInt64LittleEndian(header, Magic);
-        BinaryPrimitives.WriteUInt32LittleEndian(header[8..], salt == 0 ? UnsaltedVersion : SaltedVersion);
-        BinaryPrimitives.WriteUInt32LittleEndian(header[12..], sequence);
-        BinaryPrimitives.WriteInt32LittleEndian(header[16..], options.NodeId);
-        Encoding.ASCII.GetBytes(options.ClusterId, header[20..52]);
+        BinaryPrimitives.WriteUInt32LittleEndian(header[VersionAt..], salt == 0 ? UnsaltedVersion : SaltedVersion);
+        BinaryPrimitives.WriteUInt32LittleEndian(header[SequenceAt..], sequence);
+        BinaryPrimitives.WriteInt32LittleEndian(header[NodeIdAt..], options.NodeId);
+        Encoding.ASCII.GetBytes(options.ClusterId, header[ClusterIdAt..SaltAt]);
         BinaryPrimitives.WriteUInt32LittleEndian(header[SaltAt..], salt);
-        BinaryPrimitives.WriteUInt32LittleEndian(header[60..], Crc32C.Of(header[..60]));
+        BinaryPrimitives.WriteUInt32LittleEndian(header[CrcAt..], Crc32C.Of(header[..CrcAt]));
         file.Write(header, 0);
         file.Sync();
     }

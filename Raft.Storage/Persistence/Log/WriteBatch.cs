@@ -15,10 +15,10 @@ internal sealed class WriteBatch
 
     private readonly List<Block> _blocks = [];
     private readonly Queue<ReadOnlyMemory<byte>> _referenced = new();
-    private int _used;
+    private int _usedBlocks;
 
     /// <summary>Whether there is nothing to write.</summary>
-    public bool IsEmpty => _used == 0;
+    public bool IsEmpty => _usedBlocks == 0;
 
     /// <summary>
     /// Whether the batch contains an entry, a truncation or any other record that changes the log. Mark records, which
@@ -31,20 +31,20 @@ internal sealed class WriteBatch
     /// </summary>
     public uint FreeBelow { get; set; }
 
-    public int BlockCount => _used;
+    public int BlockCount => _usedBlocks;
 
     /// <summary>Reserves space for a record's header, and for its payload unless that is referenced.</summary>
     public Span<byte> Reserve(int size)
     {
-        if (_used == 0 || BlockSize - _blocks[_used - 1].Length < size)
+        if (_usedBlocks == 0 || BlockSize - _blocks[_usedBlocks - 1].Length < size)
         {
-            if (_used == _blocks.Count)
+            if (_usedBlocks == _blocks.Count)
                 _blocks.Add(new Block());
 
-            _used++;
+            _usedBlocks++;
         }
 
-        Block block = _blocks[_used - 1];
+        Block block = _blocks[_usedBlocks - 1];
         Span<byte> space = block.Bytes.AsSpan(block.Length, size);
         block.Length += size;
         return space;
@@ -72,7 +72,7 @@ internal sealed class WriteBatch
         while (_referenced.TryDequeue(out ReadOnlyMemory<byte> payload))
             PayloadBlock.Release(payload);
 
-        for (int i = 0; i < _used; i++)
+        for (int i = 0; i < _usedBlocks; i++)
             _blocks[i].Length = 0;
 
         // Return surplus blocks to the pool. They are large objects, so dropping them after each large batch would
@@ -83,7 +83,7 @@ internal sealed class WriteBatch
             _blocks.RemoveAt(_blocks.Count - 1);
         }
 
-        _used = 0;
+        _usedBlocks = 0;
         ChangesLog = false;
         FreeBelow = 0;
     }

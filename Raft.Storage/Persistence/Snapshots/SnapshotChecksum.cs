@@ -69,6 +69,7 @@ internal sealed class SnapshotChecksum(string path, long length, uint crc)
         if (isTooLong || endsTooEarly || hasWrongCrc)
             Damage ??= new FileDamage(path, Mismatch);
 
+        // The whole file has been checked. Start over, so that the next transfer checks it again.
         if (_sentBytes >= length)
         {
             _sentCrc = 0;

@@ -105,6 +105,7 @@ public sealed class SnapshotStream : Stream
             _synced = _written;
         }
 
+        // The disk budget needs to know how much of the snapshot's space is already taken.
         if (_reserve > 0)
             _store.UnfinishedBytes = _written;
     }
