@@ -194,16 +194,16 @@ public abstract class ApplyLoop : IDisposable
     {
         bool isDone = false;
         bool hadOtherWork = false;
-        long executed = 0;
-        TimeSpan spent = TimeInEntries;
+        long countAtLastSlice = 0;
+        TimeSpan entryTimeAtLastSlice = TimeInEntries;
         Action run = () =>
         {
-            Volatile.Write(ref _sliceDelayTicks, _sliceDelayTicks + (TimeInEntries - spent).Ticks);
-            spent = TimeInEntries;
+            Volatile.Write(ref _sliceDelayTicks, _sliceDelayTicks + (TimeInEntries - entryTimeAtLastSlice).Ticks);
+            entryTimeAtLastSlice = TimeInEntries;
 
             // The previous slice accounts for one executed item. Any more were other work.
-            hadOtherWork = ExecutedCount > executed + 1;
-            executed = ExecutedCount;
+            hadOtherWork = ExecutedCount > countAtLastSlice + 1;
+            countAtLastSlice = ExecutedCount;
             isDone = slice();
         };
         while (!isDone)
@@ -221,6 +221,7 @@ public abstract class ApplyLoop : IDisposable
         if (_executor is not null)
             throw new InvalidOperationException("This apply loop runs by itself.");
 
+        // Each call runs one batch, and returns true once no work remains.
         while (!Drain(isInline: false))
         {
         }
@@ -365,7 +366,7 @@ public abstract class ApplyLoop : IDisposable
         try
         {
             isFinished = RunBatch(isInline);
-            MeasureEntries(isEntry: false);
+            MeasureEntries(isEntry: false); // ends the measurement if the batch ended with an entry
             OnBatchCompleted(_appliedIndex != before);
         }
         catch (Exception exception)

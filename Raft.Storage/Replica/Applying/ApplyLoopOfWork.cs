@@ -154,7 +154,7 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
     /// </summary>
     private protected sealed override bool RunBatch(bool isInline)
     {
-        _begun = _next;
+        _begun = _next; // the previous call may have returned at an item that it did not run
         OnBatchStarting(isInline);
         int budget = isInline ? InlineBudget : int.MaxValue;
         while (_next < _batchLength || TakeBatch())

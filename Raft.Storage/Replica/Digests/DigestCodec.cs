@@ -45,16 +45,25 @@ internal static class DigestCodec
     {
         (ComparisonOutcome outcome, long index, IReadOnlyList<int> agreeing, IReadOnlyList<int> differing) =
             verdict.Comparison;
-        byte[] body = new byte[1 + 8 + (4 * (2 + agreeing.Count + differing.Count)) + DigestSize + 8];
+        int listBytes = 4 * (2 + agreeing.Count + differing.Count); // two counts, and the ids
+        byte[] body = new byte[1 + 8 + listBytes + DigestSize + 8];
         ByteWriter writer = Put(Put(new ByteWriter(body).Put((byte)outcome).Put(index), agreeing), differing);
         Put(writer, verdict.Majority, isConfirmed: true).Put(verdict.Cost.Ticks).End();
         Write(queue, PeerFrame.DigestVerdict, body);
     }
 
     /// <summary>Reads the fields in the order of <see cref="WriteVerdict"/>. Drops an unconfirmed digest.</summary>
-    public static DigestVerdict ReadVerdict(ref ByteReader reader) => new(
-        new StateComparison((ComparisonOutcome)reader.Byte(), reader.Long(), ReadIds(ref reader), ReadIds(ref reader)),
-        ReadDigest(ref reader) is (var digest, IsConfirmed: true) ? digest : null, new TimeSpan(reader.Long()));
+    public static DigestVerdict ReadVerdict(ref ByteReader reader)
+    {
+        ComparisonOutcome outcome = (ComparisonOutcome)reader.Byte();
+        long index = reader.Long();
+        int[] agreeing = ReadIds(ref reader);
+        int[] differing = ReadIds(ref reader);
+        StateComparison comparison = new(outcome, index, agreeing, differing);
+        (ComputedDigest? majority, bool isConfirmed) = ReadDigest(ref reader);
+        TimeSpan cost = new(reader.Long());
+        return new DigestVerdict(comparison, isConfirmed ? majority : null, cost);
+    }
 
     public static (ComputedDigest? Digest, bool IsConfirmed) ReadDigest(ref ByteReader reader)
     {

@@ -105,11 +105,8 @@ internal sealed class DigestCoordinator(
     public void OnSnapshotRequested(RaftServer server, int member)
     {
         Affinity.Require(ThreadRole.Consensus);
-        if (server.Role != RaftRole.Leader
-            || server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))
-        {
+        if (server.Role != RaftRole.Leader || IsReceivingSnapshot(server, member))
             return;
-        }
 
         _diverged.Add(member);
 
@@ -121,7 +118,8 @@ internal sealed class DigestCoordinator(
         }
 
         // The snapshot must cover everything that the member has applied. The member stopped applying before its first
-        // request, so the leader's last index at that moment is high enough.
+        // request, so the leader's last index at that moment is high enough. A stored snapshot can be sent only once
+        // the Raft server has learned of it, so both are checked.
         _reloads.TryAdd(member, server.Cursors.Last);
         if (replica.Snapshots.Latest.Last.Index < _reloads[member])
         {
@@ -142,6 +140,9 @@ internal sealed class DigestCoordinator(
         _reloads.Clear();
         _diverged.Clear();
     }
+
+    private static bool IsReceivingSnapshot(RaftServer server, int member) =>
+        server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot);
 
     private bool IsDue(RaftServer server)
     {
@@ -179,6 +180,7 @@ internal sealed class DigestCoordinator(
         bool isQuorum = _round.IsQuorum(agreeing);
         _round = null;
 
+        // The verdict's majority counts only confirmed voters (StateConfirmation), and need not be a Raft quorum.
         // A diverged member cannot lead. If the agreeing members are not a quorum, the differing ones may hold
         // committed entries that the agreeing ones lack, and then nobody could be elected. So the differing members
         // reload one at a time, and only under a leader that agrees.

@@ -55,14 +55,13 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
         {
             int[] agreeing = MembersComparedTo(candidate, isEqual: true);
             int[] differing = MembersComparedTo(candidate, isEqual: false);
-            // A binding digest decides the round. So does an undisputed quorum, but its digest is left out of the
-            // verdict unless it is binding too.
+
+            // A binding digest, which is one that may replace other states, decides the round. So does an undisputed
+            // quorum, but its digest is left out of the verdict unless it is binding too.
             bool isBinding = IsBinding(agreeing, differing, diverged);
             if (isBinding || (differing.Length == 0 && IsQuorum(agreeing)))
             {
-                ComparisonOutcome outcome = differing.Length > 0 ? ComparisonOutcome.MinorityDiffers
-                    : IsQuorum(agreeing) ? ComparisonOutcome.Equal
-                    : ComparisonOutcome.Inconclusive;
+                ComparisonOutcome outcome = OutcomeOf(agreeing, differing);
                 return new DigestVerdict(
                     new StateComparison(outcome, index, agreeing, differing), isBinding ? candidate : null, cost);
             }
@@ -76,6 +75,14 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
 
     /// <summary>Whether these members include a majority of all voters, confirmed or not.</summary>
     public bool IsQuorum(IEnumerable<int> ids) => members.HasMajority(voter => ids.Contains(voter.Id));
+
+    private ComparisonOutcome OutcomeOf(int[] agreeing, int[] differing)
+    {
+        if (differing.Length > 0)
+            return ComparisonOutcome.MinorityDiffers;
+
+        return IsQuorum(agreeing) ? ComparisonOutcome.Equal : ComparisonOutcome.Inconclusive;
+    }
 
     /// <summary>
     /// Whether a digest may replace other states: a majority of the confirmed voters has it

@@ -57,6 +57,7 @@ internal sealed class DivergenceFiles(RaftReplica replica)
         foreach (string name in Disk.List(folder))
             Disk.Delete(Path.Combine(folder, name));
 
+        // The metadata file sorts last, so that its presence shows that the others have been copied.
         foreach (string name in Files.DataFileNames().OrderBy(name => name == MetadataFile.FileName))
         {
             using Stream file = new DiskFileStream(Disk.Open(Files.Directory.PathOf(name), DiskOpen.Read));

@@ -63,6 +63,7 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
         if (!isDue || replica.Loop.AppliedIndex <= 0)
             return false;
 
+        // A member with the role Voter is no voter until it has caught up. A witness has no state to compare.
         Member? self = server.Configuration.Find(server.NodeId);
         return self is { Role: MemberRole.Learner } or { Role: MemberRole.Voter, IsVoter: true };
     }

@@ -234,24 +234,14 @@ public sealed class StateDigests
     {
         Affinity.Require(ThreadRole.Consensus);
         StateComparison comparison = verdict.Comparison;
-        if (comparison.Differing.Count > 0
-            && (Latest?.Outcome != comparison.Outcome || !Latest.Differing.SequenceEqual(comparison.Differing)))
-        {
-            string consequence = comparison.Agreeing.Count == 0
-                ? "no majority agrees, so nothing is overwritten"
-                : "they reload the state of the majority";
-            _logger.LogError(
-                "The states of nodes {Nodes} differ at entry {Index}: {Consequence}",
-                string.Join(", ", comparison.Differing), comparison.Index, consequence);
-        }
+        if (IsNewDifference(comparison))
+            LogDifference(comparison);
 
-        if (comparison.Outcome != ComparisonOutcome.Inconclusive)
+        bool isConclusive = comparison.Outcome != ComparisonOutcome.Inconclusive;
+        if (isConclusive)
             Latest = comparison;
-        if (comparison.Outcome != ComparisonOutcome.Inconclusive
-            || OpenDifference?.Outcome != ComparisonOutcome.NoMajority)
-        {
+        if (isConclusive || OpenDifference?.Outcome != ComparisonOutcome.NoMajority)
             OpenDifference = comparison.Differing.Count > 0 ? comparison : null;
-        }
 
         // A verdict can only clear this flag. CompareOwn sets it, once this member's digest has matched.
         AgreesWithMajority &= comparison.Differing.Count == 0 || comparison.Agreeing.Contains(server.NodeId);
@@ -263,6 +253,19 @@ public sealed class StateDigests
             own.Majority = verdict.Majority;
             CompareOwn(server, own);
         }
+    }
+
+    private bool IsNewDifference(StateComparison comparison) => comparison.Differing.Count > 0
+        && (Latest?.Outcome != comparison.Outcome || !Latest.Differing.SequenceEqual(comparison.Differing));
+
+    private void LogDifference(StateComparison comparison)
+    {
+        string consequence = comparison.Agreeing.Count == 0
+            ? "no majority agrees, so nothing is overwritten"
+            : "they reload the state of the majority";
+        _logger.LogError(
+            "The states of nodes {Nodes} differ at entry {Index}: {Consequence}",
+            string.Join(", ", comparison.Differing), comparison.Index, consequence);
     }
 
     private void EnqueueCapture()
