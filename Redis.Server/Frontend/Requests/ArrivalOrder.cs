@@ -20,7 +20,7 @@ internal enum Ordering : byte
 /// could overtake it. Writes therefore wait until such a change has run or is proposed, which takes no round trip.
 /// Second, connections that have waited would resume in any order. They therefore queue here, and later ones queue
 /// after them. A ticket in that queue covers the input that its connection had received when it was queued. Positions
-/// in the input are counted in bytes from the connection's start.
+/// in the input are counted in bytes from the connection's start. A place is the state of one connection.
 /// </remarks>
 internal sealed class ArrivalOrder
 {
@@ -34,8 +34,8 @@ internal sealed class ArrivalOrder
     private readonly HashSet<Place> _changing = [];
 
     // How many connections have a ticket, and how many of those are parked, which means waiting for a pause.
-    private int _places;
-    private int _parked;
+    private int _queuedPlaces;
+    private int _parkedPlaces;
     private bool _isResuming;
     private volatile bool _isBusy;
 
@@ -60,6 +60,8 @@ internal sealed class ArrivalOrder
             SetParked(place, false);
             place.Ordering = ordering;
             place.HeldSince = null;
+
+            // A queued connection needs a ticket for its new input even if this request passes.
             if (place.IsQueued)
                 CoverInput(place, received);
 
@@ -160,11 +162,13 @@ internal sealed class ArrivalOrder
         lock (_lock)
         {
             if (place.LastChange <= through)
-                Forget(place);
+                StopWaitingForChanges(place);
         }
     }
 
-    /// <summary>Stops waiting for connections that are backed up, or have delayed others beyond the timeout.</summary>
+    /// <summary>
+    /// Stops waiting for connections that are backed up with unread replies, or have delayed others beyond the timeout.
+    /// </summary>
     public void OnTick(TimeSpan timeout)
     {
         if (!_isBusy)
@@ -174,7 +178,7 @@ internal sealed class ArrivalOrder
         lock (_lock)
         {
             foreach (Place place in _changing.Where(one => one.IsBackedUp || one.ChangingSince < overdue).ToArray())
-                Forget(place);
+                StopWaitingForChanges(place);
 
             while (First()?.Place is { HeldSince: { } since } first && (first.IsBackedUp || since < overdue))
                 Dequeue(first);
@@ -189,9 +193,9 @@ internal sealed class ArrivalOrder
     /// <summary>The ticket that is next. During a pause, those of parked connections are skipped.</summary>
     private Ticket? First()
     {
-        if (_parked == 0 || !IsAnyPauseActive())
+        if (_parkedPlaces == 0 || !IsAnyPauseActive())
             return _queue.First?.Value;
-        if (_parked == _places)
+        if (_parkedPlaces == _queuedPlaces)
             return null;
         return _queue.First(static ticket => !ticket.Place.IsParked);
     }
@@ -209,7 +213,7 @@ internal sealed class ArrivalOrder
         else if (place.Last?.Value.Through != received)
         {
             if (!place.IsQueued)
-                _places++;
+                _queuedPlaces++;
             place.Last = _queue.AddLast(new Ticket(place) { Through = received });
             place.Tickets.Enqueue(place.Last);
         }
@@ -221,7 +225,7 @@ internal sealed class ArrivalOrder
     {
         SetParked(place, false);
         if (place.IsQueued)
-            _places--;
+            _queuedPlaces--;
         while (place.Tickets.TryDequeue(out LinkedListNode<Ticket>? ticket))
             _queue.Remove(ticket);
 
@@ -234,11 +238,11 @@ internal sealed class ArrivalOrder
     private void SetParked(Place place, bool isParked)
     {
         if (isParked != place.IsParked)
-            _parked += isParked ? 1 : -1;
+            _parkedPlaces += isParked ? 1 : -1;
         place.IsParked = isParked;
     }
 
-    private void Forget(Place place)
+    private void StopWaitingForChanges(Place place)
     {
         place.LastChange = 0;
         _changing.Remove(place);

@@ -212,6 +212,7 @@ internal sealed class ClientConnection
         if (Requests.InFlight == 0)
             drained.TrySetResult();
 
+        // Completion hides the Task property of its base class.
         return drained is Completion completion ? completion.Task : drained.Task;
     }
 
@@ -314,35 +315,42 @@ internal sealed class ClientConnection
     public void EndIfIdle()
     {
         ConnectionState state = Lifecycle.State;
-        if (state is ConnectionState.Open or > ConnectionState.Dismissed || OwesReply()
-            || (state < ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes)))
-        {
+        if (state is ConnectionState.Open or > ConnectionState.Dismissed || OwesReply(state))
             return;
-        }
+        if (state < ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes))
+            return;
 
+        // Make sure that no further request begins. On a node that stops, its pause has already done so.
         if (state != ConnectionState.Stopping)
         {
             // After the memory barrier, either the network thread sees the new state, or this thread sees IsSubmitting.
             // In the second case, the network thread posts another call of this method after its batch.
             Lifecycle.TryBecome(ConnectionState.Quiescing);
             Interlocked.MemoryBarrierProcessWide();
-            if (Requests.IsSubmitting || OwesReply() || !Lifecycle.TryBecome(ConnectionState.Lingering))
+            if (Requests.IsSubmitting || OwesReply(state) || !Lifecycle.TryBecome(ConnectionState.Lingering))
                 return;
 
             _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
         }
 
         Lifecycle.EndStream(state);
-
-        // A client that is not dismissed is owed every reply. A dismissed one is owed only those that OutageRules
-        // names, because a request such as WAIT could keep it forever. In an outage, it also stays for its proposals:
-        // Raft must first give up on them, or it could resend them after the connection has ended. The connection ends
-        // at the request that has expired, so the requests before that one get their replies.
-        bool OwesReply() => state != ConnectionState.Dismissed ? Requests.InFlight > 0
-            : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || (!Lifecycle.MayPropose
-                && Requests.Head?.State != RequestState.Deferred
-                && Requests.Any(static state => state is RequestState.Proposed or RequestState.Resolved));
     }
+
+    /// <summary>
+    /// Whether the connection must stay for a reply. A dismissed client is owed only those that OutageRules names,
+    /// because a request such as WAIT could keep it forever.
+    /// </summary>
+    private bool OwesReply(ConnectionState state) => state != ConnectionState.Dismissed
+        ? Requests.InFlight > 0
+        : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || AwaitsProposalsInOutage();
+
+    /// <summary>
+    /// In an outage, Raft must first give up on the client's proposals, or it could resend them after the connection
+    /// has ended. The connection ends at the request that has expired, so those before it get their replies.
+    /// </summary>
+    private bool AwaitsProposalsInOutage() => !Lifecycle.MayPropose
+        && Requests.Head?.State != RequestState.Deferred
+        && Requests.Any(static state => state is RequestState.Proposed or RequestState.Resolved);
 
     /// <summary>Logs that the connection is closed for lack of memory. Thread-safe.</summary>
     public void LogOutOfMemory(string purpose) => _node.Logger.LogWarning(

@@ -187,9 +187,11 @@ internal sealed class ClientRequest
     public void Classify(OutagePolicy ofCommands, bool getsNoError = false)
     {
         OutagePolicy policy = Kind == RequestKind.Write || State == RequestState.Proposed ? ofCommands : default;
-        Policy = HasToken && !MayBlock ? OutagePolicy.Plain
-            : getsNoError || MayBlock ? OutageRules.Max(policy, OutagePolicy.CloseInsteadOfError) : policy;
+        Policy = HasToken && !MayBlock ? OutagePolicy.Plain : ForbidErrorIfNeeded(policy, getsNoError);
     }
+
+    private OutagePolicy ForbidErrorIfNeeded(OutagePolicy policy, bool getsNoError) =>
+        getsNoError || MayBlock ? OutageRules.Max(policy, OutagePolicy.CloseInsteadOfError) : policy;
 
     /// <summary>
     /// Called after an event that keeps the request from reaching a leader. Stores the decision of OutageRules in

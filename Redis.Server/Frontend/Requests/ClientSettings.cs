@@ -106,9 +106,13 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// The original command at a position in the running transaction, if the log has only a placeholder for that
     /// command. A placeholder is logged for a command that may contain a password.
     /// </summary>
-    public override byte[]? UnloggedRequestAt(int position) =>
-        OriginalCommands?.ElementAtOrDefault(position) is ({ } command, var frame) && command.Has(CommandFlags.Local)
-            ? frame : null;
+    public override byte[]? UnloggedRequestAt(int position)
+    {
+        if (OriginalCommands?.ElementAtOrDefault(position) is not ({ } command, var frame))
+            return null;
+
+        return command.Has(CommandFlags.Local) ? frame : null;
+    }
 
     public override void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply) =>
         client.ExecuteInTransaction(command, args, reply);

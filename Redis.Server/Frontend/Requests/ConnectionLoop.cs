@@ -84,6 +84,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         while (true)
         {
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
+
+            // EndIfIdle leaves a connection alone while it submits, so that call is repeated after the batch.
             client.Requests.IsSubmitting = true;
             bool needsInput = _pipeline.SubmitBatch();
             client.Requests.IsSubmitting = false;
@@ -138,10 +140,12 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 client.WaitsFor = WaitReason.None;
             }
 
-            if (needsInput
-                && (Lifecycle.HasInputEnded
-                    || !_socket.TryAppendReceived(
-                        await _socket.ReceiveAsync(_pipeline.NeededBytes).ConfigureAwait(false))))
+            if (!needsInput)
+                continue;
+
+            bool hasReceived = !Lifecycle.HasInputEnded
+                && _socket.TryAppendReceived(await _socket.ReceiveAsync(_pipeline.NeededBytes).ConfigureAwait(false));
+            if (!hasReceived)
             {
                 client.End(ConnectionState.Closing);
                 client.OnInputEnded();

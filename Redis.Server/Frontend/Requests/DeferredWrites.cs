@@ -73,13 +73,7 @@ internal sealed class DeferredWrites(CommandContext context)
     /// <param name="isPaced">Whether it must wait for a snapshot, even if it fits.</param>
     public bool TryAdmit(RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queued, bool isPaced = false)
     {
-        // The last write that was admitted may have been refused for another reason. It then left its index unused.
-        if (_last.Index < index && _last.Bytes > 0)
-            _unapplied.Enqueue(_last);
-        else
-            _unappliedBytes -= _last.Bytes;
-
-        _last = default;
+        SettleLastAdmitted(index);
         bool fits = context.Budget.UsedBytes + _unappliedBytes <= maxUsed;
         if (fits || _evictedKeysLastSeen != context.Databases.EvictedKeys)
         {
@@ -87,7 +81,8 @@ internal sealed class DeferredWrites(CommandContext context)
             _evictedKeysLastSeen = context.Databases.EvictedKeys;
         }
 
-        if ((!fits || isPaced || _deferred.Count > 0) && MustWait(fits, isPaced, maxUsed, queued))
+        bool mayHaveToWait = !fits || isPaced || _deferred.Count > 0;
+        if (mayHaveToWait && TryDefer(fits, isPaced, maxUsed, queued))
             return false;
 
         _last = (index, size.DataBytes);
@@ -120,8 +115,22 @@ internal sealed class DeferredWrites(CommandContext context)
         return position;
     }
 
+    /// <summary>
+    /// Moves the last admitted write to the unapplied ones. If its index is still unused, the write was refused for
+    /// another reason, and no longer counts.
+    /// </summary>
+    private void SettleLastAdmitted(long nextIndex)
+    {
+        if (_last.Index < nextIndex && _last.Bytes > 0)
+            _unapplied.Enqueue(_last);
+        else
+            _unappliedBytes -= _last.Bytes;
+
+        _last = default;
+    }
+
     /// <summary>Decides whether a write waits, and adds, renews or removes its record accordingly.</summary>
-    private bool MustWait(bool fits, bool isPaced, long maxUsed, ReadOnlySpan<byte> queued)
+    private bool TryDefer(bool fits, bool isPaced, long maxUsed, ReadOnlySpan<byte> queued)
     {
         long now = Platform.TickCount;
         uint id = IdOf(queued);
@@ -154,7 +163,7 @@ internal sealed class DeferredWrites(CommandContext context)
         }
         else if (waits && !queued.IsEmpty)
         {
-            _deferred.Add(new DeferredWrite(id, maxUsed, now, now, isPaced));
+            _deferred.Add(new DeferredWrite(id, maxUsed, Since: now, RetriedAt: now, WasPaced: isPaced));
         }
 
         UpdateTarget();

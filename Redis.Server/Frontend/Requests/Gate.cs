@@ -235,7 +235,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
 
         using RespWriter refusal = new();
-        client.Commands.Resolve(args, refusal);
+        client.Commands.Resolve(args, refusal); // writes the error for an unknown command or a wrong arity
         pipeline.Transactions.Refuse(command, refusal.Written.ToArray());
     }
 
@@ -248,18 +248,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         bool needsAuth = !isPublic && NeedsAuth(command);
         AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
 
-        // If stale state could change the answer, wait for the barrier first. A request that is aimed at another client
-        // may wait for that client instead, which Barrier.Awaits then records.
-        bool needsCurrentState =
-            NeedsCurrentUsers(command, args, needsAuth, denial.IsDenied) && node.Users.AreReplicated(node.Status);
-        if (!needsCurrentState && !needsAuth)
-            needsCurrentState = MayLackMemory(command) || ShowsReplicatedState(command, args);
-        needsCurrentState |= !needsAuth && (MayMissAcknowledgedWrite(command, args) || SeemsReadOnly(command));
-        bool fetchesInvalidations =
-            command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
-        bool awaitsState = needsCurrentState && (fetchesInvalidations ? Barrier.IsDueWithoutLeader : Barrier.IsDue);
-        bool isAllowed = !needsAuth && !denial.IsDenied;
-        if (awaitsState || (isAllowed && AwaitedClient(command, args) is { } other && Barrier.Awaits(other)))
+        if (MustWaitForBarrier(command, args, needsAuth, denial.IsDenied))
         {
             client.WaitsFor = WaitReason.Barrier;
             return false;
@@ -287,6 +276,35 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             pipeline.Transactions.Refuse(command, refusal, refusal == BusyError ? Refusal.Busy : null);
 
         return refusal is null;
+    }
+
+    /// <summary>
+    /// Whether stale state could change the answer, so that the request must first wait for the barrier. A request that
+    /// is aimed at another client may wait for that client instead, which Barrier.Awaits then records.
+    /// </summary>
+    private bool MustWaitForBarrier(Command command, CommandArgs args, bool needsAuth, bool isDenied)
+    {
+        bool needsCurrentState = NeedsCurrentState(command, args, needsAuth, isDenied);
+        bool fetchesInvalidations =
+            command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
+        if (needsCurrentState && (fetchesInvalidations ? Barrier.IsDueWithoutLeader : Barrier.IsDue))
+            return true;
+        if (needsAuth || isDenied)
+            return false;
+
+        return AwaitedClient(command, args) is { } other && Barrier.Awaits(other);
+    }
+
+    private bool NeedsCurrentState(Command command, CommandArgs args, bool needsAuth, bool isDenied)
+    {
+        bool needsUsers =
+            NeedsCurrentUsers(command, args, needsAuth, isDenied) && node.Users.AreReplicated(node.Status);
+        if (needsAuth)
+            return needsUsers;
+
+        bool dependsOnState = needsUsers || MayLackMemory(command) || ShowsReplicatedState(command, args);
+        bool mayMissChange = MayMissAcknowledgedWrite(command, args) || SeemsReadOnly(command);
+        return dependsOnState || mayMissChange;
     }
 
     private void Dispatch(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
@@ -435,11 +453,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         // An outage stalls a script that needs its leader. Requests that must get no error in an outage (OutagePolicy)
         // must not get BUSY because of that script either.
-        if (node.Group.CannotCommit && (client.Transaction.IsOpen || command is LocalCommand { Subscription: not null }
-            || command.MayWait(args) || OutageRules.PolicyOf(command, args) != OutagePolicy.Plain))
-        {
+        if (node.Group.CannotCommit && GetsNoErrorInOutage(command, args))
             return null;
-        }
 
         return command.Has(CommandFlags.AllowBusy) ? null : BusyError;
     }
@@ -454,6 +469,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool IsReadOnlyStateCurrent =>
         client.Transaction.IsOpen
             ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
+
+    private bool GetsNoErrorInOutage(Command command, CommandArgs args) =>
+        client.Transaction.IsOpen || command is LocalCommand { Subscription: not null }
+        || command.MayWait(args) || OutageRules.PolicyOf(command, args) != OutagePolicy.Plain;
 
     private bool MayAddData(Command command) =>
         command.Has(CommandFlags.DenyOom) || (TransactionControl.IsExec(command) && client.Transaction.MayAddData);
@@ -520,7 +539,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         {
             if (!node.Peers.IsRoutine(refusal))
             {
-                node.Logins.Refusals.LogHandshake(client.Session.Address, refusal, node: AclText.Decode(args[5]));
+                string announcedAddress = AclText.Decode(args[5]);
+                node.Logins.Refusals.LogHandshake(client.Session.Address, refusal, node: announcedAddress);
             }
 
             AnswerPeer($"-ERR {refusal}\r\n");

@@ -39,6 +39,7 @@ internal sealed class InjectedFaults(string prefix)
     private static ReadOnlySpan<byte> KeyOf(ReadOnlySpan<byte> payload) =>
         EntryPayload.LikelyKey(new Envelope(payload).Request);
 
+    // Overflows the stack: the depth never returns to 0, and the XOR prevents a tail call.
     [MethodImpl(MethodImplOptions.NoInlining)]
     private static long Recurse(long depth) => depth == 0 ? 0 : Recurse(depth + 1) ^ depth;
 }

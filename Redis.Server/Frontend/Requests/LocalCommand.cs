@@ -202,7 +202,12 @@ internal static class LocalReplies
         _ = CompleteAsync();
         return LocalResult.Deferred;
 
-        async Task CompleteAsync() => client.Complete(await operation.ConfigureAwait(false) is { } failure
-            ? reply => reply.Error($"ERR {failure}") : reply => reply.Ok());
+        async Task CompleteAsync()
+        {
+            if (await operation.ConfigureAwait(false) is { } failure)
+                client.Complete(reply => reply.Error($"ERR {failure}"));
+            else
+                client.Complete(reply => reply.Ok());
+        }
     }
 }

@@ -16,12 +16,17 @@ internal sealed class Lookahead(ClientConnection client)
     /// Whether a request takes one round trip at most. Other clients do not wait for a slower request, and would not in
     /// Redis either.
     /// </summary>
-    public static bool IsPrompt(Command command, CommandArgs args) => !command.IsForAllGroups && command switch
+    public static bool IsPrompt(Command command, CommandArgs args)
     {
-        LocalCommand { ChangesObserver: true } local => local.Subscription is not null || !Redirects(args),
-        LocalCommand local => !(local.Role == LocalRole.Wait || local.IsWrite || local.Has(CommandFlags.Admin)),
-        _ => !command.Accepts(args.Count) || !command.MayWait(args),
-    };
+        if (command.IsForAllGroups)
+            return false;
+        if (command is not LocalCommand local)
+            return !command.Accepts(args.Count) || !command.MayWait(args);
+        if (local.ChangesObserver)
+            return local.Subscription is not null || !Redirects(args);
+
+        return local.Role != LocalRole.Wait && !local.IsWrite && !local.Has(CommandFlags.Admin);
+    }
 
     /// <summary>
     /// The length of the unread input up to the end of the last request that must keep its place; 0 if there is none.
@@ -30,7 +35,7 @@ internal sealed class Lookahead(ClientConnection client)
     public int Measure(bool includesWrites)
     {
         ReadOnlySpan<byte> input = client.Socket.Unread.Span[..Math.Min(client.Socket.Length, MaxBytes)];
-        int found = 0;
+        int foundEnd = 0;
         for (int count = 0, end = 0; count < MaxRequests && end < input.Length; count++)
         {
             _parser.Reset();
@@ -42,20 +47,22 @@ internal sealed class Lookahead(ClientConnection client)
             if (Gate.Unwrap(client, client.Commands.Lookup(args), ref args) is not { } command)
                 continue;
 
-            bool commits = TransactionControl.IsExec(command) && (found > 0 || client.Transaction.ChangesObserver);
+            // EXEC keeps its place if a request that it may run would do so.
+            bool isOrderedExec =
+                TransactionControl.IsExec(command) && (foundEnd > 0 || client.Transaction.ChangesObserver);
             bool keepsPlace;
             if (command is LocalCommand local)
                 keepsPlace = local.ChangesObserver;
             else
-                keepsPlace = commits || (includesWrites && command.MayWrite);
+                keepsPlace = isOrderedExec || (includesWrites && command.MayWrite);
             if (keepsPlace)
-                found = end;
+                foundEnd = end;
 
             if (!IsPrompt(command, args))
                 break;
         }
 
-        return found;
+        return foundEnd;
     }
 
     /// <summary>Whether CLIENT TRACKING has a REDIRECT target, whose node it may have to wait for.</summary>

@@ -127,7 +127,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     }
 
     /// <summary>Whether the members' disks have space for this many bytes of new data. Thread-safe.</summary>
-    public bool HasDiskSpaceFor(int bytes) => replica().Read(_ => replica().Disk.HasSpaceForData(bytes), true);
+    public bool HasDiskSpaceFor(int bytes) =>
+        replica().Read(_ => replica().Disk.HasSpaceForData(bytes), otherwise: true);
 
     /// <summary>The error reply to a write that <see cref="Check"/> has refused.</summary>
     /// <param name="command">The refused command; null for a transaction.</param>
@@ -176,16 +177,16 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         if (canWait && replica().Steps.Backlog.IsFull)
             return true;
 
-        bool evicts = context.Budget.EvictsForWrites;
-        bool isPaced = Snapshot.IsActive && canWait;
-        if (!evicts && !isPaced && !Deferred.IsDeferring)
+        bool nodeEvicts = context.Budget.EvictsForWrites;
+        bool snapshotPacesWrites = Snapshot.IsActive && canWait;
+        if (!nodeEvicts && !snapshotPacesWrites && !Deferred.IsDeferring)
             return false;
 
         int offset = 0;
         ReadOnlySpan<byte> first = payload[PipelinePayload.Next(payload, ref offset)];
         ReadOnlySpan<byte> queued = isQueued ? payload : [];
-        evicts = evicts && MayAddData(first);
-        isPaced = isPaced && MayChangeData(first);
+        bool evicts = nodeEvicts && MayAddData(first);
+        bool isPaced = snapshotPacesWrites && MayChangeData(first);
         if (!evicts && !isPaced)
         {
             Deferred.Forget(queued);
@@ -194,7 +195,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
 
         RequestSize size = RequestSize.Of(payload, length);
         long maxUsed = evicts ? Math.Min(context.Budget.MaxUsedFor(size), Heap.DataLimit) : MemoryBudget.Unlimited;
-        if (evicts && first.Length < length && length <= PipelinePayload.MaxLength)
+        bool isRunOfWrites = first.Length < length && length <= PipelinePayload.MaxLength;
+        if (evicts && isRunOfWrites)
             maxUsed -= size.DataBytes; // the last write of a run must fit too, or it would evict random keys
 
         if (!Deferred.TryAdmit(size, maxUsed, lastIndex + 1, queued, isPaced: isPaced && Snapshot.MustDefer()))

@@ -88,27 +88,22 @@ internal static class OutageRules
     /// <summary>
     /// Decides what a local client gets for its oldest request, which was refused, and may update that request's
     /// Action. Earlier requests may have delayed the error, so this looks at the node and the connection as they are
-    /// now. Apply thread only.
+    /// now. If isSentAway is set, an error that an outage has caused also ends the connection. Apply thread only.
     /// </summary>
     public static OutageAction Conclude(
         RequestQueue queue, Refusal refusal, IGroupView group, bool isFollowerProxy, bool isSentAway)
     {
         ClientRequest request = queue.Head!;
 
-        // BUSY and LOADING also occur without an outage. The client then gets the plain error, as from Redis.
-        bool isOutage = refusal.Is(Refusal.Busy) ? group.CannotCommit
-            : refusal.Is(Refusal.Loading) ? group.Outage != OutageStage.None || request.WasRelayed
-            : Array.Exists(Outages, refusal.Is);
-        if (!isOutage)
+        if (!IsCausedByOutage(refusal, request, group))
             return OutageAction.Error;
 
         // Whether this is the connection's last request that matters. Nothing is staged after a blocking command, and
         // nothing more is proposed for a client that the node has given up on.
         bool isLast = request.MayBlock || !queue.Lifecycle.MayPropose;
 
-        // GiveUp sets request.Action, unless an earlier event has set it. A node that does not forward returns the
-        // error at first, so that its clients look for the leader, and gives up only once the outage is overdue.
-        if (isLast || request.WasRelayed || (isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None))
+        // GiveUp sets request.Action, unless an earlier event has set it.
+        if (isLast || request.WasRelayed || NodeGivesUp(group, isFollowerProxy))
             request.GiveUp(OutageEvent.Expiry);
 
         // Closing would dismiss the later requests too. If one of them must outlast a dismissal, such as a pop that may
@@ -155,10 +150,28 @@ internal static class OutageRules
 
     /// <summary>The policy of one command, which <see cref="ClientRequest.Classify"/> gives to its request.</summary>
     public static OutagePolicy PolicyOf(Command command, in CommandArgs args) =>
-        command.Pops(args) ? command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop
-        : IsLock(command, args) ? OutagePolicy.CloseInsteadOfError : OutagePolicy.Plain;
+        command.Pops(args) ? PolicyOfPop(command) : PolicyWithoutPop(command, args);
 
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
+
+    /// <summary>BUSY and LOADING also occur without an outage. They are then plain errors, as in Redis.</summary>
+    private static bool IsCausedByOutage(Refusal refusal, ClientRequest request, IGroupView group) =>
+        refusal.Is(Refusal.Busy) ? group.CannotCommit
+        : refusal.Is(Refusal.Loading) ? group.Outage != OutageStage.None || request.WasRelayed
+        : Array.Exists(Outages, refusal.Is);
+
+    /// <summary>
+    /// A node that does not forward returns errors at first, so that its clients look for the leader. It gives up on
+    /// their requests only once the outage is overdue.
+    /// </summary>
+    private static bool NodeGivesUp(IGroupView group, bool isFollowerProxy) =>
+        isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None;
+
+    private static OutagePolicy PolicyOfPop(Command command) =>
+        command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop;
+
+    private static OutagePolicy PolicyWithoutPop(Command command, in CommandArgs args) =>
+        IsLock(command, args) ? OutagePolicy.CloseInsteadOfError : OutagePolicy.Plain;
 
     /// <summary>
     /// Whether the command takes a lock: SET with NX and an expiry. Celery takes one whenever it reconnects, and exits

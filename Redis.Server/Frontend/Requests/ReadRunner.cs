@@ -60,7 +60,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return DeferToApplyThread(queue);
 
         if (runner.IsWritingFunction(prepared) && TryConvertToWrite(queue, read))
-            return read.State == RequestState.Resolved;
+            return read.State == RequestState.Resolved; // it was refused instead of proposed
 
         // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
         // transaction that contains one must not run twice.
@@ -69,15 +69,15 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return false;
 
         _context.Reply.DeferralThreshold = isInline ? Responder.MaxInlineReply : int.MaxValue;
-        if (IsAborted(read, loop.ClusterTime))
+        if (TryAbortExec(read, loop.ClusterTime))
         {
             responder.EndReply(queue, read);
             return true;
         }
 
         // If another read follows at once, tell the meter, which can then time the two reads together.
-        meter.NextCommand = read.Number < _runThrough && read.Number < queue.ConfirmedThrough
-            ? queue[read.Number + 1].Command : null;
+        bool isFollowedByRead = read.Number < _runThrough && read.Number < queue.ConfirmedThrough;
+        meter.NextCommand = isFollowedByRead ? queue[read.Number + 1].Command : null;
         // Only the leader proposes a read as an entry in order to cache its result ("write-back").
         bool isAnswered = runner.Read(prepared, loop.LastApplied.Position, loop.ClusterTime, _now,
             read.UsesClusterTime || runsOnce, queue, skipsWriteBack: !_isLeader);
@@ -107,7 +107,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             read.MarkReady();
 
         responder.BeginReply(queue);
-        if (!IsAborted(read, time))
+        if (!TryAbortExec(read, time))
         {
             runner.Prepare(read.Payload, read.Command, read.Arguments, out PreparedRequest prepared);
             runner.Read(prepared, loop.LastApplied.Position, time, time, isByClusterTime: true, queue);
@@ -149,7 +149,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     /// <summary>
     /// If the read is an EXEC whose watched keys have changed or expired, writes the null reply and returns true.
     /// </summary>
-    private bool IsAborted(ClientRequest read, long now)
+    private bool TryAbortExec(ClientRequest read, long now)
     {
         if (read.Watches is not { } watches || (!watches.AbortsExec && watches.EarliestExpiry >= now))
             return false;
@@ -184,6 +184,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return true;
         }
 
+        // Split the payload into the header that names the user, and the rest.
         ReadOnlySpan<byte> request = read.Payload.Span;
         UserPayload.Take(ref request, out _);
         byte[] user = read.Payload.Span[..^request.Length].ToArray();

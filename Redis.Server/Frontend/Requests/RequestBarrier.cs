@@ -150,22 +150,29 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// </summary>
     private bool IsClientLogin(CommandArgs args, bool isHello)
     {
-        // Find the index of the user name in "HELLO version ... AUTH user password" or "AUTH [user] password". It is 0
-        // for AUTH without a user name.
-        int userIndex = isHello ? 3 : args.Count - 2;
-        if (isHello)
-        {
-            while (userIndex + 1 < args.Count && !args.Is(userIndex - 1, "auth"u8))
-                userIndex++;
-        }
-
-        if (userIndex + 1 >= args.Count)
+        // In "AUTH [user] password", the index is 0 if there is no user name.
+        int userIndex = isHello ? FindUserInHello(args) : args.Count - 2;
+        bool hasPassword = userIndex + 1 < args.Count;
+        if (!hasPassword)
             return false;
 
         ReadOnlySpan<byte> name = userIndex == 0 ? "default"u8 : args[userIndex];
         return options.PeerCredentials is not { } login
             || !name.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser))
             || !AclPassword.AreEqual(args[userIndex + 1], ByteText.Encode(login.Password));
+    }
+
+    /// <summary>
+    /// The index of the user name in "HELLO version ... AUTH user password". Without AUTH, the index is that of the
+    /// last argument or beyond.
+    /// </summary>
+    private static int FindUserInHello(CommandArgs args)
+    {
+        int userIndex = 3;
+        while (userIndex + 1 < args.Count && !args.Is(userIndex - 1, "auth"u8))
+            userIndex++;
+
+        return userIndex;
     }
 
     /// <summary>

@@ -111,7 +111,10 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
         if (command.NeedsCallerRights)
             frame = AccessCheck.WithCallerRights(client, node.Group.Version, frame);
-        Classify(command, args, token.IsInFrame ? OnceRules.WithLimits(node.Capacity, command, frame) : frame);
+        if (token.IsInFrame)
+            frame = OnceRules.WithLimits(node.Capacity, command, frame);
+
+        StageByKind(command, args, frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
         staged.HasToken = token.IsInFrame;
         staged.Classify(OutageRules.PolicyOf(command, args),
@@ -124,7 +127,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     /// Stages a request as node-local, blocking, read or write. <c>DrainAfterThis</c> makes the client's later requests
     /// wait for this one's reply.
     /// </summary>
-    private void Classify(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
+    private void StageByKind(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         if (command is LocalCommand || IsIgnored(command))
         {

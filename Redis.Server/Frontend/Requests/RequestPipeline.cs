@@ -205,9 +205,11 @@ internal sealed class RequestPipeline
     {
         if (_gate.Barrier.IsForClient)
             return _gate.Barrier.WaitForClientAsync();
-        if (_client.FetchInvalidationsAsync is null && _requests.Tracking is not { Redirect: 0 })
-            return _gate.Barrier.WaitAsync(Received);
-        return WaitForInvalidationsAsync();
+        bool getsInvalidations = _client.FetchInvalidationsAsync is not null || _requests.Tracking is { Redirect: 0 };
+        if (getsInvalidations)
+            return WaitForInvalidationsAsync();
+
+        return _gate.Barrier.WaitAsync(Received);
     }
 
     /// <summary>
@@ -245,6 +247,8 @@ internal sealed class RequestPipeline
         // The connection has left the queue, so its turn would never come. It waits for its replies instead.
         if (_client.WaitsFor == WaitReason.Turn)
             _client.WaitsFor = WaitReason.Replies;
+
+        // The rest of the input may get a new place, at the end of the queue.
         TryHoldPlace();
     }
 
@@ -312,16 +316,7 @@ internal sealed class RequestPipeline
             ParseStatus status = _parser.Parse(bytes, out int length);
             if (status != ParseStatus.Complete)
             {
-                if (status == ParseStatus.Error)
-                {
-                    Stage(RequestKind.Reply, null, Encoding.Latin1.GetBytes($"-{_parser.Error}\r\n"));
-                    _client.End(ConnectionState.Closing);
-                }
-                else if (input.Length > _node.Options.ClientQueryBufferLimit)
-                {
-                    _client.KillAtLimit(isOutput: false);
-                }
-
+                EndIfInputIsInvalid(status, input.Length);
                 return true;
             }
 
@@ -356,6 +351,20 @@ internal sealed class RequestPipeline
         }
 
         return false;
+    }
+
+    /// <summary>Ends the connection after a protocol error, or if its incomplete request is too long.</summary>
+    private void EndIfInputIsInvalid(ParseStatus status, int inputLength)
+    {
+        if (status == ParseStatus.Error)
+        {
+            Stage(RequestKind.Reply, null, Encoding.Latin1.GetBytes($"-{_parser.Error}\r\n"));
+            _client.End(ConnectionState.Closing);
+        }
+        else if (inputLength > _node.Options.ClientQueryBufferLimit)
+        {
+            _client.KillAtLimit(isOutput: false);
+        }
     }
 
     /// <summary>Whether a request may have to wait: for routing, for an earlier request, or for a pause.</summary>

@@ -229,8 +229,9 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     {
         lock (_lock)
         {
-            int kept = _peak == 0 ? InitialCapacity : KeptCapacity;
-            if (_ring.Length > kept && _peak <= _ring.Length / 8 && _lastStaged == LastAnswered)
+            int toleratedCapacity = _peak == 0 ? InitialCapacity : KeptCapacity;
+            bool isOversized = _ring.Length > toleratedCapacity && _peak <= _ring.Length / 8;
+            if (isOversized && _lastStaged == LastAnswered)
                 _ring = new ClientRequest?[InitialCapacity];
 
             _peak = 0;

@@ -14,6 +14,7 @@ internal struct RequestWindow()
     private const int MaxSize = 7 * 1024;
     private const int MaxBatch = 1024;
     private const int MinSize = 4;
+    private const int MaxGrowthFactor = 4;
 
     // The target size of one window's replies. A write command must be applied even if the client has not received its
     // earlier replies yet, so the write's reply adds to the unsent bytes. The target therefore stays well below the
@@ -47,6 +48,6 @@ internal struct RequestWindow()
         _requests = requests;
         _nanoseconds = nanoseconds;
         _bytes = bytes;
-        Size = (int)Math.Clamp(target, MinSize, Math.Min(4 * Size, MaxSize));
+        Size = (int)Math.Clamp(target, MinSize, Math.Min(MaxGrowthFactor * Size, MaxSize));
     }
 }

@@ -101,11 +101,18 @@ internal sealed class Responder
                 request.Abandon(Refusal.NoReply);
 
             if (request.State == RequestState.Resolved)
+            {
                 AnswerResolved(queue, request);
+            }
             else if (request.Kind == RequestKind.Read)
+            {
                 _reads.AnswerAsOf(time, queue, request);
+            }
             else
-                request.Assert(TryRunLocal(queue, request), "no write is staged after a request that may wait");
+            {
+                bool hasReplied = TryRunLocal(queue, request);
+                request.Assert(hasReplied, "no write is staged after a request that may wait");
+            }
         }
 
         return write;
@@ -274,27 +281,43 @@ internal sealed class Responder
         if (request.State == RequestState.Confirming && request.Number <= queue.ConfirmedThrough)
             request.MarkReady();
 
-        switch (request.State)
+        return request.State switch
         {
-            case RequestState.Ready when IsBackedUp(queue): // also schedules the retry
-                return false;
-            case RequestState.Ready when request.Kind == RequestKind.Read:
-                return _reads.TryAnswer(queue, request, isInline);
-            case RequestState.Ready when isInline && !request.Command!.IsQuick:
-            case RequestState.Resolved when isInline && IsSlowToWrite(queue, request):
-                Unfinished = queue;
-                return false;
-            case RequestState.Ready:
-                return TryRunLocal(queue, request);
-            case RequestState.Resolved:
-                if (request.WasRelayed && _loop.Router!.TryRedirect(queue, request.Reply.Span, request.Payload))
-                    return false;
+            RequestState.Ready => TryRun(queue, request, isInline),
+            RequestState.Resolved => TryAnswerResolved(queue, request, isInline),
+            _ => false,
+        };
+    }
 
-                AnswerResolved(queue, request);
-                return true;
-            default:
-                return false;
+    private bool TryRun(RequestQueue queue, ClientRequest request, bool isInline)
+    {
+        if (TrySuspendForOutput(queue))
+            return false;
+        if (request.Kind == RequestKind.Read)
+            return _reads.TryAnswer(queue, request, isInline);
+
+        if (isInline && !request.Command!.IsQuick)
+        {
+            Unfinished = queue;
+            return false;
         }
+
+        return TryRunLocal(queue, request);
+    }
+
+    private bool TryAnswerResolved(RequestQueue queue, ClientRequest request, bool isInline)
+    {
+        if (isInline && IsSlowToWrite(queue, request))
+        {
+            Unfinished = queue;
+            return false;
+        }
+
+        if (request.WasRelayed && _loop.Router!.TryRedirect(queue, request.Reply.Span, request.Payload))
+            return false;
+
+        AnswerResolved(queue, request);
+        return true;
     }
 
     /// <summary>
@@ -338,7 +361,7 @@ internal sealed class Responder
     /// resume once the output has drained. Writes cannot be held back like this, so client-output-buffer-limit bounds
     /// their replies.
     /// </summary>
-    private bool IsBackedUp(RequestQueue queue)
+    private bool TrySuspendForOutput(RequestQueue queue)
     {
         if (queue.Output.QueuedBytes <= MaxUnsentBytes || queue.Output.IsClosed)
             return false;

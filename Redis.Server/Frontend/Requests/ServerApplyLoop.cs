@@ -374,6 +374,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         ReadOnlySpan<byte> payload = work.Entry.Payload.Span;
         do
         {
+            // Narrow the entry to its next request. This moves the offset past that request.
             (int ordinal, int offset) = _next;
             LogEntry entry =
                 work.Entry with { Payload = work.Entry.Payload[PipelinePayload.Next(payload, ref offset)] };
@@ -399,20 +400,16 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 _runner.PrepareSkipped(entry.Payload, out prepared);
             }
 
-            bool isFaulty = runs && Faults is not null && Faults.Concerns(entry.Payload.Span);
-            if (isInline && (!prepared.IsQuick || isFaulty))
+            bool injectsFault = runs && Faults is not null && Faults.Concerns(entry.Payload.Span);
+            if (isInline && (!prepared.IsQuick || injectsFault))
             {
                 CancelCommand();
                 return false;
             }
 
-            // BeginApply runs the request. The reply to another node's pop is captured, in case that node misses it.
-            bool capturesReply = queue is null && _pops.TryBeginReply(entry.Payload.Span, prepared, MayBeMissed(work));
-            _runner.BeginApply(prepared, entry.Id.Position, entry.Time, queue, ordinal);
-            if (capturesReply)
-                _pops.EndReply(work.Proposal, entry.Id.Position, ordinal, MayBeMissed(work) && !_runner.IsUndecided);
+            RunRequest(work, entry, prepared, ordinal);
 
-            if (isFaulty)
+            if (injectsFault)
                 Faults!.Raise(entry.Payload.Span);
 
             // Once it is confirmed, the request can no longer be skipped. Only then may EndApply show its changes to
@@ -432,19 +429,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
             EndCommand();
 
-            // The index advances only with the last request, because WATCH relies on having seen all changes up to it.
-            // A client may get an earlier reply before that, but its next read is queued after this entry.
             _requestsInBatch++;
             _next = offset < payload.Length ? (ordinal + 1, offset) : default;
-            if (IsWithinEntry)
-            {
-                JoinedRequests++;
-                ReportProgress();
-            }
-            else
-            {
-                SetApplied(entry.Id, entry.Time);
-            }
+            RecordProgress(entry);
 
             if (request is not null && !hasBlocked)
                 Answer(queue!, request, entry);
@@ -453,6 +440,35 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
         PayloadBlock.Release(work.Entry.Payload);
         return true;
+    }
+
+    /// <summary>
+    /// Runs a request, which the caller completes with EndApply. The reply to another node's pop is captured, in case
+    /// that node misses it.
+    /// </summary>
+    private void RunRequest(in Work work, in LogEntry entry, in PreparedRequest prepared, int ordinal)
+    {
+        bool capturesReply = work.Queue is null && _pops.TryBeginReply(entry.Payload.Span, prepared, MayBeMissed(work));
+        _runner.BeginApply(prepared, entry.Id.Position, entry.Time, work.Queue, ordinal);
+        if (capturesReply)
+            _pops.EndReply(work.Proposal, entry.Id.Position, ordinal, MayBeMissed(work) && !_runner.IsUndecided);
+    }
+
+    /// <summary>
+    /// The applied index advances only with an entry's last request, because WATCH relies on having seen all changes up
+    /// to it. A client may get an earlier reply before that, but its next read is queued after this entry.
+    /// </summary>
+    private void RecordProgress(in LogEntry entry)
+    {
+        if (IsWithinEntry)
+        {
+            JoinedRequests++;
+            ReportProgress();
+        }
+        else
+        {
+            SetApplied(entry.Id, entry.Time);
+        }
     }
 
     /// <summary>

@@ -46,7 +46,8 @@ internal sealed class WriteBackpressure(Func<TimeSpan> timeout, TimeProvider tim
     {
         if (backlog <= LowWatermark)
             _largestWrite = 0;
-        if (_resumed is null && !IsOverdue)
+        bool acceptsWrites = _resumed is null && !IsOverdue;
+        if (acceptsWrites)
         {
             if (backlog > _highWatermark + _largestWrite)
             {

@@ -105,7 +105,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         Affinity.Require(ThreadRole.Apply);
         if (_heldReplies.Count > 0)
-            Reconciler.ClaimSoon();
+            Reconciler.ClaimSoon(); // releases the reservation of a client that has left
 
         EntryPosition? known = reason == UnblockReason.Disconnected ? queue.Blocking.Entry : queue.UnblockableEntry;
         if (known is not { } entry)
@@ -182,7 +182,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         queue.Blocking.Entry = null;
         queue.Blocking.ForgetEntry(queue.Head!.Number);
         _responder.Invalidations.FlushOwnChanges();
-        OnStillBlocked();
+        ForgetServedClient();
     }
 
     public void OnClaimed(Reservation reservation)
@@ -230,14 +230,13 @@ internal sealed class BlockedRequests : IWaiterReplies
             _responder.Invalidations.FlushOwnChanges();
         }
 
-        OnStillBlocked();
+        ForgetServedClient();
     }
 
-    /// <summary>
-    /// Forgets the client that Begin has selected, and sends nothing. Every attempt to serve a waiter ends here,
-    /// including a successful one.
-    /// </summary>
-    public void OnStillBlocked()
+    /// <summary>Called after Begin if the waiter could not be served. Nothing is sent.</summary>
+    public void OnStillBlocked() => ForgetServedClient();
+
+    private void ForgetServedClient()
     {
         Affinity.Require(ThreadRole.Apply);
         _served = null;

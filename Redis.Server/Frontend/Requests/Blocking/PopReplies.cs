@@ -53,18 +53,19 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request, bool mayBeMissed)
     {
         // Command is null for a transaction, which may contain a script.
-        if (!(mayBeMissed || request.Command is null or ScriptCommand) || request.HasToken || !IsEnabled)
+        bool mayBeNeeded = mayBeMissed || request.Command is null or ScriptCommand;
+        if (!mayBeNeeded || request.HasToken || !IsEnabled)
             return false;
 
-        // Only the client's node can build the reply to a local command.
-        bool pops = request.Command?.Pops(request.Args) ?? (request.Payload.Span is [EntryPayload.Transaction, ..]
-            && _commands.Pops(payload) && !_commands.Any(payload, static command => command.Has(CommandFlags.Local)));
+        bool pops = request.Command?.Pops(request.Args) ?? IsCapturableTransaction(payload, request);
         if (!pops)
             return false;
 
         _reply.Version = new Envelope(payload).IsResp3 ? 3 : 2;
         _reply.ErrorWritten = context.Reply.ErrorWritten;
-        _reply.IsMuted = !mayBeMissed && request.Command is ScriptCommand; // it writes its reply at its end
+
+        // A script writes its reply at its end, so OnScriptWaits can still unmute the writer in time.
+        _reply.IsMuted = !mayBeMissed && request.Command is ScriptCommand;
         _replaced = context.Reply;
         context.Reply = _reply;
         return true;
@@ -83,12 +84,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     /// <param name="isNeeded">False if its node computes the reply for certain, or may propose it again.</param>
     public void EndReply(ProposalId id, EntryPosition entry, int ordinal, bool isNeeded)
     {
-        if (isNeeded && !context.State.Waiting.IsWaiting
-            && _reply is { IsDropped: false, Length: > 0 and <= MaxReplyBytes }
-            && Refusal.Parse(_reply.Written)?.Has(RefusalTraits.Retryable) != true)
-        {
+        if (isNeeded && HasFinalReply())
             Add(RecordId.OfReply(id, entry, ordinal, _reply.Version), _reply.Written);
-        }
 
         _reply.Clear();
         context.Reply = _replaced!;
@@ -153,6 +150,19 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             kept.Newer.Write(reader.Take(reader.Int()));
         }
     }
+
+    /// <summary>
+    /// Whether the request is a transaction that pops and has no local command. Only the client's node can build the
+    /// reply to a local command.
+    /// </summary>
+    private bool IsCapturableTransaction(ReadOnlySpan<byte> payload, in PreparedRequest request) =>
+        request.Payload.Span is [EntryPayload.Transaction, ..]
+        && _commands.Pops(payload) && !_commands.Any(payload, static command => command.Has(CommandFlags.Local));
+
+    /// <summary>Whether the whole reply was captured, and the request has neither blocked nor may be retried.</summary>
+    private bool HasFinalReply() => !context.State.Waiting.IsWaiting
+        && _reply is { IsDropped: false, Length: > 0 and <= MaxReplyBytes }
+        && Refusal.Parse(_reply.Written)?.Has(RefusalTraits.Retryable) != true;
 
     private void Add(RecordId id, ReadOnlySpan<byte> reply)
     {

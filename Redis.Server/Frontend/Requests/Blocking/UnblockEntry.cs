@@ -64,15 +64,19 @@ internal static class UnblockEntry
     }
 
     /// <summary>Parses the optional last argument of CLIENT UNBLOCK; null if it is neither TIMEOUT nor ERROR.</summary>
-    public static UnblockReason? ReasonOf(CommandArgs args, int at) =>
-        args.Count == at || args.Is(at, "timeout"u8) ? UnblockReason.TimedOut
-        : args.Is(at, "error"u8) ? UnblockReason.Error
-        : null;
+    public static UnblockReason? ReasonOf(CommandArgs args, int at)
+    {
+        if (args.Count == at || args.Is(at, "timeout"u8))
+            return UnblockReason.TimedOut;
+
+        return args.Is(at, "error"u8) ? UnblockReason.Error : null;
+    }
 
     private static byte[] Digits(long number) => Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
 
     private static void Run(CommandContext context, CommandArgs args)
     {
+        // The reply is 1 if the arguments are valid and Unblock has ended the command.
         context.Reply.Integer(
             Numbers.TryParseInteger(args[1], out long term)
             && Numbers.TryParseInteger(args[2], out long index)

@@ -30,7 +30,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     private bool _isConfirming;
     private bool _hasSuspendedOrphans;
     private bool _isClaimPosted;
-    private int _isPosted;
+    private int _isReconcilePosted;
     private long _nextCheck;
 
     /// <summary>Whether a claim has been proposed, and its outcome is not known yet.</summary>
@@ -64,7 +64,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     /// </summary>
     public void ReconcileSoon()
     {
-        if (Interlocked.Exchange(ref _isPosted, 1) == 0)
+        if (Interlocked.Exchange(ref _isReconcilePosted, 1) == 0)
             applyLoop.Post(Reconcile);
     }
 
@@ -108,7 +108,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
 
     private void Reconcile()
     {
-        Volatile.Write(ref _isPosted, 0);
+        Volatile.Write(ref _isReconcilePosted, 0);
         long session = proposer.Session;
         if (session == 0)
             return;
@@ -116,8 +116,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         // A waiter's IncarnationId is the session that proposed the waiter. If the session is unknown (0), the waiter
         // belongs to the node that was leader when the waiter's entry was appended.
         long ownTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
-        bool needsConfirmation = Blocked.Reservations.NewestFirst()
-            .Any(one => one.Waiter.Node == group.Self.NodeId && one.Waiter.IncarnationId != session);
+        bool needsConfirmation = HasReservationOfEarlierRun(session);
         _hasSuspendedOrphans = false;
         foreach (BlockedClient waiter in Blocked.InArrivalOrder)
         {
@@ -145,6 +144,9 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
 
         Claim();
     }
+
+    private bool HasReservationOfEarlierRun(long session) => Blocked.Reservations.NewestFirst()
+        .Any(one => one.Waiter.Node == group.Self.NodeId && one.Waiter.IncarnationId != session);
 
     /// <summary>Claims or releases, in one entry, this session's reservations that have no entry in flight.</summary>
     private void Claim()

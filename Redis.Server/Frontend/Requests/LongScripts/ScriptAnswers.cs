@@ -88,7 +88,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         long proposedInTerm = 0;
         bool wasRefused = false;
         StallTimer? timer = null;
-        int round = 0;
+        int timeouts = 0;
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
         {
@@ -119,11 +119,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
                 liftUnappliedLimit(true);
             }
 
+            // The timer watches only this wait, whose id is 1. It starts again after each timeout.
             timer ??= new StallTimer(Platform.Time);
             bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
             scriptMonitor.ServeOtherClients(isOverdue);
             if (isOverdue)
-                Overdue?.Invoke(++round < OutageRules.TimeoutsUntilExpiry ? OutageEvent.Timeout : OutageEvent.Expiry);
+                Overdue?.Invoke(EventAfter(++timeouts));
         }
 
         IsStale |= answer.Value.Verdict == ScriptVerdict.Abandoned;
@@ -191,6 +192,9 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
         return !IsStale;
     }
+
+    private static OutageEvent EventAfter(int timeouts) =>
+        timeouts < OutageRules.TimeoutsUntilExpiry ? OutageEvent.Timeout : OutageEvent.Expiry;
 
     private static bool IsAnswer(in LogEntry entry) =>
         entry.Type == EntryType.Application && entry.Payload.Span[0] == EntryPayload.ScriptAnswer;

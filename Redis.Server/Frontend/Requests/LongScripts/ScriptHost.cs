@@ -70,8 +70,10 @@ internal sealed class ScriptHost(ServerApplyLoop loop, CommandRunner runner, Res
         if (work.Queue is not { } queue || queue == responder.Running)
             return;
 
-        // The item runs again after the script, which is harmless unless the request is redirected in between.
         _queues.Add(queue);
+
+        // Deliver a finished reply early. Its item runs again after the script, and then has no effect. A relayed
+        // request is left alone: if it were redirected in between, the second run would give it the old reply.
         if (work.Kind == WorkKind.Resolve && queue.Find(work.Number) is { State: not RequestState.Relayed })
             queue.Resolve(work.Number, work.Entry.Payload);
     }

@@ -167,28 +167,35 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else
         {
-            UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
-            ReadOnlyMemory<byte> payload = TransactionPayload.Build(
-                [.. queue.Frames.Select(queued => RedactForLog(queued.Command, queued.Frame))],
-                conditions.Span);
-            // Wrap the payload in the headers that it needs: the idempotency token (RAFT.ONCE), the caller's ACL rules,
-            // and this node's script and memory limits.
-            if (queue.Token is { } token)
-                payload = OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span);
-            if (queue.NeedsCallerRights)
-                payload = AccessCheck.WithCallerRights(client, node.Group.Version, payload);
-            if (queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData))
-                payload = LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload);
-            client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
-            queue.InFlight = (queue.Frames.Count, queue.Bytes);
-            ClientRequest exec =
-                pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
-            exec.HasToken = queue.HasIdempotencyToken;
-            exec.Classify(queue.Policy, getsNoError: true);
-            pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
+            StageQueuedCommands(queue, conditions);
         }
 
         End();
+    }
+
+    private void StageQueuedCommands(TransactionQueue queue, ReadOnlyMemory<byte> conditions)
+    {
+        UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
+        ReadOnlyMemory<byte> payload = TransactionPayload.Build(
+            [.. queue.Frames.Select(queued => RedactForLog(queued.Command, queued.Frame))],
+            conditions.Span);
+
+        // Wrap the payload in the headers that it needs: the idempotency token (RAFT.ONCE), the caller's ACL rules,
+        // and this node's script and memory limits.
+        if (queue.Token is { } token)
+            payload = OncePayload.Wrap(client.Requests.ProtocolVersion, token, payload.Span);
+        if (queue.NeedsCallerRights)
+            payload = AccessCheck.WithCallerRights(client, node.Group.Version, payload);
+        if (queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData))
+            payload = LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload);
+
+        client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
+        queue.InFlight = (queue.Frames.Count, queue.Bytes);
+        ClientRequest exec =
+            pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
+        exec.HasToken = queue.HasIdempotencyToken;
+        exec.Classify(queue.Policy, getsNoError: true);
+        pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
     }
 
     /// <summary>
