@@ -20,7 +20,7 @@ internal sealed class GarbageLimit(IManagedHeap heap, ResidentLimit? resident = 
     private long _lastUsed;
     private volatile bool _isStopped;
 
-    /// <summary>Starts the periodic checks on a thread of their own, because a timer wakes several threads.</summary>
+    /// <summary>Starts the checks on their own thread. A timer would wake several threads for each check.</summary>
     public void Start() => new Thread(Run) { Name = "garbage", IsBackground = true }.Start();
 
     public void Dispose() => _isStopped = true;

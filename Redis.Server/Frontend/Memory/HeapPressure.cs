@@ -94,15 +94,7 @@ internal sealed class HeapPressure
     public void MakeSpaceFor(long bytes)
     {
         ResidentLimit.OfProcess?.MakeSpaceFor(bytes);
-        foreach ((Func<bool> isHolding, Action release) in _keepers)
-        {
-            if (HeapBytes > MaxSmallHeap || !isHolding() || !IsFull())
-                continue;
-
-            GC.Collect();
-            if (IsFull())
-                release();
-        }
+        ReleaseKeepersIfFull();
 
         if (IsBelowLimit(bytes))
             return;
@@ -145,28 +137,7 @@ internal sealed class HeapPressure
             return;
 
         long minData = memory / LeastDataDivisor;
-        // "live" estimates the bytes of live objects. The value 0 skips the collections below, and leaves no limit.
-        long live = data < minData ? 0 : ProcessUsage.ObjectBytes;
-
-        // A blocking collection of a large heap is avoided unless the last full collection left it nearly full.
-        if (live > full && memory > MaxSmallHeap && MeasureSurvivors() < nearlyFull)
-            live = 0;
-        if (live > full)
-        {
-            GC.Collect();
-            live = ProcessUsage.ObjectBytes;
-        }
-
-        // Release the memory that only this node holds before limiting any write.
-        for (int i = 0; live > full && i < _holders.Count; i++)
-        {
-            if (!_holders[i].IsHolding())
-                continue;
-
-            _holders[i].Release();
-            GC.Collect();
-            live = ProcessUsage.ObjectBytes;
-        }
+        long live = data < minData ? 0 : FreeAndMeasureLiveBytes(memory, full, nearlyFull);
 
         // Scale the data down by the factor by which the live objects must shrink.
         long dataLimit = MemoryBudget.Unlimited;
@@ -191,11 +162,53 @@ internal sealed class HeapPressure
         }
     }
 
+    private void ReleaseKeepersIfFull()
+    {
+        foreach ((Func<bool> isHolding, Action release) in _keepers)
+        {
+            if (HeapBytes > MaxSmallHeap || !isHolding() || !IsFull())
+                continue;
+
+            GC.Collect();
+            if (IsFull())
+                release();
+        }
+    }
+
+    /// <summary>
+    /// Frees what it can of a full heap, and returns the bytes of the remaining objects. Returns 0 for a large heap
+    /// that the last full collection did not leave nearly full, because a blocking collection would take too long.
+    /// </summary>
+    private long FreeAndMeasureLiveBytes(long memory, long full, long nearlyFull)
+    {
+        long live = ProcessUsage.ObjectBytes;
+        if (live <= full)
+            return live;
+        if (memory > MaxSmallHeap && MeasureSurvivors() < nearlyFull)
+            return 0;
+
+        GC.Collect();
+        live = ProcessUsage.ObjectBytes;
+
+        // Release the memory that only this node holds before limiting any write.
+        for (int i = 0; live > full && i < _holders.Count; i++)
+        {
+            if (!_holders[i].IsHolding())
+                continue;
+
+            _holders[i].Release();
+            GC.Collect();
+            live = ProcessUsage.ObjectBytes;
+        }
+
+        return live;
+    }
+
     /// <summary>The bytes of objects at which a heap of this size counts as full.</summary>
     private static long FullAt(long memory)
     {
         long collectorBytes = Math.Clamp(memory / CollectorDivisor, MinCollectorBytes, MaxCollectorBytes);
-        long reserved = Math.Clamp(collectorBytes, memory / FullDivisor, memory / 4);
+        long reserved = Math.Clamp(collectorBytes, min: memory / FullDivisor, max: memory / 4);
         return memory - reserved;
     }
 
@@ -225,8 +238,8 @@ internal sealed class HeapPressure
     /// </summary>
     private static long MeasureUnusedBytes(long bytes)
     {
-        bool counts = bytes >= LargeBytes || HeapBytes <= MaxSmallHeap;
-        if (!counts || Platform.IsSimulated)
+        bool isWorthCompacting = bytes >= LargeBytes || HeapBytes <= MaxSmallHeap;
+        if (!isWorthCompacting || Platform.IsSimulated)
             return 0;
 
         GCMemoryInfo last = GC.GetGCMemoryInfo(GCKind.Any);

@@ -15,10 +15,10 @@ namespace Redis.Server.Frontend.Memory;
 /// <param name="release">Returns all unused memory to the kernel. It stops the process for a moment.</param>
 internal sealed class ResidentLimit(long container, Func<long> measure, Action release)
 {
-    // Small allocations trigger a check only when they add up to CheckIntervalBytes. The process may grow by
-    // UncheckedBytes in all between two checks.
+    // Small allocations trigger a check only when they add up to CheckIntervalBytes. Memory is released MarginBytes
+    // below the limit, because the process may grow by that much between two checks.
     private const long CheckIntervalBytes = 1 << 20;
-    private const long UncheckedBytes = 12 << 20;
+    private const long MarginBytes = 12 << 20;
     private const int PageBytes = 4096;
 
     // Another release is worth its pause only after the process has grown by this part of the container.
@@ -31,7 +31,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     private readonly long _ceiling = HeapBudget.ResidentFor(container);
 
     // No memory is released again below this resident size.
-    private long _next;
+    private long _nextReleaseAt;
     private long _unchecked;
 
     // The resident size at the last check, and the least one since the last release.
@@ -60,7 +60,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     /// </summary>
     public bool IsOutgrown => Volatile.Read(ref _floor) > container;
 
-    private long CheckThreshold => _ceiling - UncheckedBytes;
+    private long ReleaseThreshold => _ceiling - MarginBytes;
 
     /// <summary>Releases memory if that is due. Returns false if the bytes then still do not fit.</summary>
     /// <param name="bytes">The coming allocation; 0 to check only what has been allocated.</param>
@@ -78,10 +78,10 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
             long resident = measure();
             _unchecked = 0;
             // If the process has shrunk, the size for the next release falls with it.
-            _next = Math.Min(_next, NextAfter(resident));
+            _nextReleaseAt = Math.Min(_nextReleaseAt, NextReleaseAfter(resident));
             _resident = resident;
             _floor = Math.Min(_floor, resident);
-            if (bytes <= Math.Max(_next, CheckThreshold) - resident)
+            if (bytes <= Math.Max(_nextReleaseAt, ReleaseThreshold) - resident)
                 return true;
             return ReleaseFor(bytes);
         }
@@ -94,7 +94,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
         {
             release();
             long resident = measure();
-            _next = NextAfter(resident);
+            _nextReleaseAt = NextReleaseAfter(resident);
             _resident = resident;
             _floor = resident;
             return bytes <= _ceiling - resident || resident > container; // see IsOutgrown
@@ -111,7 +111,7 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
             zeros[(int)at] = 0;
     }
 
-    private long NextAfter(long resident) =>
+    private long NextReleaseAfter(long resident) =>
         resident + (container / (resident > container ? OutgrownDivisor : GrowthDivisor));
 
     private static ResidentLimit? Create()

@@ -54,7 +54,7 @@ internal sealed class TlsMemory(
     private long _dataLimit = MemoryBudget.Unlimited;
     private int _checks = MinChecks; // the calls of Check since the last measurement
     private bool _hasWarned;
-    private bool _areClientsExempt;
+    private bool _areClientsExempt; // the last attempt closed fewer clients than it asked for
 
     // As of the last measurement: the number of clients, and the size of the data that would leave _wantedFree free.
     private int _measuredClients;
@@ -101,12 +101,10 @@ internal sealed class TlsMemory(
             return;
         }
 
-        // Never evict more than the connections beyond the allowance can take, or more than half of the cache.
-        long leastData = maxData is { } most
-            ? Math.Max(most / 2, most - ((long)excess * ConnectionBytes)) : MemoryBudget.Unlimited;
-        bool isLimited = IsExhausted || DataLimit < maxData;
+        long leastData = LeastDataFor(maxData, excess);
+        bool wasLimited = IsExhausted || DataLimit < maxData;
         bool mayClose = !_areClientsExempt || _checks >= ExemptChecks;
-        if ((mayClose && MustClose(clients)) || IsWorthMeasuring(clients, isLimited, data, leastData))
+        if ((mayClose && MustClose(clients)) || IsWorthMeasuring(clients, wasLimited, data, leastData))
         {
             // Measuring releases all garbage and updates FreeBytes, so MustClose is evaluated again below.
             resident.ReleaseFor(0);
@@ -115,20 +113,35 @@ internal sealed class TlsMemory(
             _measuredClients = clients;
             _fittingData = data + free - _wantedFree;
 
-            // Close enough clients to get back to three quarters of the minimum of free memory.
-            long missingBytes = (_minFree * 3 / 4) - free;
-            int tooMany = (int)Math.Clamp(missingBytes / ConnectionBytes, 0, excess);
             _areClientsExempt = false;
             if (MustClose(clients))
-            {
-                int closed = closeClients(tooMany);
-                _areClientsExempt = closed < tooMany;
-            }
+                CloseExcessClients(excess, free);
         }
 
         Volatile.Write(ref _dataLimit, Math.Max(_fittingData, leastData));
         bool refusesOrEvicts = IsExhausted || DataLimit < Math.Min(data, maxData ?? 0);
-        WarnOnce(clients, refusesOrEvicts, isLimited);
+        WarnOnce(clients, refusesOrEvicts, wasLimited);
+    }
+
+    /// <summary>
+    /// The data that eviction must leave. It never evicts more than the connections beyond the allowance can take, or
+    /// more than half of the cache.
+    /// </summary>
+    private static long LeastDataFor(long? maxData, int excess)
+    {
+        if (maxData is not { } most)
+            return MemoryBudget.Unlimited;
+
+        return Math.Max(most / 2, most - ((long)excess * ConnectionBytes));
+    }
+
+    /// <summary>Closes enough clients to get back to three quarters of the minimum of free memory.</summary>
+    private void CloseExcessClients(int excess, long free)
+    {
+        long missingBytes = (_minFree * 3 / 4) - free;
+        int tooMany = (int)Math.Clamp(missingBytes / ConnectionBytes, 0, excess);
+        int closed = closeClients(tooMany);
+        _areClientsExempt = closed < tooMany;
     }
 
     // The threshold for closing clients is well below that for refusing them, so accepting one does not close another.
@@ -154,9 +167,9 @@ internal sealed class TlsMemory(
         return isLimited && (added <= -step || _checks >= MaxChecks);
     }
 
-    private void WarnOnce(int clients, bool acts, bool wasLimited)
+    private void WarnOnce(int clients, bool refusesOrEvicts, bool wasLimited)
     {
-        if (acts && !_hasWarned)
+        if (refusesOrEvicts && !_hasWarned)
         {
             logger.LogWarning("Memory is short: {Clients} TLS clients take up to {Megabytes} MB beside the data, and "
                 + "the process must stay within {Limit} MB. This node evicts keys for them if it may, and otherwise "
@@ -166,6 +179,6 @@ internal sealed class TlsMemory(
         }
 
         // Warn again only after a check at which no limit applied.
-        _hasWarned = acts || (_hasWarned && wasLimited);
+        _hasWarned = refusesOrEvicts || (_hasWarned && wasLimited);
     }
 }

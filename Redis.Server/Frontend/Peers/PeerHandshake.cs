@@ -47,9 +47,9 @@ internal static class PeerHandshake
 
     private const int MaxReplyLength = 4096;
 
-    /// <summary>The handshake with which another node turns its connection into a peer link.</summary>
+    /// <summary>The row of RAFT.PEER in the command table.</summary>
     public static Command Row { get; } = new(
-        CommandName, -6,
+        CommandName, arity: -6,
         CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Local | CommandFlags.AllowBusy,
         AclCategories.None, handler: null);
 
@@ -106,7 +106,6 @@ internal static class PeerHandshake
     {
         // AUTH, if there is a login, and RAFT.PEER are pipelined. The last reply carries the version.
         byte[] login = identity.Login is var (user, password) ? RespClient.Request("AUTH", user, password) : [];
-        int replies = login.Length > 0 ? 2 : 1;
         string[] words = [CommandName, Text(GroupVersion.Newest), identity.ClusterId, Text(identity.NodeId), Text(to),
             identity.Address];
         if (purpose != PeerPurpose.Raft)
@@ -114,19 +113,24 @@ internal static class PeerHandshake
         byte[] request = RespClient.Request(words);
         await transport.SendAsync((byte[])[.. login, .. request]).ConfigureAwait(false);
 
-        string reply = "";
-        for (int i = 0; i < replies; i++)
-        {
-            reply = await ReadLineAsync(transport.Reader).ConfigureAwait(false);
-            if (!reply.StartsWith("+OK", StringComparison.Ordinal))
-            {
-                string reason = reply.TrimStart('-');
-                throw reason.StartsWith(RemovedErrorPrefix, StringComparison.Ordinal)
-                    ? new NodeRemovedException(reason) : new IOException(LoginRefusal.Explain(reason));
-            }
-        }
+        if (login.Length > 0)
+            ThrowIfRefused(await ReadLineAsync(transport.Reader).ConfigureAwait(false));
 
+        string reply = await ReadLineAsync(transport.Reader).ConfigureAwait(false);
+        ThrowIfRefused(reply);
         return ReadVersion(reply, RequiredOf(identity.NodeId, purpose, identity.GroupVersion));
+    }
+
+    private static void ThrowIfRefused(string reply)
+    {
+        if (reply.StartsWith("+OK", StringComparison.Ordinal))
+            return;
+
+        string reason = reply.TrimStart('-');
+        if (reason.StartsWith(RemovedErrorPrefix, StringComparison.Ordinal))
+            throw new NodeRemovedException(reason);
+
+        throw new IOException(LoginRefusal.Explain(reason));
     }
 
     private static async Task<string> ReadLineAsync(TransportReader input)

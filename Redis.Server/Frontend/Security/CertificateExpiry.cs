@@ -28,11 +28,8 @@ internal sealed record CertificateExpiry(
             string expiry = Left > TimeSpan.Zero
                 ? $"expires on {CertificateCheck.FormatTime(ExpiresAt)}, in {Left.Days} days. Then other"
                 : $"expired on {CertificateCheck.FormatTime(ExpiresAt)}. Other";
-            string loading = Option != Chain ? $"and load it with CONFIG SET {Option} {Quote(OptionValue!)}"
-                : Refusal is null ? "from where it loads by itself with its key"
-                : $"whose new content is not loaded: {Refusal}";
             return $"{Option}: the certificate '{Subject}' {expiry} nodes and clients refuse this node: "
-                + $"renew it in {Path}, {loading}";
+                + $"renew it in {Path}, {DescribeLoading()}";
         }
     }
 
@@ -66,13 +63,35 @@ internal sealed record CertificateExpiry(
         X509Certificate2[] certificates = authority is null ? chain : [.. chain, authority];
         foreach ((int index, X509Certificate2 one) in certificates.Index())
         {
-            // Automatic renewals come after two thirds of the lifetime, so a short-lived certificate gets a warning
-            // only in its last quarter. An issuer that expires well before the node's certificate always gets
-            // MaxNotice.
-            TimeSpan quarter = (one.NotAfter.ToUniversalTime() - one.NotBefore.ToUniversalTime()) / 4;
-            TimeSpan notice = quarter < MaxNotice && own.NotAfter - one.NotAfter <= quarter ? quarter : MaxNotice;
+            TimeSpan notice = NoticeFor(one, own);
             (string option, string path) = index == 0 ? file : files.GetValueOrDefault(one.Thumbprint, file);
             yield return new(file.Option, option, path, one.Subject, notice, one.NotAfter.ToUniversalTime());
         }
+    }
+
+    /// <summary>
+    /// Automatic renewals come after two thirds of the lifetime, so a short-lived certificate gets a warning only in
+    /// its last quarter. An issuer that expires well before the node's own certificate always gets MaxNotice.
+    /// </summary>
+    private static TimeSpan NoticeFor(X509Certificate2 certificate, X509Certificate2 own)
+    {
+        TimeSpan quarter = (certificate.NotAfter.ToUniversalTime() - certificate.NotBefore.ToUniversalTime()) / 4;
+        if (quarter >= MaxNotice)
+            return MaxNotice;
+
+        bool expiresWellBeforeOwn = own.NotAfter - certificate.NotAfter > quarter;
+        return expiresWellBeforeOwn ? MaxNotice : quarter;
+    }
+
+    /// <summary>The end of the warning, which says how a renewed certificate gets loaded.</summary>
+    private string DescribeLoading()
+    {
+        bool isAuthority = Option != Chain;
+        if (isAuthority)
+            return $"and load it with CONFIG SET {Option} {Quote(OptionValue!)}";
+        if (Refusal is null)
+            return "from where it loads by itself with its key";
+
+        return $"whose new content is not loaded: {Refusal}";
     }
 }

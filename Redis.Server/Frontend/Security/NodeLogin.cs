@@ -18,9 +18,9 @@ internal sealed class NodeLogin(RaftSection options, UserDirectory users)
         "raft.import", "raft.answers", "raft.backup", "cluster|nodes", "cluster|myid", "replconf", "sync",
     ];
 
-    // Allows only the commands above. Commands of modules that this build lacks are skipped.
-    private AclRights Rights => field ??= users.Rules.Parse("on -@all" + string.Concat(Commands
-        .Where(name => users.Table.Find(ByteText.Encode(name.Split('|')[0])) is not null).Select(name => $" +{name}")));
+    // Allows only the commands above.
+    private AclRights Rights =>
+        field ??= users.Rules.Parse("on -@all" + string.Concat(Commands.Where(IsKnown).Select(name => $" +{name}")));
 
     /// <summary>
     /// Returns a user restricted to the inter-node commands, or null if the credentials do not match this node's
@@ -32,4 +32,7 @@ internal sealed class NodeLogin(RaftSection options, UserDirectory users)
         && AclPassword.AreEqual(password, ByteText.Encode(options.ClusterPassword))
             ? new AclUser(AclText.Decode(name), Rights)
             : null;
+
+    /// <summary>False for the commands of a module that this build lacks.</summary>
+    private bool IsKnown(string fullName) => users.Table.Find(ByteText.Encode(fullName.Split('|')[0])) is not null;
 }

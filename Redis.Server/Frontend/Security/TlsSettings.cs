@@ -24,9 +24,11 @@ internal sealed class TlsSettings
     private readonly bool _peersUseTls;
     private readonly bool _isUsedByModule;
 
-    // A pair is a certificate and its key. These are the certificate file, key file and passphrase of the server's pair
-    // (0 to 2) and of the client's pair (3 to 5).
+    // A pair, or identity, is a certificate and its key. The node has one as a server, and may have another as a
+    // client. These are the files and passphrases of both.
     private readonly string[] _pairOptions;
+    private readonly string _certFile;
+    private readonly string _clientCertFile;
 
     private readonly SslProtocols _protocols;
     private readonly CipherSuitesPolicy? _ciphers;
@@ -42,8 +44,10 @@ internal sealed class TlsSettings
         _authClients = tls.AuthClients;
         _peersUseTls = options.PeersUseTls;
         _isUsedByModule = tls.IsUsedByModule;
+        _certFile = tls.CertFile;
+        _clientCertFile = tls.ClientCertFile;
         _pairOptions =
-            [tls.CertFile, tls.KeyFile, tls.KeyFilePass, tls.ClientCertFile, tls.ClientKeyFile, tls.ClientKeyFilePass];
+            [_certFile, tls.KeyFile, tls.KeyFilePass, _clientCertFile, tls.ClientKeyFile, tls.ClientKeyFilePass];
 
         // Reuse the previous certificates only if their options are unchanged.
         if (previous?._pairOptions.SequenceEqual(_pairOptions) != true)
@@ -159,14 +163,16 @@ internal sealed class TlsSettings
     private string? FindServerFault(SslStreamCertificateContext pair)
     {
         bool verifies = _peersUseTls || IsIssuedByAuthority(_identity.Current, ServerUsage);
-        if (!verifies && TlsHandshake.IntermediatesOf(_identity.Current).Length > 0
-            && TlsHandshake.IntermediatesOf(pair).Length == 0 && !IsIssuedByAuthority(pair, ServerUsage))
-        {
+        if (!verifies && HasLostIntermediates(pair))
             return "its file lacks the intermediate certificates";
-        }
 
-        return Rehearse(Server(pair, TlsClientAuthentication.No), Client("", null, verifies));
+        return Rehearse(Server(pair, TlsClientAuthentication.No), Client(host: "", pair: null, verifies));
     }
+
+    private bool HasLostIntermediates(SslStreamCertificateContext renewed) =>
+        TlsHandshake.IntermediatesOf(_identity.Current).Length > 0
+        && TlsHandshake.IntermediatesOf(renewed).Length == 0
+        && !IsIssuedByAuthority(renewed, ServerUsage);
 
     /// <summary>Why the servers that this node connects to would refuse a pair.</summary>
     private string? FindClientFault(SslStreamCertificateContext pair)
@@ -177,6 +183,7 @@ internal sealed class TlsSettings
         return null;
     }
 
+    /// <summary>Tries a handshake between these options within the process, and returns why it fails.</summary>
     private static string? Rehearse(SslServerAuthenticationOptions server, SslClientAuthenticationOptions client) =>
         TlsRehearsal.FindFault(server, client) is { } fault
             ? $"other nodes or clients would refuse this node: {fault}" : null;
@@ -193,8 +200,8 @@ internal sealed class TlsSettings
 
     private CertificateExpiry[] ComputeExpiries() =>
     [
-        .. ExpiriesOf("tls-cert-file", _pairOptions[0], _identity),
-        .. _clientIdentity == _identity ? [] : ExpiriesOf("tls-client-cert-file", _pairOptions[3], _clientIdentity),
+        .. ExpiriesOf("tls-cert-file", _certFile, _identity),
+        .. _clientIdentity == _identity ? [] : ExpiriesOf("tls-client-cert-file", _clientCertFile, _clientIdentity),
     ];
 
     private IEnumerable<CertificateExpiry> ExpiriesOf(string option, string path, RenewableCertificate pair) =>

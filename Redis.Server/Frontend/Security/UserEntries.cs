@@ -25,12 +25,20 @@ internal sealed class UserEntries(UserDirectory users)
 
     public IReadOnlyList<Command> Rows => field ??=
     [
-        new("raft.setuser", -FirstRule, Flags, AclCategories.None,
-            Set) { IsForAllGroups = true, Form = FormOf("setuser"u8,
-                static args => Enumerable.Repeat(SecretArguments.Placeholder, args.Count - FirstRule + 1)) },
+        new("raft.setuser", -FirstRule, Flags, AclCategories.None, Set)
+        {
+            IsForAllGroups = true,
+            Form = FormOf("setuser"u8, RedactNameAndRules),
+        },
         new("raft.deluser", -3, Flags, AclCategories.None, Delete)
-            { IsForAllGroups = true, Form = FormOf("deluser"u8, NamesOf) },
+        {
+            IsForAllGroups = true,
+            Form = FormOf("deluser"u8, NamesOf),
+        },
     ];
+
+    private static IEnumerable<byte[]> RedactNameAndRules(CommandArgs args) =>
+        Enumerable.Repeat(SecretArguments.Placeholder, args.Count - FirstRule + 1);
 
     private static List<byte[]> NamesOf(CommandArgs args)
     {
@@ -89,7 +97,8 @@ internal sealed class UserEntries(UserDirectory users)
 
         // ACL DELUSER names any number of users, and ACL SETUSER only one. Null stands for a deleted user.
         AclRights? after = before;
-        for (int i = 2; i < (deletes ? args.Count : 3); i++)
+        int namesEnd = deletes ? args.Count : 3;
+        for (int i = 2; i < namesEnd; i++)
         {
             if (AclText.Decode(args[i]) == peerUser)
                 after = deletes ? null : RightsAfterSetUser(before, args);

@@ -93,7 +93,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
             HotKeys.OnExecuted(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);
         long microseconds = nanoseconds / 1000;
         LogIfSlow(command, args, microseconds, client);
-        long threshold = _options.LatencyMonitorThreshold;
+        long threshold = _options.LatencyMonitorThreshold; // in milliseconds
         if (threshold > 0 && microseconds / 1000 >= threshold)
             Latency.Add(command.Has(CommandFlags.Fast) ? "fast-command" : "command", microseconds / 1000);
     }
@@ -111,6 +111,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         return Monitors;
     }
 
+    // ICallMeter covers the commands that scripts call, and the refusals and failures that the engine reports.
     long ICallMeter.Now => Platform.Timestamp;
 
     void ICallMeter.OnExecuted(Command command, CommandArgs args, long started, ReadOnlySpan<byte> reply)
@@ -167,7 +168,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
     private bool MayTimeTogether(Command command) => command.Has(CommandFlags.Fast) && command.Form is null
         && (_untimedCalls == 0 || command == _untimedCommand) && HotKeys is null
-        && (ulong)_options.SlowLogSlowerThanMicroseconds >= MinSlowLogThreshold;
+        && (ulong)_options.SlowLogSlowerThanMicroseconds >= MinSlowLogThreshold; // unsigned, so -1 (off) passes
 
     /// <summary>Gives each untimed call its share of the time, and returns what remains for the timed one.</summary>
     private long ShareWithUntimedCalls(long nanoseconds, IClientIdentity? client)

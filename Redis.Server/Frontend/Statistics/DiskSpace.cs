@@ -6,6 +6,9 @@ namespace Redis.Server.Frontend.Statistics;
 internal static class DiskSpace
 {
     /// <summary>Returns the free bytes, or -1 if the file system does not report them.</summary>
-    public static long FreeBytes(string directory) =>
-        new PosixDisk().FreeBytes(directory) is var free and < long.MaxValue ? free : -1;
+    public static long FreeBytes(string directory)
+    {
+        long free = new PosixDisk().FreeBytes(directory);
+        return free < long.MaxValue ? free : -1;
+    }
 }

@@ -118,9 +118,9 @@ internal sealed class HotKeyTracker
         if (_topByBytes is not null)
             Field("total-net-bytes"u8, _topByBytes.Total);
         if (_topByTime is not null)
-            Keys("by-cpu-time-us"u8, _topByTime, 1000);
+            Keys("by-cpu-time-us"u8, _topByTime, unit: 1000);
         if (_topByBytes is not null)
-            Keys("by-net-bytes"u8, _topByBytes, 1);
+            Keys("by-net-bytes"u8, _topByBytes, unit: 1);
         reply.EndDeferred(header, '%', fields);
 
         void Field(ReadOnlySpan<byte> name, long value)

@@ -28,6 +28,6 @@ internal sealed class TopKeys
 
     /// <summary>The most costly keys, in descending order. Keys with no cost are omitted.</summary>
     public IEnumerable<(byte[] Key, long Cost)> Highest(int count) =>
-        Enumerable.Range(0, _costs.Count).Select(i => (_costs.KeyArrayAt(i), _costs.ValueAt(i)))
-            .Where(static pair => pair.Item2 > 0).OrderByDescending(static pair => pair.Item2).Take(count);
+        Enumerable.Range(0, _costs.Count).Select(i => (Key: _costs.KeyArrayAt(i), Cost: _costs.ValueAt(i)))
+            .Where(static pair => pair.Cost > 0).OrderByDescending(static pair => pair.Cost).Take(count);
 }
