@@ -34,6 +34,7 @@ internal static class BackupArchive
     private const int ChecksumLength = 8;
 
     private const int ChunkSize = 1024 * 1024;
+    private const int ManifestSizeLimit = 1 << 24;
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     /// <param name="output">The destination.</param>
@@ -108,9 +109,10 @@ internal static class BackupArchive
                     throw Truncated(null);
 
                 RdbReader start = new(file.DataStream!, new DataOptions());
+                bool hasKeys = start.FindUserData(); // also reads the Extras
                 summary = summary with
                 {
-                    HasKeys = start.FindUserData() || summary.HasKeys,
+                    HasKeys = hasKeys || summary.HasKeys,
                     Origins = [.. summary.Origins, .. BackupOrigins.ReadFrom(start.Extras)],
                 };
             }
@@ -181,7 +183,7 @@ internal static class BackupArchive
         }
 
         byte[] tail = new byte[TailLength];
-        input.ReadExactly(tail);
+        input.ReadExactly(tail); // bypasses the hashing stream, because the hash does not cover itself
         bool isIntact = tail.AsSpan().SequenceEqual(Tail(hashed));
 
         // Tape drives and tar itself pad an archive with zeros.
@@ -229,7 +231,7 @@ internal static class BackupArchive
             throw new InvalidDataException("this is not a backup, or its beginning is damaged", exception);
         }
 
-        if (first is not { Name: BackupContents.FileName, DataStream: { } data, Length: < 1 << 24 })
+        if (first is not { Name: BackupContents.FileName, DataStream: { } data, Length: < ManifestSizeLimit })
             throw new InvalidDataException("this is not a backup, or it is empty");
 
         byte[] json = new byte[first.Length];
@@ -251,17 +253,18 @@ internal static class BackupArchive
 
             file.ReadExactly(chunk, 0, count);
             remaining -= count;
-            int summed = remaining > 0 ? count : Math.Max(0, count - ChecksumLength);
+            bool isLast = remaining <= 0;
+            int summed = isLast ? Math.Max(0, count - ChecksumLength) : count;
             checksum = Crc64.Update(checksum, chunk.AsSpan(0, summed));
-            bool isIntact = remaining > 0
-                || (count > ChecksumLength && BinaryPrimitives.ReadUInt64LittleEndian(chunk.AsSpan(summed)) == checksum
-                    && checksum != 0); // a zero-filled file would otherwise pass
-            if (!isIntact)
-            {
+            if (isLast && !EndsWithChecksum(chunk.AsSpan(0, count), checksum))
                 throw new InvalidDataException($"the file of group {group.Id} is damaged");
-            }
 
             onChunk?.Invoke(group, chunk.AsMemory(0, count));
         }
     }
+
+    private static bool EndsWithChecksum(ReadOnlySpan<byte> lastChunk, ulong checksum) =>
+        lastChunk.Length > ChecksumLength
+        && BinaryPrimitives.ReadUInt64LittleEndian(lastChunk[^ChecksumLength..]) == checksum
+        && checksum != 0; // a zero-filled file would otherwise pass
 }

@@ -133,7 +133,7 @@ internal sealed class BackupCatalog
     public void Prune(string written, BackupContents contents, int keep, Action<string> output)
     {
         Cluster own = Merge(contents.Groups.Select(group => group.ShortId));
-        int complete = 1;
+        int complete = 1; // counts the backup that was just written
         StoredBackup oldestKept = new(_store, written, isMarked: false);
         foreach ((int newer, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
         {
@@ -167,7 +167,12 @@ internal sealed class BackupCatalog
             }
         }
 
-        // Delete leftover ".unfinished" marker files, unless they are recent enough for an upload in progress.
+        DeleteOldMarkers(own, written, output);
+    }
+
+    /// <summary>Deletes leftover ".unfinished" files, unless they are recent enough for a running upload.</summary>
+    private void DeleteOldMarkers(Cluster own, string written, Action<string> output)
+    {
         string oldest = own.Backups.LastOrDefault()?.Name ?? written;
         foreach (string name in _markers.Select(marker => marker[..^BackupName.Unfinished.Length]))
         {
@@ -188,8 +193,12 @@ internal sealed class BackupCatalog
         Ended: cluster.Groups.SelectMany(Archive.Of).Select(file => file.To)
             .Append(cluster.Backups[0].Time).Max(),
         MayHaveKeys: cluster.Finished.Any(backup => backup.Summary is not { HasKeys: false }),
-        cluster.Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault()?.Origins ?? [],
+        OriginsOf(cluster),
         cluster.Backups[0].Name);
+
+    /// <summary>The origins that the cluster's newest readable backup lists.</summary>
+    private static IReadOnlyList<string> OriginsOf(Cluster cluster) =>
+        cluster.Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault()?.Origins ?? [];
 
     /// <summary>
     /// Adds a backup to its cluster. The manifest is read only if the file name matches no known cluster.
@@ -199,8 +208,8 @@ internal sealed class BackupCatalog
         Cluster? cluster = _clusters.Find(known => known.Groups.Contains(backup.NamedGroup ?? ""));
         if (cluster is null)
         {
-            string[] groups = [.. (backup.Summary?.Contents.Groups.Select(group => group.ShortId) ?? [])
-                .Append(backup.NamedGroup).OfType<string>()];
+            IEnumerable<string> listed = backup.Summary?.Contents.Groups.Select(group => group.ShortId) ?? [];
+            string[] groups = backup.NamedGroup is { } named ? [.. listed, named] : [.. listed];
             cluster = groups.Length > 0 ? Merge(groups) : null;
         }
 

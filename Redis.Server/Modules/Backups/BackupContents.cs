@@ -73,19 +73,14 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
     {
         try
         {
+            // A missing field causes a NullReferenceException, which is reported like any other damage.
             JsonNode all = JsonNode.Parse(json)!;
             if (all["format"]!.GetValue<int>() is not (Format or FormatWithMigrations))
                 throw new InvalidDataException("a later version wrote this backup: restore it with that one");
 
             BackupContents contents = new(
                 DateTimeOffset.Parse(all["time"]!.GetValue<string>(), CultureInfo.InvariantCulture),
-                [
-                    .. all["groups"]!.AsArray().Select(group => new BackedUpGroup(
-                        group!["id"]!.GetValue<string>(), Words(group["slots"]!), group["size"]!.GetValue<long>())
-                    {
-                        Arriving = group["arriving"] is { } arriving ? Words(arriving) : [],
-                    }),
-                ])
+                [.. all["groups"]!.AsArray().Select(group => ParseGroup(group!))])
             {
                 HasHash = all["checksum"] is not null,
             };
@@ -100,6 +95,12 @@ internal sealed record BackupContents(DateTimeOffset Time, IReadOnlyList<BackedU
         {
             throw new InvalidDataException($"its {FileName} cannot be read: {exception.Message}", exception);
         }
+
+        static BackedUpGroup ParseGroup(JsonNode group) =>
+            new(group["id"]!.GetValue<string>(), Words(group["slots"]!), group["size"]!.GetValue<long>())
+            {
+                Arriving = group["arriving"] is { } arriving ? Words(arriving) : [],
+            };
 
         static string[] Words(JsonNode text) =>
             text.GetValue<string>().Split(' ', StringSplitOptions.RemoveEmptyEntries);

@@ -74,7 +74,8 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
 
         // An interrupted gradual deletion leaves an unfinished file. RemoveAbandoned cleans that up only for backups
         // and archive files, so other files are deleted at once.
-        if (BackupName.IsUnfinished(name + BackupName.Unfinished))
+        bool isBackupOrArchiveFile = BackupName.IsUnfinished(name + BackupName.Unfinished);
+        if (isBackupOrArchiveFile)
             FileSync.DeleteGradually(path, path + BackupName.Unfinished);
         else
             File.Delete(path);

@@ -85,7 +85,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
         IEnumerable<(string Group, LogEntry Entry)> entries = readsBackward
             ? NewestFirst(groups, id => history.ReadBackward(id, first, last, problems))
             : groups.SelectMany(id => history.ReadForward(id, first, last, problems), (id, entry) => (id, entry));
-        IEnumerable<(string Group, string Text)> lines = Select(entries, files, readsBackward, context.Error, stop);
+        IEnumerable<(string Group, string Text)> lines = FindLines(entries, files, readsBackward, context.Error, stop);
         if (readsBackward && !isNewestFirst)
             lines = lines.Reverse().OrderBy(line => groups.IndexOf(line.Group));
 
@@ -99,7 +99,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
     }
 
     /// <summary>The lines of the matching entries, up to the limit.</summary>
-    private IEnumerable<(string Group, string Text)> Select(IEnumerable<(string Group, LogEntry Entry)> entries,
+    private IEnumerable<(string Group, string Text)> FindLines(IEnumerable<(string Group, LogEntry Entry)> entries,
         IEnumerable<LogRange> files, bool isBackward, TextWriter error, CancellationToken stop)
     {
         long reportedAt = Platform.Timestamp;

@@ -43,12 +43,24 @@ internal static class BackupName
     }
 
     /// <summary>The time in a backup's name, in Unix milliseconds, or null if the name has none.</summary>
-    public static long? TimeOf(string name) => IsBackup(name) && DateTimeOffset.TryParseExact(
-        name[Prefix.Length..^Extension.Length].Split('-')[0], "yyyyMMdd'T'HHmmss'Z'", CultureInfo.InvariantCulture,
-        DateTimeStyles.AssumeUniversal, out DateTimeOffset time) ? time.ToUnixTimeMilliseconds() : null;
+    public static long? TimeOf(string name)
+    {
+        if (!IsBackup(name))
+            return null;
+
+        bool isValid = DateTimeOffset.TryParseExact(PartsOf(name)[0], "yyyyMMdd'T'HHmmss'Z'",
+            CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset time);
+        return isValid ? time.ToUnixTimeMilliseconds() : null;
+    }
 
     /// <summary>The short id in a backup's name, or null if the name has none.</summary>
-    public static string? GroupOf(string name) =>
-        name[Prefix.Length..^Extension.Length].Split('-') is [[.., 'Z'], { Length: ShortIdLength } group]
-            && group.All(char.IsAsciiHexDigitLower) ? group : null;
+    public static string? GroupOf(string name)
+    {
+        if (PartsOf(name) is not [var time, var group] || !time.EndsWith('Z'))
+            return null;
+
+        return group.Length == ShortIdLength && group.All(char.IsAsciiHexDigitLower) ? group : null;
+    }
+
+    private static string[] PartsOf(string name) => name[Prefix.Length..^Extension.Length].Split('-');
 }

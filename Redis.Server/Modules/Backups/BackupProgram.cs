@@ -57,7 +57,8 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         catch
         {
             // Keep the marker unless the bad file is known to be gone.
-            if ((TryDelete(name) || IsAbsent(name)) && marker is not null)
+            bool isGone = TryDelete(name) || IsAbsent(name);
+            if (isGone && marker is not null)
                 TryDelete(marker);
 
             throw;
@@ -153,7 +154,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     private void Run(string verb, string name, Action<Process, Action> communicate)
     {
         string commandLine = $"{Path.GetFileName(program)} {verb} {name}".TrimEnd();
-        using Process process = Start([verb, .. name.Length > 0 ? (string[])[name] : []]);
+        using Process process = Start(name.Length > 0 ? [verb, name] : [verb]);
         Task<string> errorOutput = Task.Factory.StartNew(() => ReadLastLines(process.StandardError),
             CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         bool hasTimedOut = false;

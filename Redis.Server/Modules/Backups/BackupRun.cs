@@ -26,8 +26,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     // A node that is taking its snapshot sends a keep-alive every five seconds.
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(20);
 
-    // The backup that the store is receiving, or has refused. It is still null if a node's own disk was full, so that
-    // failure does not delete any of the archive.
+    // The backup that the store is receiving, or has refused. If the store is full, old files of the log archive are
+    // deleted to make space for it. Before the upload this is null, so a node's own full disk deletes nothing.
     private BackupContents? _uploading;
 
     /// <summary>Writes and verifies the backup, and then deletes old ones.</summary>
@@ -93,10 +93,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
                         new(time, [.. slotOwners.Zip(snapshots.Files,
                             (owner, file) => owner with { Size = file.Length })]);
                     string name = BackupName.Create(time, groups[0].Id);
-                    _uploading = contents;
-                    store.Put(name, stream => BackupArchive.Write(stream, contents, snapshots.Files),
-                        stream => BackupArchive.Read(stream, onChunk: (_, _) => stop.ThrowIfCancellationRequested()));
-                    _uploading = null;
+                    Upload(name, contents, snapshots);
                     return (name, contents);
                 }
             }
@@ -113,6 +110,15 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             Platform.Sleep(PollInterval, stop);
             stop.ThrowIfCancellationRequested();
         }
+    }
+
+    private void Upload(string name, BackupContents contents, SnapshotStreams snapshots)
+    {
+        _uploading = contents;
+        store.Put(name,
+            write: stream => BackupArchive.Write(stream, contents, snapshots.Files),
+            check: stream => BackupArchive.Read(stream, onChunk: (_, _) => stop.ThrowIfCancellationRequested()));
+        _uploading = null;
     }
 
     /// <summary>Requests a snapshot from a follower of the group, or else from its leader.</summary>

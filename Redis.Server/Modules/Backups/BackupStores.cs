@@ -27,6 +27,7 @@ internal static class BackupStores
         long size = 0;
         store.Read(name, stream =>
         {
+            // A seekable stream knows its length. Its buffer is empty, so the loop reads nothing.
             size = stream.CanSeek ? stream.Length : 0;
             byte[] buffer = stream.CanSeek ? [] : new byte[64 * 1024];
             while (stream.Read(buffer) is > 0 and int count)
@@ -37,10 +38,15 @@ internal static class BackupStores
 
     /// <summary>Opens a directory or a storage program.</summary>
     /// <exception cref="FormatException">The path does not exist.</exception>
-    public static IBackupStore Open(string path, TimeSpan timeout, CancellationToken stop) =>
-        Directory.Exists(path) ? new BackupDirectory(path)
-        : File.Exists(path) ? new BackupProgram(Path.GetFullPath(path), timeout, stop)
-        : throw new FormatException($"there is no directory or program '{path}'");
+    public static IBackupStore Open(string path, TimeSpan timeout, CancellationToken stop)
+    {
+        if (Directory.Exists(path))
+            return new BackupDirectory(path);
+        if (File.Exists(path))
+            return new BackupProgram(Path.GetFullPath(path), timeout, stop);
+
+        throw new FormatException($"there is no directory or program '{path}'");
+    }
 
     /// <summary>
     /// Like <see cref="Open"/>, but the path may also be a single backup file. The result is then the file's directory

@@ -33,14 +33,17 @@ internal static class ClusterChoice
     {
         ClusterFacts chosen = Choose(clusters, targetGroups, files);
         foreach (ClusterFacts other in clusters.Where(cluster => cluster != chosen))
-        {
-            string reason = !other.MayHaveKeys ? ", which have no keys"
-                : chosen.Succeeds(other) ? $", which {chosen.Id} has replaced"
-                : "";
-            output($"skipping the {files} of cluster {other.Id}{reason}");
-        }
+            output($"skipping the {files} of cluster {other.Id}{ReasonToSkip(other, chosen)}");
 
         return chosen;
+    }
+
+    private static string ReasonToSkip(ClusterFacts other, ClusterFacts chosen)
+    {
+        if (!other.MayHaveKeys)
+            return ", which have no keys";
+
+        return chosen.Succeeds(other) ? $", which {chosen.Id} has replaced" : "";
     }
 
     private static ClusterFacts Choose(

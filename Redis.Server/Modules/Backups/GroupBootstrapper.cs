@@ -79,15 +79,20 @@ internal sealed class GroupBootstrapper(NodeAccess access, Action<string> output
         return info;
     }
 
+    /// <summary>Sends RAFT.CLUSTER INIT or JOIN to a node. ClusterEntry repeats it after a temporary failure.</summary>
     private void Execute(string node, params IReadOnlyList<string> words)
     {
         (string host, int port) = HostPort.Parse(node);
-        ClusterEntry entry = new(() =>
+        ClusterEntry entry = new(SendCommand, QueryNode, () => Platform.Sleep(PollInterval));
+        if (entry.Run(why => output($"{node} tries again: {why}")) is { } failure)
+            throw new NodeRefusalException(node, failure);
+
+        RespReply SendCommand()
         {
             using RespClient client = access.Connect(host, port, JoinTimeout);
             return client.Call(words);
-        }, () => RaftInfo.Query(host, port, ReplyTimeout, access), () => Platform.Sleep(PollInterval));
-        if (entry.Run(why => output($"{node} tries again: {why}")) is { } failure)
-            throw new NodeRefusalException(node, failure);
+        }
+
+        RaftInfo? QueryNode() => RaftInfo.Query(host, port, ReplyTimeout, access);
     }
 }

@@ -115,13 +115,12 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
             }
         }
 
-        return
-        [
-            .. ClusterMap.Discover(request.Access, [.. formed.Select(group => group.Members)]).Select(group =>
-                new RestoreDestination(
-                    group, [.. formed.Where(one => one.Id == group.Id).SelectMany(one => one.Named)])),
-            .. unformed,
-        ];
+        IReadOnlyList<MappedGroup> existing =
+            ClusterMap.Discover(request.Access, [.. formed.Select(group => group.Members)]);
+        return [.. existing.Select(DestinationOf), .. unformed];
+
+        RestoreDestination DestinationOf(MappedGroup group) =>
+            new(group, [.. formed.Where(one => one.Id == group.Id).SelectMany(one => one.Named)]);
     }
 
     /// <summary>

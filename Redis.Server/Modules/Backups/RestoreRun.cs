@@ -36,7 +36,8 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     {
         BackupContents contents = Read(store, name, "checked", _memory.Clear, (group, chunk) =>
         {
-            if (!_memory.ContainsKey(group.Id))
+            bool isFirstChunk = !_memory.ContainsKey(group.Id);
+            if (isFirstChunk)
                 _memory[group.Id] = Math.Max(group.Size, RestoreAdmission.DeclaredMemory(chunk.Span));
         });
         Describe(contents, Output);
@@ -116,17 +117,21 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     {
         BackupContents? contents = null;
         TransferProgress? progress = null;
-        store.Read(name, stream => contents = BackupArchive.Read(stream, announced =>
+        store.Read(name, stream => contents = BackupArchive.Read(stream, OnManifest, OnChunk));
+        return contents!;
+
+        void OnManifest(BackupContents announced)
         {
             onStart();
             progress = new TransferProgress(verb, announced.Size, Output);
-        }, (group, chunk) =>
+        }
+
+        void OnChunk(BackedUpGroup group, ReadOnlyMemory<byte> chunk)
         {
             stop.ThrowIfCancellationRequested();
             onChunk(group, chunk);
             progress!.Add(chunk.Length);
-        }));
-        return contents!;
+        }
     }
 
     /// <summary>
@@ -169,6 +174,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     /// <summary>Sends the complete slot assignment to every group.</summary>
     private void Assign(SlotPlan plan)
     {
+        // The groups are passed without their present slots, because the plan assigns all of them.
         IReadOnlyList<string> words = plan.ToReplaceArguments(
             [.. _targets.Select(target => target.Group.With([]))], Platform.UnixMilliseconds);
         foreach (RestoreTarget target in _targets)

@@ -106,14 +106,15 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             output($"To restore them too, use --until {until} --cluster {last.Group} --replace");
         }
 
-        // A successor that was lost before its first backup has left only an archive.
-        foreach (string group in files.Select(file => file.Group).Distinct()
-            .Where(group => !target.Contains(group) && files.All(file => file.Group != group || file.From > end)))
+        // Another cluster may have replaced this one, and been lost before its first backup. It has only an archive.
+        foreach (string group in files.Select(file => file.Group).Distinct().Where(BeganLater))
         {
             long reach = files.Where(file => file.Group == group).Max(file => file.To);
             output($"WARNING: group {group} began later, and its log archive reaches {LogPoint.Format(reach)}. "
                 + $"To restore that instead, use --until latest --cluster {group} --replace");
         }
+
+        bool BeganLater(string id) => !target.Contains(id) && files.All(file => file.Group != id || file.From > end);
     }
 
     private RecoveryTarget? ReadTarget() => (_until.Value, _before.Value, _name.Value) switch

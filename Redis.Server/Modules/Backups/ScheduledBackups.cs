@@ -82,6 +82,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     {
         lock (_lock)
         {
+            // After a stop the field is kept, because Dispose joins the thread.
             bool isEnabled = Interval > TimeSpan.Zero && !_stop.IsCancellationRequested;
             if (!isEnabled && !_stop.IsCancellationRequested)
                 _thread = null;
@@ -92,7 +93,7 @@ internal sealed partial class ScheduledBackups(ModuleContext node, ILogger logge
     private void Run()
     {
         if (OperatingSystem.IsLinux() && !Platform.IsSimulated)
-            _ = SetPriority(0, 0, Niceness); // on Linux this affects only the calling thread
+            _ = SetPriority(which: 0, who: 0, Niceness); // on Linux this affects only the calling thread
 
         string lastFailure = "";
         while (ShouldContinue())

@@ -33,7 +33,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     public IReadOnlyList<BackedUpGroup>? TryBegin()
     {
         if (_leaders.Length == 0)
-            return [new BackedUpGroup(groups[0].Id, groups[0].Slots, 0)];
+            return [new BackedUpGroup(groups[0].Id, groups[0].Slots, Size: 0)];
 
         if (HoldAll() is not { } held)
             return null;
@@ -81,6 +81,8 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     private List<BackedUpGroup>? AssignSlots(ShardGroup[] all)
     {
         SlotPlan plan = new(all);
+
+        // The plan has only the migrations between the listed groups.
         int[] inTransit = [.. plan.Unfinished.SelectMany(batch => batch.Slots)];
         foreach ((int number, ShardGroup group) in all.Index())
         {

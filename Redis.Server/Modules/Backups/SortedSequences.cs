@@ -7,8 +7,9 @@ internal static class SortedSequences
     public static IEnumerable<T> Merge<T>(IEnumerable<IEnumerable<T>> sequences, IComparer<T> order)
     {
         List<IEnumerator<T>> cursors = [.. sequences.Select(sequence => sequence.GetEnumerator())];
-        PriorityQueue<int, int> heads = new(Comparer<int>.Create((a, b) =>
-            order.Compare(cursors[a].Current, cursors[b].Current) is not 0 and int result ? result : a - b));
+
+        // The queue holds the numbers of the sequences, in the order of their current elements.
+        PriorityQueue<int, int> heads = new(Comparer<int>.Create(CompareHeads));
         try
         {
             for (int i = 0; i < cursors.Count; i++)
@@ -23,6 +24,12 @@ internal static class SortedSequences
         finally
         {
             cursors.ForEach(cursor => cursor.Dispose());
+        }
+
+        int CompareHeads(int a, int b)
+        {
+            int result = order.Compare(cursors[a].Current, cursors[b].Current);
+            return result != 0 ? result : a - b;
         }
 
         void Advance(int sequence)

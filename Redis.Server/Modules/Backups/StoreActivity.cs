@@ -7,7 +7,7 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class StoreActivity
 {
     private const int HungSeconds = 10;
-    private const long Never = long.MaxValue / 2;
+    private const long Never = long.MaxValue / 2; // in the far future, so that no attempt seems to hang
 
     private long _beganAt = Never;
     private volatile string _failure = "";

@@ -16,7 +16,8 @@ internal sealed record StoreListing(ArchiveListing Archive, IReadOnlySet<string>
     public static StoreListing Read(IBackupStore store, string? group = null) => store.List(all =>
     {
         HashSet<string> names = [];
-        return new StoreListing(ArchiveListing.Sort(Separate(all, names, group)), names);
+        ArchiveListing archive = ArchiveListing.Sort(Separate(all, names, group)); // also fills the names
+        return new StoreListing(archive, names);
     });
 
     /// <summary>Returns the archive's files, and meanwhile collects the other names of interest.</summary>

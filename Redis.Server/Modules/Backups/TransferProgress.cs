@@ -20,8 +20,11 @@ internal sealed class TransferProgress(string verb, long total, Action<string> o
     {
         long before = _done;
         _done += bytes;
-        if (total > MinReportedBytes
-            && (_done * 10 / total > before * 10 / total || Platform.ElapsedSince(_reportedAt) > MaxReportInterval))
+        if (total <= MinReportedBytes)
+            return;
+
+        bool hasReachedNextTenth = _done * 10 / total > before * 10 / total;
+        if (hasReachedNextTenth || Platform.ElapsedSince(_reportedAt) > MaxReportInterval)
         {
             output($"  {verb} {InfoText.HumanBytes(_done)} of {InfoText.HumanBytes(total)} ({_done * 100 / total} %)");
             _reportedAt = Platform.Timestamp;

@@ -30,12 +30,17 @@ internal static class UserChanges
         lines.Select(line => line.Split(' ')).ToDictionary(words => words[1], words => words[2..]);
 
     private static IEnumerable<string> Rules(string[] rules, bool arePasswords) =>
-        rules.Where(rule => (rule is "nopass" or ['#', ..]) == arePasswords);
+        rules.Where(rule => IsPasswordRule(rule) == arePasswords);
+
+    private static bool IsPasswordRule(string rule) => rule is "nopass" or ['#', ..];
 
     private static string List(string heading, IEnumerable<string> users)
     {
         string[] names = [.. users.Order(StringComparer.Ordinal)];
-        return names.Length == 0 ? "" : $". {heading}: {string.Join(", ", names.Take(MaxNames))}"
-            + (names.Length > MaxNames ? $" and {names.Length - MaxNames} more" : "");
+        if (names.Length == 0)
+            return "";
+
+        string rest = names.Length > MaxNames ? $" and {names.Length - MaxNames} more" : "";
+        return $". {heading}: {string.Join(", ", names.Take(MaxNames))}{rest}";
     }
 }

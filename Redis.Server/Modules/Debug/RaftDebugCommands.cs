@@ -60,10 +60,7 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
                 WriteSpecification(commands.Find(args[2]), reply);
                 return LocalResult.Replied;
             case ("disable_apply", 3):
-                string value = args.Is(2, "0"u8) ? "no"
-                    : args.Is(2, "1"u8) ? "yes"
-                    : Encoding.Latin1.GetString(args[2]);
-                SetFaultOption("raft.log-disable-apply", value, reply);
+                SetFaultOption("raft.log-disable-apply", ToYesOrNo(Encoding.Latin1.GetString(args[2])), reply);
                 return LocalResult.Replied;
             case ("delay_apply", 3):
                 SetFaultOption("raft.log-delay-apply", Encoding.Latin1.GetString(args[2]), reply);
@@ -169,6 +166,13 @@ internal sealed class RaftDebugCommands(ServerOptions options, CommandTable comm
         else
             reply.Ok();
     }
+
+    private static string ToYesOrNo(string value) => value switch
+    {
+        "0" => "no",
+        "1" => "yes",
+        _ => value,
+    };
 
     private static void WriteSpecification(Command? command, RespWriter reply)
     {

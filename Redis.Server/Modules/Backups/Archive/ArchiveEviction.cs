@@ -57,7 +57,9 @@ internal static class ArchiveEviction
             }
         }
 
-        if (evicted.Count == 0 || (freed < needed && !HasSpace(store, backup.Groups[0].ShortId, needed - freed)))
+        if (evicted.Count == 0)
+            return false;
+        if (freed < needed && !HasSpace(store, backup.Groups[0].ShortId, needed - freed))
             return false;
 
         output($"the destination is full: deleting {InfoText.HumanBytes(freed)} of the log archive, written between "

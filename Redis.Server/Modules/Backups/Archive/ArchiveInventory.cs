@@ -8,7 +8,7 @@ namespace Redis.Server.Modules.Backups;
 /// <param name="Verify">Reads the whole file, once, and returns whether it is intact.</param>
 internal sealed record ArchiveStart(long Index, long Time, Func<bool> Verify)
 {
-    /// <summary>Whether a replay from here has no use for the file.</summary>
+    /// <summary>Whether a replay from here has no use for the file. A base does not supersede itself.</summary>
     public bool Supersedes(ArchiveName file) => file.To <= Time && file.Last <= (file.IsBase ? Index - 1 : Index);
 }
 
@@ -117,11 +117,19 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         _backups.Exists(backup => backup.Time >= time - ClockTolerance && backup.Contains(group));
 
     /// <summary>Where a restore of the latest moment would start; null if it would need the first entry.</summary>
-    public ArchiveStart? NewestStart() =>
-        StartsOf(_backups).Take(1).Concat(Bases().Where(start => store.IsAtomic || start.Verify()).Take(1))
-            .MaxBy(start => (start.Time, start.Index));
+    public ArchiveStart? NewestStart()
+    {
+        IEnumerable<ArchiveStart> newestBackup = StartsOf(_backups).Take(1);
 
-    /// <summary>Whether a restore would replay from the empty state, although the group may have had data.</summary>
+        // In a store that is not atomic, an interrupted upload may have left a truncated base snapshot.
+        IEnumerable<ArchiveStart> newestBase = Bases().Where(start => store.IsAtomic || start.Verify()).Take(1);
+        return newestBackup.Concat(newestBase).MaxBy(start => (start.Time, start.Index));
+    }
+
+    /// <summary>
+    /// Whether a restore would replay from the empty state, although the group may have begun with imported data, which
+    /// is in no log entry.
+    /// </summary>
     public bool MayLackImport()
     {
         bool mayLack = false;
@@ -132,8 +140,9 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     }
 
     /// <summary>
-    /// The last entry that a replay reaches from the newest start, or else from the empty state. A segment that ends
-    /// after <paramref name="verified"/> is read first, because a leader that was killed may have left it truncated.
+    /// The last entry that a replay reaches from the newest start, or else from the empty state. Entries up to
+    /// <paramref name="verified"/> were read back after their upload. A segment that extends beyond that index is
+    /// read first, because a leader that was killed may have left it truncated. Later segments are ignored.
     /// </summary>
     public (long Index, long Time) Reach(long verified)
     {

@@ -25,15 +25,15 @@ internal sealed record ArchiveName(string Group, long First, long Last, long Fro
     public static ArchiveName? Parse(string name)
     {
         string[] parts = name.Split('-', '.');
-        if (parts is not ["archive", { Length: BackupName.ShortIdLength } group, _, _, _, _, _, var extension]
-            || (Number(parts[2]), Number(parts[3]), Number(parts[6])) is not ({ } first, { } last, { } term)
-            || (Time(parts[4]), Time(parts[5])) is not ({ } from, { } to))
-        {
+        if (parts is not ["archive", { Length: BackupName.ShortIdLength } group, _, _, _, _, _, var extension])
             return null;
-        }
+        if (Number(parts[2]) is not { } first || Number(parts[3]) is not { } last || Number(parts[6]) is not { } term)
+            return null;
+        if (Time(parts[4]) is not { } from || Time(parts[5]) is not { } to)
+            return null;
 
         ArchiveName parsed = new(group, first, last, from, to, term, IsBase: extension == "rdb");
-        return parsed.ToString() == name ? parsed : null;
+        return parsed.ToString() == name ? parsed : null; // refuses any other extension, separator or padding
     }
 
     /// <summary>Parses the names of archive files, and skips all other names.</summary>

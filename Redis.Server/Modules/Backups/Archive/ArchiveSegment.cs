@@ -57,12 +57,8 @@ internal sealed class ArchiveSegment : IDisposable
         input.CopyTo(file);
         byte[] bytes = file.GetBuffer();
         int length = (int)file.Length - SHA256.HashSizeInBytes;
-        if (length <= Magic.Length || !bytes.AsSpan().StartsWith(Magic)
-            || !SHA256.HashData(bytes.AsSpan(0, length)).AsSpan()
-                .SequenceEqual(bytes.AsSpan(length, SHA256.HashSizeInBytes)))
-        {
+        if (length <= Magic.Length || !bytes.AsSpan().StartsWith(Magic) || !IsFollowedByHash(bytes, length))
             throw new InvalidDataException("it is damaged: its checksum does not match");
-        }
 
         if (bytes[Magic.Length] != Format)
             throw new InvalidDataException("a later version wrote it");
@@ -81,7 +77,7 @@ internal sealed class ArchiveSegment : IDisposable
     /// <summary>
     /// Whether a log that begins with these entries may lack imported data. Early releases imported data only into the
     /// first snapshot, and yet kept the entries before it. The log does not show such an import, so this checks the
-    /// log's first group version.
+    /// log's first group version, which is the second byte of its first version entry.
     /// </summary>
     public static bool MayLackImport(IEnumerable<LogEntry> entries) => entries
         .FirstOrDefault(entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Version, ..] })
@@ -120,6 +116,9 @@ internal sealed class ArchiveSegment : IDisposable
         _writer.Dispose();
         _bytes.Dispose();
     }
+
+    private static bool IsFollowedByHash(byte[] bytes, int length) =>
+        SHA256.HashData(bytes.AsSpan(0, length)).AsSpan().SequenceEqual(bytes.AsSpan(length, SHA256.HashSizeInBytes));
 
     private static IEnumerable<LogEntry> Decode(byte[] bytes, int start, int end, LogPoint last)
     {

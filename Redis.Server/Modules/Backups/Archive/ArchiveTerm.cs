@@ -26,6 +26,9 @@ internal sealed class ArchiveTerm : IDisposable
 
     private const int IntervalsBetweenInspections = 10;
 
+    // The budget is checked again whenever an eighth of it has been stored.
+    private const int ChecksPerBudget = 8;
+
     private static readonly TimeSpan CommitTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan SnapshotPollInterval = TimeSpan.FromMilliseconds(50);
 
@@ -159,7 +162,8 @@ internal sealed class ArchiveTerm : IDisposable
     /// <exception cref="IOException">The store has failed.</exception>
     public void EnforceBudget()
     {
-        if (!(_isBudgetDue || _bytesUntilBudgetCheck < 0) || !_isCurrent())
+        bool isCheckDue = _isBudgetDue || _bytesUntilBudgetCheck < 0;
+        if (!isCheckDue || !_isCurrent())
             return;
 
         long maxSize = _node.Options.Backups.ArchiveMaxSize;
@@ -169,7 +173,7 @@ internal sealed class ArchiveTerm : IDisposable
 
         // Set the next check first, so that a failure of the store is not retried after every upload.
         _isBudgetDue = false;
-        _bytesUntilBudgetCheck = budget / 8;
+        _bytesUntilBudgetCheck = budget / ChecksPerBudget;
         _inventory.Refresh();
 
         // If measuring the files takes too long, continue after the next upload.
@@ -177,15 +181,10 @@ internal sealed class ArchiveTerm : IDisposable
         if (_isBudgetDue)
             return;
 
-        // Leave space for the next backup, and for a snapshot of the node if this is its own disk.
         if (_store.FreeBytes is { } free)
-        {
-            long space = free + _inventory.LogBytesAfter(0);
-            long reserve = Math.Clamp(2 * _node.Control.Snapshots.Latest.Size, space / 5, space / 2);
-            budget = Math.Min(budget, space - reserve);
-        }
+            budget = Math.Min(budget, SpaceForLog(free));
 
-        _bytesUntilBudgetCheck = budget / 8;
+        _bytesUntilBudgetCheck = budget / ChecksPerBudget;
         if (_inventory.LogBytesAfter(0) <= budget / 2)
             return;
 
@@ -231,6 +230,17 @@ internal sealed class ArchiveTerm : IDisposable
     }
 
     public void Dispose() => _writer.Dispose();
+
+    /// <summary>
+    /// How much of the store the archived log may take. It leaves space for the next backup, and for a snapshot of the
+    /// node in case this is its own disk.
+    /// </summary>
+    private long SpaceForLog(long freeBytes)
+    {
+        long space = freeBytes + _inventory.LogBytesAfter(0);
+        long reserve = Math.Clamp(2 * _node.Control.Snapshots.Latest.Size, min: space / 5, max: space / 2);
+        return space - reserve;
+    }
 
     private bool AgreesWithAllVoters()
     {
@@ -388,7 +398,7 @@ internal sealed class ArchiveTerm : IDisposable
     {
         // RAFT.BACKUP GAP, which older members know too, can only describe a gap that begins at the checkpoint.
         // ReportGap records any other.
-        bool isGap = before.Index > 0;
+        bool isGap = before.Index > 0; // at index 0, the archive only begins
         if (isGap)
             LogGap(before.Time, Position.Time);
 

@@ -65,7 +65,8 @@ internal sealed class ArchiveWriter(
     /// <exception cref="InvalidDataException">The snapshot or the stored copy is corrupt.</exception>
     public void WriteBase(Stream snapshot, LogPoint last)
     {
-        ArchiveName name = new(BackupName.ShortId(groupId), last.Index, last.Index, last.Time, last.Time, term, true);
+        ArchiveName name =
+            new(BackupName.ShortId(groupId), last.Index, last.Index, last.Time, last.Time, term, IsBase: true);
         store.Put(name.ToString(),
             output => SnapshotFile.Copy(snapshot, output, stop),
             stored => SnapshotFile.Copy(stored, Stream.Null, stop));

@@ -42,7 +42,7 @@ internal sealed class ArchivedSkips(IBackupStore store, string group, long term)
         {
             string name = string.Create(
                 CultureInfo.InvariantCulture, $"archive-{group}-skip-{part.Index:D12}-{part.Ordinal}-{term}");
-            store.Put(name, static _ => { }, static _ => { });
+            store.Put(name, write: static _ => { }, check: static _ => { });
             _stored.Add((part.Index, part.Ordinal));
         }
     }

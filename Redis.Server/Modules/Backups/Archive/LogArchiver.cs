@@ -85,8 +85,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     public void Start()
     {
-        node.Control.Snapshots.RetainAfter = () => !IsEnabled ? long.MaxValue
-            : _term?.RetainAfter ?? _state.Current.Last.Index;
+        node.Control.Snapshots.RetainAfter = LastIndexToCompact;
         node.Options.Table.Changed += _ => OnOptionsChanged();
         OnOptionsChanged();
     }
@@ -118,6 +117,15 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         _thread?.Join(StopTimeout);
     }
 
+    /// <summary>The archive still needs the entries after this index.</summary>
+    private long LastIndexToCompact()
+    {
+        if (!IsEnabled)
+            return long.MaxValue;
+
+        return _term?.RetainAfter ?? _state.Current.Last.Index;
+    }
+
     private void OnOptionsChanged()
     {
         lock (_lock)
@@ -138,8 +146,10 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         while (!_stop.IsCancellationRequested)
         {
             bool leads = IsEnabled && node.Group.State.Role == RaftRole.Leader;
-            if (!leads || !IsActive || !node.Group.IsUpToDateLeader)
-                Wait(leads ? PollInterval : Timeout.InfiniteTimeSpan);
+            if (!leads)
+                Wait(Timeout.InfiniteTimeSpan); // until the leader or an option changes
+            else if (!IsActive || !node.Group.IsUpToDateLeader)
+                Wait(PollInterval);
             else if (!Attempt(ArchiveWhileLeading, UploadFailure, ref _failureLoggedAt))
                 Wait(RetryDelay);
         }

@@ -41,9 +41,7 @@ internal sealed class ClusterReplay(
         HashSet<string> own = all.Count > 1 ? [.. replacedGroups().Select(BackupName.ShortId)] : [];
 
         // Choose among the groups that may have existed at the target, or among all if there are none.
-        List<ClusterFacts> existing = all.FindAll(group => target.IsLatest
-            || history.Ranges.Any(range => range.Group == group.Id && target.Includes(range.First, range.From))
-            || (own.Contains(group.Id) && MayBePruned(group, all)));
+        List<ClusterFacts> existing = all.FindAll(group => MayHaveExisted(group, all, own));
         List<ClusterFacts> groups = existing.Count > 0 ? existing : all;
         string chosen = groups is [var only] ? only.Id : Choose(groups, own);
         try
@@ -97,9 +95,18 @@ internal sealed class ClusterReplay(
     private static bool AgreeOnSlots(List<ReplayedGroup> groups)
     {
         int[] slots = [.. groups.SelectMany(group => SlotsOf(group))];
-        return slots.Distinct().Count() == slots.Length && groups.TrueForAll(group => group.Topology is not { } topology
-            || (topology.AssignedSlotCount <= slots.Length
-                && topology.Own.Ranges.All(range => range.Role == SlotRole.Stable)));
+        bool hasSharedSlot = slots.Distinct().Count() != slots.Length;
+        return !hasSharedSlot && groups.TrueForAll(group => IsSettled(group, slots.Length));
+    }
+
+    /// <summary>Whether a group migrates no slot, and knows of no more assigned slots than all groups own.</summary>
+    private static bool IsSettled(ReplayedGroup group, int ownedSlots)
+    {
+        if (group.Topology is not { } topology)
+            return true;
+
+        return topology.AssignedSlotCount <= ownedSlots
+            && topology.Own.Ranges.All(range => range.Role == SlotRole.Stable);
     }
 
     /// <summary>What the names of the files show about each group, the last to write first.</summary>
@@ -139,6 +146,16 @@ internal sealed class ClusterReplay(
         return [.. groups.OrderByDescending(group => group.Ended).ThenBy(group => group.Id, StringComparer.Ordinal)];
     }
 
+    private bool MayHaveExisted(ClusterFacts group, List<ClusterFacts> all, HashSet<string> own)
+    {
+        if (target.IsLatest)
+            return true;
+
+        bool hasEarlierEntries =
+            history.Ranges.Any(range => range.Group == group.Id && target.Includes(range.First, range.From));
+        return hasEarlierEntries || (own.Contains(group.Id) && MayBePruned(group, all));
+    }
+
     /// <summary>
     /// Whether the beginning of a group's log is gone, and no other group ended before it. The group may then have
     /// existed at the target moment, and must not be restored from another cluster that shares the store.
@@ -175,11 +192,12 @@ internal sealed class ClusterReplay(
         foreach (ClusterFacts group in groups)
         {
             if (!own.Contains(group.Id) && found.Exists(known => known.HasSlots && known.Facts.Succeeds(group)))
-                found.Add((group, false)); // it was replaced, so spare its replay
+                found.Add((group, HasSlots: false)); // it was replaced, so it need not be replayed
             else if (!found.Exists(known => known.HasSlots && known.Facts.Groups.Contains(group.Id)))
                 found.Add(Examine(group, groups));
         }
 
+        // Of several descriptions of one cluster, prefer that by a group with slots.
         List<ClusterFacts> clusters = [];
         foreach ((ClusterFacts facts, _) in found.OrderByDescending(one => one.HasSlots))
         {
@@ -260,23 +278,15 @@ internal sealed class ClusterReplay(
     private List<ReplayedGroup>? CutMigration(List<ReplayedGroup> ends, long common)
     {
         List<ReplayedGroup> groups = ends.ConvertAll(group => StateBeforeMoves(group, common));
-        if (groups.Max(group => group.Topology?.Groups.Count ?? 1) < groups.Count)
+        int mostKnownGroups = groups.Max(group => group.Topology?.Groups.Count ?? 1);
+        if (mostKnownGroups < groups.Count)
         {
             throw new IOException("groups were being added, removed or restored at the end of the logs: "
                 + $"choose a time up to {LogPoint.Format(common)}, or another cluster with --cluster");
         }
 
         if (!AgreeOnSlots(groups))
-        {
-            // If no group is importing, the destination has completed a batch, and the source does not know that yet.
-            bool hasImporter = groups.Exists(group => SlotsOf(group, SlotRole.Importing).Length > 0);
-            Dictionary<string, ReplayedGroup> sources = groups
-                .Where(group => hasImporter ? SlotsOf(group, SlotRole.Importing).Length == 0
-                    : SlotsOf(group, SlotRole.Migrating).Length > 0)
-                .ToDictionary(group => group.GroupId, group => StateBeforeMoves(group, common - ClockTolerance));
-            HashSet<int> slots = [.. sources.Values.SelectMany(group => SlotsOf(group))];
-            groups = groups.ConvertAll(group => sources.GetValueOrDefault(group.GroupId) ?? ImportAgain(group, slots));
-        }
+            groups = RewindSources(groups, common - ClockTolerance);
 
         if (!OwnAllSlots(groups))
             return null;
@@ -290,10 +300,28 @@ internal sealed class ClusterReplay(
         return groups;
     }
 
+    /// <summary>Takes the sources of a migration back to a time. The other groups import their slots again.</summary>
+    private List<ReplayedGroup> RewindSources(List<ReplayedGroup> groups, long time)
+    {
+        // If no group is importing, the destination has completed a batch, and the source does not know that yet.
+        bool hasImporter = groups.Exists(group => HasSlotIn(group, SlotRole.Importing));
+        Dictionary<string, ReplayedGroup> sources =
+            groups.Where(MayBeSource).ToDictionary(group => group.GroupId, group => StateBeforeMoves(group, time));
+        HashSet<int> slots = [.. sources.Values.SelectMany(group => SlotsOf(group))];
+        return groups.ConvertAll(group => sources.GetValueOrDefault(group.GroupId) ?? ImportAgain(group, slots));
+
+        bool MayBeSource(ReplayedGroup group) =>
+            hasImporter ? !HasSlotIn(group, SlotRole.Importing) : HasSlotIn(group, SlotRole.Migrating);
+
+        static bool HasSlotIn(ReplayedGroup group, SlotRole role) => SlotsOf(group, role).Length > 0;
+    }
+
     /// <summary>A group's state before its first entry after this time that may have moved a key or a slot.</summary>
     private ReplayedGroup StateBeforeMoves(ReplayedGroup group, long time)
     {
         string id = BackupName.ShortId(group.GroupId);
+
+        // The log is read backward, so the last match is the earliest entry. The index is 0 if there is none.
         long index = history.ReadBackward(id, time + 1, long.MaxValue, []).LastOrDefault(
             entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Shards, ..] }).Index;
         history.RequireDownloadsFrom(id, time + 1);

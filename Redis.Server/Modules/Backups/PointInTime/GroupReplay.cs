@@ -69,9 +69,7 @@ internal sealed class GroupReplay(
             last = LogPoint.Of(entries.Current);
             if (Platform.ElapsedSince(reportedAt) > ReportInterval)
             {
-                int begun = files.TakeWhile(file => file.First <= last.Index).Count();
-                int count = files.Count();
-                context.Report($"  {group}: at {last}{(count > 0 ? $", file {begun} of {count}" : "")}");
+                ReportProgress(files, last);
                 reportedAt = Platform.Timestamp;
             }
 
@@ -165,6 +163,13 @@ internal sealed class GroupReplay(
 
         history.RequireDownloadsFrom(group, 0);
         throw new IOException($"group {group} has no backup or snapshot that is as old as {target}");
+    }
+
+    private void ReportProgress(IEnumerable<LogRange> files, LogPoint last)
+    {
+        int begun = files.TakeWhile(file => file.First <= last.Index).Count();
+        int count = files.Count();
+        context.Report($"  {group}: at {last}{(count > 0 ? $", file {begun} of {count}" : "")}");
     }
 
     /// <summary>Runs on another thread, so it writes to standard error instead of the tool's output.</summary>

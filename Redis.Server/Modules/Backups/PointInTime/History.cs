@@ -63,11 +63,15 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// The snapshots from which a replay to the target can begin, the newest first. The empty state comes last, if the
     /// log is available from its first entry.
     /// </summary>
-    public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target) => sources
-        .SelectMany(source => source.FindBases(group, target))
-        .OrderByDescending(found => (found.Time, found.Index))
-        .Concat(RangesOf(group).TakeWhile(range => range.First <= 1).Where(range => target.Includes(1, range.From))
-            .Take(1).Select(_ => new ReplayBase("the empty state", 0, 0, null)));
+    public IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target)
+    {
+        IEnumerable<ReplayBase> snapshots = sources.SelectMany(source => source.FindBases(group, target));
+        IEnumerable<LogRange> beginnings =
+            RangesOf(group).TakeWhile(range => range.First <= 1).Where(range => target.Includes(1, range.From));
+        IEnumerable<ReplayBase> emptyState =
+            beginnings.Take(1).Select(_ => new ReplayBase("the empty state", Index: 0, Time: 0, CopyTo: null));
+        return snapshots.OrderByDescending(found => (found.Time, found.Index)).Concat(emptyState);
+    }
 
     /// <inheritdoc cref="IHistorySource.FindSkips"/>
     public List<EntryPart> FindSkips(string group) => [.. sources.SelectMany(source => source.FindSkips(group))];
@@ -97,7 +101,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public string ReadGroupId(string group)
     {
         List<string> problems = [];
-        return Open(group, 1, [], new ReadAhead([], Slots), problems)?.Excerpt.GroupId
+        return Open(group, index: 1, tried: [], new ReadAhead([], Slots), problems)?.Excerpt.GroupId
             ?? throw new IOException(string.Join("; ", problems));
     }
 
@@ -178,6 +182,18 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     private static LogRange? Best(IEnumerable<LogRange> ranges) =>
         ranges.MaxBy(range => (!range.IsNodeLog, range.Last));
 
+    /// <summary>
+    /// Log matching (Raft paper, section 5.3): an entry's predecessor in its range must be the entry that was returned
+    /// last. Their ids must be equal, and so must their timestamps, if known.
+    /// </summary>
+    private static bool MatchesExpected(EntryId previous, long? previousTime, LogPoint? expected)
+    {
+        if (expected is not { } last)
+            return true;
+
+        return previous == last.Id && (previousTime is null || previousTime == last.Time);
+    }
+
     /// <summary>The ranges of a group, by their first index.</summary>
     private IEnumerable<LogRange> RangesOf(string group) =>
         SortedSequences.Merge(_listings.Select(listing => listing.Of(group)), Ascending);
@@ -197,10 +213,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             {
                 if (entry.Index > index)
                 {
-                    // Log matching (Raft paper, section 5.3): this entry's predecessor in the range must be the entry
-                    // that was returned last. Their ids must be equal, and so must their timestamps, if known.
-                    if (entry.Index != index + 1
-                        || (expected is { } last && (previous, previousTime ?? last.Time) != (last.Id, last.Time)))
+                    if (entry.Index != index + 1 || !MatchesExpected(previous, previousTime, expected))
                     {
                         problems.Add($"{range.Name} belongs to a different history");
                         break;

@@ -68,14 +68,9 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
     /// <summary>Returns or throws what <see cref="LogRange.Read"/> does.</summary>
     public LogExcerpt Read(LogRange range)
     {
-        while (_upcoming.Count < MaxUpcoming && _plan.MoveNext())
-        {
-            if (_plan.Current.Name != _lastPlanned)
-                _upcoming.Add(_plan.Current);
+        RefillUpcoming();
 
-            _lastPlanned = _plan.Current.Name;
-        }
-
+        // A file that is not planned is downloaded on this thread.
         int skipped = _upcoming.FindIndex(planned => planned.Name == range.Name);
         if (skipped < 0)
         {
@@ -99,6 +94,18 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
         int maxWindow = Math.Min(2 * _window, slots.Count);
         _window = (int)Math.Clamp(fittingFiles, 1, maxWindow);
         return excerpt;
+    }
+
+    /// <summary>Takes further files from the plan, which may name one file several times in a row.</summary>
+    private void RefillUpcoming()
+    {
+        while (_upcoming.Count < MaxUpcoming && _plan.MoveNext())
+        {
+            if (_plan.Current.Name != _lastPlanned)
+                _upcoming.Add(_plan.Current);
+
+            _lastPlanned = _plan.Current.Name;
+        }
     }
 
     /// <summary>A download on its own thread. If it is abandoned, it ends by itself or when the store stops.</summary>

@@ -59,8 +59,11 @@ internal sealed record RecoveryTarget(long MaxTime, long MaxIndex)
     /// <summary>Whether a log that ends with this entry is long enough to reach the target.</summary>
     public bool IsReachedBy(long index, long time) => index >= MaxIndex || time >= MaxTime;
 
-    public override string ToString() =>
-        IsLatest ? "the end of its log"
-        : IsIndex ? $"entry {MaxIndex}"
-        : LogPoint.Format(MaxTime);
+    public override string ToString()
+    {
+        if (IsLatest)
+            return "the end of its log";
+
+        return IsIndex ? $"entry {MaxIndex}" : LogPoint.Format(MaxTime);
+    }
 }

@@ -11,15 +11,26 @@ internal static class AlertEvaluator
     public static IReadOnlyList<PageWarning> Evaluate(int leader, IReadOnlyList<MemberReport> members)
     {
         MemberReport[] fresh = [.. members.Where(member => member is { Trouble: "", Latest: not null })];
+        IEnumerable<PageWarning> wrongClocks = ClockComparison
+            .WrongClocks([.. fresh.Select(member => (member.Address, member.ClockAhead))])
+            .Select(clock => ClockOff.Fire(clock.Offset, clock.Node));
+
+        // The leader comes first, so that its wording of a duplicate is kept.
         IEnumerable<PageWarning> firing = fresh.OrderBy(member => member.Id != leader)
-            .SelectMany(member => member.Latest!.Warnings ?? ReadingsOf(member.Latest)
-                .Where(one => one.Row.Holds(one.Reading)).Select(one => one.Row.Fire(one.Reading, member.Address)))
-            .Concat(ClockComparison.WrongClocks([.. fresh.Select(member => (member.Address, member.ClockAhead))])
-                .Select(clock => ClockOff.Fire(clock.Offset, clock.Node)))
-            .DistinctBy(one => All.Any(row => row.IsOfGroup && row.Name == one.Alert) ? one.Alert : one.Summary);
-        return [.. (leader == 0 && members.Count > 0 ? firing.Prepend(NoLeader.Fire(new(0), "")) : firing)
-            .OrderBy(warning => warning.Severity != Critical)];
+            .SelectMany(member => WarningsOf(member.Latest!, member.Address))
+            .Concat(wrongClocks)
+            .DistinctBy(one => ConcernsWholeGroup(one) ? one.Alert : one.Summary);
+        if (leader == 0 && members.Count > 0)
+            firing = firing.Prepend(NoLeader.Fire(new(0), ""));
+
+        return [.. firing.OrderBy(warning => warning.Severity != Critical)];
     }
+
+    private static IEnumerable<PageWarning> WarningsOf(NodeReport node, string address) => node.Warnings
+        ?? ReadingsOf(node).Where(one => one.Row.Holds(one.Reading)).Select(one => one.Row.Fire(one.Reading, address));
+
+    private static bool ConcernsWholeGroup(PageWarning warning) =>
+        All.Any(row => row.IsOfGroup && row.Name == warning.Alert);
 
     /// <summary>A release before 0.8.0 reports only figures. New conditions need no line here.</summary>
     private static IEnumerable<(HealthCondition Row, Reading Reading)> ReadingsOf(NodeReport node) =>

@@ -81,14 +81,20 @@ internal sealed class MemberReportCache(ModuleContext node, Func<IReadOnlyList<S
             }
 
             bool isKnown = _latest.TryGetValue(member.Id, out (NodeReport Report, long At, double ClockAhead) latest);
-            string role = member.IsVoter ? "voter"
-                : member.Role == MemberRole.Learner ? "learner"
-                : "joining";
+            string role = RoleOf(member);
             double age = isKnown ? (now - latest.At) / 1000.0 : 0;
             NodeReport? latestReport = isKnown ? latest.Report : null;
             return new MemberReport(
                 member.Id, member.Address, role, trouble, age, latest.ClockAhead, latestReport, Lag: null);
         }
+    }
+
+    private static string RoleOf(Raft.Core.Member member)
+    {
+        if (member.IsVoter)
+            return "voter";
+
+        return member.Role == MemberRole.Learner ? "learner" : "joining";
     }
 
     /// <summary>This node's report. The slow log is omitted if the apply thread is busy for too long.</summary>
