@@ -141,7 +141,8 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
 
     public void ForgetRemoved(ClusterConfiguration members) => _members.ForgetRemoved(members);
 
-    private static IEnumerable<PeerStatus> AnsweringPeers(RaftServer server) =>
+    /// <summary>On the leader: the peers that have replied within an election timeout, and have their data.</summary>
+    public static IEnumerable<PeerStatus> AnsweringPeers(RaftServer server) =>
         server.Status().Peers.Where(peer => !peer.IsWiped && peer.Silence < server.Options.ElectionTimeout);
 
     private bool IsHeld(RaftServer server, int member) =>

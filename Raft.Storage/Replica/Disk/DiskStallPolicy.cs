@@ -102,8 +102,7 @@ internal sealed class DiskStallPolicy
     private static long SyncedByOthers(RaftServer server)
     {
         ClusterConfiguration members = server.Configuration;
-        PeerStatus[] responsive = [.. server.Status().Peers.Where(
-            peer => peer is { IsVoter: true, IsWiped: false } && peer.Silence < server.Options.ElectionTimeout)];
+        PeerStatus[] responsive = [.. Acknowledgers.AnsweringPeers(server).Where(peer => peer.IsVoter)];
         return responsive.Where(peer => !IsWitness(peer)).Select(peer => peer.Match).OrderDescending()
             .FirstOrDefault(index => members.HasMajority(index, HasSynced));
 

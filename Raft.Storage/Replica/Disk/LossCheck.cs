@@ -104,7 +104,8 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
         bool isNoted = notes.Any(note => note.Segment > newest);
 
         // Unfinished and spare segment files prove nothing about a new log, because the server's recovery leaves those
-        // of the old log in place until the new one is first opened.
+        // of the old log in place until the new one is first opened. A log that has filled a quarter of its first
+        // segment has begun to prepare the next one (LogSyncer.PrepareNextSegment), so such files are then its own.
         bool mayBeNew = newest == 1 && log.End.Offset - SegmentFile.HeaderSize < log.Segments[0].Length / 4;
         bool isImplied = !mayBeNew && _names.Any(name => SegmentProvenBy(name) > newest);
         if (!isNoted && !isImplied)
