@@ -30,7 +30,7 @@ internal static class TypedEntry
 
     public static bool IsTick(ReadOnlySpan<byte> payload) => payload is [PlainTick or Tick or ImageTick];
 
-    /// <summary>The protocol that all members must speak before such an entry is proposed.</summary>
+    /// <summary>The protocol that all members must speak before such an entry is proposed; 0 if it is plain.</summary>
     public static int ProtocolOf(ReadOnlySpan<byte> payload) => payload switch
     {
         [ImageCommand or ImageTick, ..] => NodeCodec.ImagesVersion,

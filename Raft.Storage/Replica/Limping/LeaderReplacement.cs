@@ -105,10 +105,15 @@ internal sealed class LeaderReplacement(ILogger logger)
 
     private bool IsAttemptDue(TimeSpan now)
     {
-        // A verdict needs late answers for at least MinStreak, so the leader was slow that long before the first one.
-        TimeSpan? slowFor = Thresholds.MinStreak + (now - _slowSince);
+        // A new leader first gets the whole delay to prove itself.
         TimeSpan delay = Thresholds.MinStreak * (1 << _doublings);
-        return slowFor >= delay && now - _leadsSince >= delay;
+        if (now - _leadsSince < delay)
+            return false;
+
+        // It must also have been slow for that long. A verdict already proves MinStreak of slowness, so the first
+        // attempt needs no further wait.
+        TimeSpan waitAfterVerdict = delay - Thresholds.MinStreak;
+        return now - _slowSince >= waitAfterVerdict;
     }
 
     private void BeginAttempt(TimeSpan workLimit, TimeSpan electionTimeout, TimeSpan now)

@@ -11,8 +11,8 @@ namespace Raft.Storage.Limping;
 /// successor during the probation, the cooldown begins. Every member keeps track of the cooldown, so it outlasts a
 /// restart or a transfer.
 /// <para>
-/// A probation normally lasts for ProbationTime. If the former leader stays slow, it lasts until LoadMoveTime after
-/// that member has recovered instead, whether that is sooner or later.
+/// A probation normally lasts for ProbationTime. But once the former leader is found to be still slow, that limit no
+/// longer applies. The probation then ends when no verdict has found the former leader slow for LoadMoveTime.
 /// </para>
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
@@ -57,17 +57,9 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
         // The cooldown, however, begins or continues only if a majority finds the leader slow.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
-        if (isLeaderSlow)
-            OnSlowLeader(verdict, leader, now);
-        else
-            WatchFormerLeader(verdict, leader, now);
-    }
-
-    private void OnSlowLeader(LimpVerdict verdict, int leader, TimeSpan now)
-    {
-        if (_cooldown is { } cooldown)
+        if (isLeaderSlow && _cooldown is { } cooldown)
             ExtendCooldown(cooldown, now);
-        else if (HasSlownessMovedTo(leader, verdict, now))
+        else if (isLeaderSlow && HasSlownessMovedTo(leader, verdict, now))
             BeginCooldown(leader, now);
         else
             WatchFormerLeader(verdict, leader, now);
@@ -84,7 +76,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
     private bool HasSlownessMovedTo(int leader, LimpVerdict verdict, TimeSpan now) =>
         ProbationOf(leader) is { } probation && !probation.IsFormerLeaderStillSlow(verdict, now);
 
-    /// <summary>Records if the former leader is still slow, which ties the probation's end to its recovery.</summary>
+    /// <summary>Records if the former leader is still slow, which sets a new end for the probation.</summary>
     private void WatchFormerLeader(LimpVerdict verdict, int leader, TimeSpan now)
     {
         if (ProbationOf(leader) is { } probation && probation.IsFormerLeaderStillSlow(verdict, now))

@@ -50,6 +50,7 @@ internal sealed class ImageAdapter(
         json.Flush();
     }
 
+    // storedAs is the place that the writer saw, if that had a more derived type than this build declares.
     private void Write(JsonElement stored, Place place, Place? storedAs = null)
     {
         if (stored.ValueKind == JsonValueKind.Null && place.AllowsNull)
@@ -138,6 +139,7 @@ internal sealed class ImageAdapter(
 
         // The writer notes a class if another one has the same name. That other one must not be taken for it.
         bool hasNamesake = _notes?.TryGetProperty(name, out _) == true;
+        // If the named type is gone, a scalar or a sequence can still be read as the declared type.
         return catalog.Names.FindChanged(name, place.Type, mayHaveMoved: !hasNamesake) is { } type
             ? catalog.Of(type)
             : declared is ScalarShape || Sequences.ContentOf(declared, catalog) is not null ? declared : null;
@@ -149,6 +151,8 @@ internal sealed class ImageAdapter(
     /// </summary>
     private ObjectShape? FindOnlyClass(JsonElement stored, Shape declared)
     {
+        // A derived class that is not stored by fields cannot be ruled out. It stays in the list as null, and so
+        // prevents a match.
         if (declared is not RefusedShape { Type.IsAbstract: true } || declared.Type.IsFramework()
             || FieldsOf(_graph.Follow(stored)) is not [_, ..] fields
             || catalog.Names.ClassesOf(declared.Type).Select(type => catalog.WithoutConverter(type) as ObjectShape)
@@ -208,15 +212,18 @@ internal sealed class ImageAdapter(
     /// </summary>
     private void ReplaceLostComparer(JsonElement value, CollectionShape shape, Place place)
     {
-        if (shape.Comparer is not null && (Member(value, ImageFormat.Comparer) is { } comparer
-            ? ShapeOf(comparer, shape.Comparer) is null
-            : Member(value, ImageFormat.Static) is null && TakesInitialKind(place, shape)))
+        if (shape.Comparer is not null && IsComparerLost(value, shape, shape.Comparer, place))
         {
             json.WriteStartObject(ImageFormat.Comparer);
             json.WriteString(ImageFormat.Code, CodeValues.FromConstructor);
             json.WriteEndObject();
         }
     }
+
+    private bool IsComparerLost(JsonElement value, CollectionShape shape, Place comparerPlace, Place place) =>
+        Member(value, ImageFormat.Comparer) is { } comparer
+            ? ShapeOf(comparer, comparerPlace) is null
+            : Member(value, ImageFormat.Static) is null && TakesInitialKind(place, shape);
 
     /// <summary>Whether a value was stored field by field, in a form that this shape can read.</summary>
     private bool HasFieldsOf(JsonElement value, ObjectShape shape)
@@ -230,6 +237,8 @@ internal sealed class ImageAdapter(
         if (Sequences.ContentOf(shape, catalog) is null)
             return Member(value, ImageFormat.Value) is null;
 
+        // The shape is a sequence too. A subclass of a collection needs both fields and items. A framework type or an
+        // F# list needs exactly its own fields. Any other class must have been stored without items.
         JsonProperty[] fields = FieldsOf(value);
         return shape.Collection is not null ? fields.Length > 0 && Member(value, ImageFormat.Value) is not null
             : shape.Type.IsFramework() || Sequences.IsFSharpList(shape.Type)

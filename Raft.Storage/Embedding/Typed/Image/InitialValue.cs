@@ -76,8 +76,11 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     /// <summary>Whether two values have the same content. The answer is false for deep or cyclic ones.</summary>
     public static bool AreSame(object? one, object? other, ShapeCatalog catalog, int depth = 0) => one == other
         || (one is not null && one.GetType() == other?.GetType() && depth < MaxDepth
-            && (one is string or Enum or int or bool or Guid ? one.Equals(other)
+            && (IsComparedByEquals(one)
+                ? one.Equals(other)
                 : HaveSameContent(one, other, catalog.Of(one.GetType()), catalog, depth + 1)));
+
+    private static bool IsComparedByEquals(object value) => value is string or Enum or int or bool or Guid;
 
     // Null for a reference, or zero for a value that cannot be null. A reader assumes these without a note.
     private static bool IsDefaultOf(Slot slot, object? value) =>

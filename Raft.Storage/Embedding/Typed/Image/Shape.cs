@@ -122,8 +122,7 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
         // or a field of the class, and the converter does not write it for the value that it has just read.
         ReadOnlySpan<byte> start = value[..(value.IndexOf((byte)':') + 1)];
         string name = Encoding.UTF8.GetString(start).Trim('{', '"', ':');
-        if ((name is "$type" or "$id" or "$ref" or "$static" or "$json"
-                || (catalog.WithoutConverter(Type) is ObjectShape fields && fields.TryFind(name, out _)))
+        if (IsMarkerOrField(name)
             && JsonSerializer.SerializeToUtf8Bytes(read, json).AsSpan().IndexOf(start[1..]) < 0)
         {
             throw new FormatException($"The converter of {Type.DisplayName()} has not written this data.");
@@ -132,6 +131,9 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
         _ownStart = start.ToArray();
         return read;
     }
+
+    private bool IsMarkerOrField(string name) => name is "$type" or "$id" or "$ref" or "$static" or "$json"
+        || (catalog.WithoutConverter(Type) is ObjectShape fields && fields.TryFind(name, out _));
 }
 
 /// <summary>A framework type that is stored as the arguments from which it can be created again.</summary>

@@ -66,9 +66,8 @@ internal sealed class ShapeCatalog(
     /// </summary>
     public static bool ShowsAllFields { get; } = Probe.IsVisible(new Probe());
 
-    public Shape Of(Type type) => _shapes.TryGetValue(type, out Shape? shape) ? shape
-        : _shapes.GetOrAdd(type,
-            FrameworkTypes.Nominal(type) is var nominal && nominal != type ? Of(nominal) : Create(type));
+    public Shape Of(Type type) =>
+        _shapes.TryGetValue(type, out Shape? shape) ? shape : _shapes.GetOrAdd(type, ShareOrCreate(type));
 
     /// <summary>The shape in which values were stored before the program gave their type a converter.</summary>
     public Shape WithoutConverter(Type type) => Of(type) is not ConvertedShape ? ImpliedBy(type)
@@ -137,8 +136,7 @@ internal sealed class ShapeCatalog(
 
         // The shapes of the framework's types never call this method, so calling Of below does not recurse.
         Type type = field.FieldType.Is(typeof(Lazy<>)) ? field.FieldType.GenericTypeArguments[0] : field.FieldType;
-        return (field.IsInfrastructure() && type.IsFramework() && !type.IsArray && !type.IsIn("System.Collections")
-                && Of(type) is RefusedShape)
+        return IsRefusedInfrastructure(field, type)
             || (!WasRestored(field) && (IsUnstorable(type) || HoldsUnstorable(type)));
 
         bool IsUnstorable(Type one) =>
@@ -198,6 +196,13 @@ internal sealed class ShapeCatalog(
         plain.MakeReadOnly();
         return plain;
     }
+
+    private Shape ShareOrCreate(Type type) =>
+        FrameworkTypes.Nominal(type) is var nominal && nominal != type ? Of(nominal) : Create(type);
+
+    private bool IsRefusedInfrastructure(FieldInfo field, Type type) =>
+        field.IsInfrastructure() && type.IsFramework() && !type.IsArray && !type.IsIn("System.Collections")
+        && Of(type) is RefusedShape;
 
     private Shape Create(Type type, bool usesConverter = true)
     {

@@ -41,8 +41,9 @@ internal sealed class StaticInstances
         IEnumerable<FieldInfo> ofAnyClass = catalog.Names.Assemblies.Append(type.Assembly).Distinct()
             .Where(assembly => !assembly.IsFramework()).SelectMany(
                 assembly => FieldsByAssembly.GetValue(assembly, static key => [.. DistinctiveFields(key)]));
-        foreach (FieldInfo field in isBuffer ? []
-            : ofRelatedClasses.Union(ofAnyClass).Where(one => type.IsAssignableTo(one.FieldType)))
+        IEnumerable<FieldInfo> candidates = isBuffer ? []
+            : ofRelatedClasses.Union(ofAnyClass).Where(one => type.IsAssignableTo(one.FieldType));
+        foreach (FieldInfo field in candidates)
         {
             if (TryRead(field) is { } instance && FrameworkTypes.Nominal(instance.GetType()) == type
                 && instance is not Array { Length: 0 })

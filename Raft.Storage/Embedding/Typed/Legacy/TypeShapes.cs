@@ -261,6 +261,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
         MemberInfo? declaration = property.AttributeProvider as MemberInfo;
         string name = declaration?.Name ?? property.Name;
+        // A property owns its backing field, or the field that its constructor parameter presumably fills.
         bool ownsField = field?.SourceName() == name || (hasConstructor && field?.FieldType == property.PropertyType
             && property is { AssociatedParameter: not null, Set: null });
 
@@ -274,6 +275,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         bool isReadByJson = property.AssociatedParameter is not null ? hasConstructor
             : (property.Set is not null || isPopulated)
                 && (!IsNewField(property) || owner.Type.IsTuple() || property.PropertyType.IsScalar());
+        // If System.Text.Json does not read the member, skip it if its field is infrastructure, or if it is known to
+        // have neither a field nor a setter.
         if (!isReadByJson && (field?.IsInfrastructure() ?? (set is null && usesPrivateFields)))
             return null;
 
