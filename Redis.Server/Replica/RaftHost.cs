@@ -221,8 +221,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         return isLoaded switch
         {
             null => null, // Raft is not running
-            false => true, // the entries are still being read from disk
-            true => entries.Length > 0,
+            false => true, // the entries exist, but are still being read from disk
+            true => entries.Length > 0, // false if the first has been compacted away
         };
     }
 
@@ -368,6 +368,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     private void OnConfigurationApplied(ClusterConfiguration configuration)
     {
+        // AppliedIndex does not include this configuration entry yet.
         ClusterConfiguration before = Replica.ConfigurationAt(ApplyLoop.AppliedIndex);
         Membership.OnConfigurationApplied(before, configuration);
         GroupOptions.OnConfigurationApplied(configuration);

@@ -74,9 +74,12 @@ internal static class OutageRules
     public static OutageAction Decide(OutageEvent what, OutagePolicy policy, bool mayCommit) =>
         (what, policy, mayCommit) switch
         {
+            // These requests keep waiting. ">=" includes the costlier policies: Script and Pop are the highest.
             (OutageEvent.Timeout, >= OutagePolicy.CloseInsteadOfError, _) => OutageAction.Wait,
             (OutageEvent.Expiry, OutagePolicy.Pop, true) => OutageAction.Wait,
             (OutageEvent.Snapshot or OutageEvent.Dismissal, >= OutagePolicy.Script, true) => OutageAction.Wait,
+            // All others fail. The connection closes, except that a plain request gets an error unless its client is
+            // dismissed.
             (OutageEvent.Expiry or OutageEvent.Snapshot, >= OutagePolicy.CloseInsteadOfError, _) => OutageAction.Close,
             (OutageEvent.Dismissal, _, _) => OutageAction.Close,
             _ => OutageAction.Error,
@@ -102,6 +105,8 @@ internal static class OutageRules
         // nothing more is proposed for a client that the node has given up on.
         bool isLast = request.MayBlock || !queue.Lifecycle.MayPropose;
 
+        // The request has already been refused, here or by the group that it was relayed to. In these cases it is
+        // treated as expired at once, so that a client that cannot handle errors is disconnected instead.
         // GiveUp sets request.Action, unless an earlier event has set it.
         if (isLast || request.WasRelayed || NodeGivesUp(group, isFollowerProxy))
             request.GiveUp(OutageEvent.Expiry);
@@ -162,7 +167,7 @@ internal static class OutageRules
 
     /// <summary>
     /// A node that does not forward returns errors at first, so that its clients look for the leader. It gives up on
-    /// their requests only once the outage is overdue.
+    /// their requests only once the outage has left the stage None, and so is Overdue or Expired.
     /// </summary>
     private static bool NodeGivesUp(IGroupView group, bool isFollowerProxy) =>
         isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None;

@@ -93,6 +93,7 @@ internal sealed class SnapshotBackpressure(long windowBytes)
     /// <summary>Called when the snapshot needs no more old values.</summary>
     public void End()
     {
+        // The first call clears the debt, so that the second releases the writes that wait.
         OnApplied(allocated: 0, pace: 0);
         OnWritten(0);
     }

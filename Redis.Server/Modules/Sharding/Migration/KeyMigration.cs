@@ -275,6 +275,7 @@ internal sealed class KeyMigration(
             await Platform.Delay(RetryDelay).ConfigureAwait(false);
             target = state.Table?.Find(target.Id) ?? target; // its leader may have changed
             await link.ConnectAsync(target).ConfigureAwait(false); // a failure is retried by the next import
+            // Retry the first half next, and then the second. A single key is retried as it is.
             int half = keys.Count / 2;
             if (half > 0)
                 pending.Push(keys[half..]);

@@ -87,7 +87,7 @@ internal sealed class Reshard
                         + "Start them, or send it RAFT.SHARDGROUP RESUME if they are lost");
                 }
             }
-            catch (FormatException exception)
+            catch (FormatException exception) // SlotPlan has found two groups that serve the same slot
             {
                 if (isLastAttempt)
                     throw new IOException(exception.Message, exception);

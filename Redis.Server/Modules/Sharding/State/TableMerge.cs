@@ -20,6 +20,7 @@ internal static class TableMerge
     /// </summary>
     public static ShardTable Force(ShardTable known, ShardTable given, long version) => Combine(given, given, slot =>
     {
+        // Nothing but versions is taken from the known table, so Combine gets the given one twice.
         bool isOwnChange = !HasSameOwners(known, given, slot) && (IsInvolved(known, slot) || IsInvolved(given, slot));
         return (TakesOther: false, Version: isOwnChange ? version : known.VersionOf(slot));
     });
@@ -32,6 +33,7 @@ internal static class TableMerge
     /// </summary>
     public static ShardTable Request(ShardTable known, ShardTable given, long version) => Combine(given, known, slot =>
     {
+        // Combine copies the given table. TakesOther rejects a change, by keeping the known owners.
         SlotPlace newPlace = given.PlaceOf(slot);
         bool mayDecide = known.Serves(slot)
             || (known.PlaceOf(slot) == SlotPlace.Importing && newPlace == SlotPlace.Here)
