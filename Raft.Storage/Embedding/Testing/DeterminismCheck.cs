@@ -66,10 +66,9 @@ internal sealed class DeterminismCheck<TResult>
             if (replica.Digests.DivergedAt is not null || replica.Digests.Latest?.Differing.Count > 0)
                 _failure ??= $"node {number} has seen the states of the nodes differ";
 
+            // WasAbandoned means that the node stopped while its state machine was still running.
             if (!node.Completion.IsFaulted && !node.WasAbandoned)
                 _failure ??= FindLoss(machine);
-
-            // WasAbandoned: the node stopped while its state machine was still running.
             if (node.Completion.IsFaulted || node.WasAbandoned)
             {
                 GiveUp($"node {number} has failed");

@@ -99,6 +99,7 @@ public static class LogTool
     [Experimental(LowLevelApi.Id)]
     public static EntryId Verify(string directory, string log, TextWriter output, Metadata? owner)
     {
+        // Check that each segment belongs to the owner. Without an owner, there is none to check.
         IEnumerable<string> segments = owner is null ? [] : SegmentsIn(directory);
         foreach (string name in segments.Where(name => SegmentFile.TryParseName(log, name, out _)))
         {

@@ -220,6 +220,7 @@ internal sealed class OutstandingProposals<T>
 
     /// <summary>
     /// Like <see cref="TryTakeCoveredBySnapshot"/> for all proposals, but leaves those in place that may be repeated.
+    /// Call it only if AreSupersededBy(last), because it marks all remaining proposals as unsent.
     /// </summary>
     public List<T> TakeUnrepeatable(EntryId last, long applied, Func<T, bool> tryRepeat)
     {
@@ -245,12 +246,12 @@ internal sealed class OutstandingProposals<T>
 
     /// <summary>Removes the oldest proposals, whatever their outcome, except those that are to keep waiting.</summary>
     /// <param name="count">How many proposals to consider.</param>
-    /// <param name="waitsOn">
+    /// <param name="keepsWaiting">
     /// Is given a proposal, and whether it was sent and may still take effect. Returns true to keep the proposal, which
     /// then counts as overdue.
     /// </param>
     /// <returns>The waiters of the removed proposals, in order.</returns>
-    public List<(T Waiter, bool MayCommit)> Abandon(int count, Func<OutstandingProposal<T>, bool, bool> waitsOn)
+    public List<(T Waiter, bool MayCommit)> Abandon(int count, Func<OutstandingProposal<T>, bool, bool> keepsWaiting)
     {
         List<(T Waiter, bool MayCommit)> abandoned = [];
         int seen = 0;
@@ -263,7 +264,7 @@ internal sealed class OutstandingProposals<T>
                 OutstandingProposal<T> next = queue.Dequeue();
                 bool mayCommit = MayCommit(next);
                 seen++;
-                if (seen > count || waitsOn(next, mayCommit))
+                if (seen > count || keepsWaiting(next, mayCommit))
                 {
                     queue.Enqueue(next);
                     continue;

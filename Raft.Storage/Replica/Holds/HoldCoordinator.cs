@@ -9,6 +9,7 @@ namespace Raft.Storage.Holds;
 /// under the consensus lock.
 /// </summary>
 /// <remarks>
+/// A held member has stopped applying at an entry. The leader sends polls, and the members answer with reports.
 /// A skip is proposed only after every member has promised not to apply the entry, and has reported that it has not
 /// done so before. The polls keep asking for that promise until the skip is committed or refused. A new leader polls
 /// only after it has committed an entry of its own term, which settles every skip of its predecessors.
@@ -152,7 +153,9 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     /// </summary>
     private void Decide(RaftServer server)
     {
-        if (_attempt is not { ProposedAt: 0 } attempt || Judge(server, attempt) is not var (outcome, member))
+        if (_attempt is not { ProposedAt: 0 } attempt)
+            return; // there is no attempt, or its skip is already proposed
+        if (Judge(server, attempt) is not var (outcome, member))
             return;
 
         if (outcome == SkipOutcome.Skipped && attempt.Part is { } part && !own.IsSkipped(part))

@@ -119,6 +119,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             request.Entry = entry;
             request.Buffer = buffer;
             request.MayBeApplied = false;
+            // NoToken fills the header of an entry that needs one only to escape its payload.
             request.HasToken = token is { } given && given != TokenEntry.NoToken;
             task = request.Task;
 

@@ -130,11 +130,10 @@ internal abstract class CollectionShape : Shape
         type.IsArray ? new ArrayShape(catalog, type)
         : Mutable.Contains(type.Definition()) ? new MutableCollectionShape(catalog, type)
         : Immutable.Contains(type.Definition()) ? new ImmutableCollectionShape(catalog, type)
-        : type is { Name: "Builder", DeclaringType: { } built } && Immutable.Contains(built)
-            ? new BuilderShape(catalog, type)
-        : type is { Namespace: FSharpShape.Namespace, Name: "FSharpMap`2" or "FSharpSet`1" }
-            ? new FSharpShape(catalog, type)
-        : type.Is(typeof(FrozenSet<>)) || type.Is(typeof(FrozenDictionary<,>)) ? new FrozenShape(catalog, type) : null;
+        : IsImmutableBuilder(type) ? new BuilderShape(catalog, type)
+        : IsFSharpMapOrSet(type) ? new FSharpShape(catalog, type)
+        : IsFrozen(type) ? new FrozenShape(catalog, type)
+        : null;
 
     /// <summary>Null for the default comparer.</summary>
     public virtual object? ComparerOf(object collection) =>
@@ -223,6 +222,14 @@ internal abstract class CollectionShape : Shape
                 + "you change a key, its equality, or the type of the collection.");
         }
     }
+
+    private static bool IsImmutableBuilder(Type type) =>
+        type is { Name: "Builder", DeclaringType: { } built } && Immutable.Contains(built);
+
+    private static bool IsFSharpMapOrSet(Type type) =>
+        type is { Namespace: FSharpShape.Namespace, Name: "FSharpMap`2" or "FSharpSet`1" };
+
+    private static bool IsFrozen(Type type) => type.Is(typeof(FrozenSet<>)) || type.Is(typeof(FrozenDictionary<,>));
 
     private static bool IsComparable(Type key) => (Nullable.GetUnderlyingType(key) ?? key).GetInterfaces().Any(
         contract => contract == typeof(IComparable) || contract.Is(typeof(IComparable<>)));

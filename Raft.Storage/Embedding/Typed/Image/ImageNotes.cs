@@ -119,9 +119,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         // Once one object has set the member, a reader that lacks it must fail, whatever the other objects hold.
         if (seen < Seen.SetToZero)
         {
-            seen |= member.IsUnset(value, catalog)
-                ? InitialValue.IsZero(value) ? Seen.Unset : Seen.UnsetButNotZero
-                : InitialValue.IsZero(value) ? Seen.SetToZero : Seen.Data;
+            seen |= member.IsUnset(value, catalog) ? SeenIfUnset(value) : SeenIfSet(value);
         }
     }
 
@@ -132,13 +130,13 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         foreach (InitialValue member in _members)
         {
             // Only UnsetButNotZero and SetToZero contradict what a reader assumes by default.
-            if (_seen[member.Number] is > Seen.Unset and < Seen.Data and var seen)
+            Seen seen = _seen[member.Number];
+            if (NeedsNote(seen))
                 EnsureOpen().WriteBoolean(member.Name, seen >= Seen.SetToZero);
 
             // Another class may have data in a member of the same name. If that class is renamed, Find would apply the
             // "false" above to it. A null note without a class name prevents that, since not all notes are false.
-            if (_holders.Count > 1 && _seen[member.Number] is > Seen.Unset and < Seen.SetToZero
-                && MayHaveData(member.StoredName))
+            if (_holders.Count > 1 && IsNotedAsIgnorable(seen) && MayHaveData(member.StoredName))
             {
                 EnsureOpen().WriteNull($".{member.StoredName}");
             }
@@ -195,6 +193,16 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
         return false;
     }
+
+    private static Seen SeenIfUnset(object? value) => InitialValue.IsZero(value) ? Seen.Unset : Seen.UnsetButNotZero;
+
+    private static Seen SeenIfSet(object? value) => InitialValue.IsZero(value) ? Seen.SetToZero : Seen.Data;
+
+    /// <summary>Whether the highest flag is UnsetButNotZero or SetToZero.</summary>
+    private static bool NeedsNote(Seen seen) => seen is > Seen.Unset and < Seen.Data;
+
+    /// <summary>Whether the highest flag is UnsetButNotZero, so that the note is false.</summary>
+    private static bool IsNotedAsIgnorable(Seen seen) => seen is > Seen.Unset and < Seen.SetToZero;
 
     private static bool? FindInUnknownClasses(JsonElement notes, string member, TypeNames names)
     {

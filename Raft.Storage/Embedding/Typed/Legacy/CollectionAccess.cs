@@ -85,7 +85,7 @@ internal sealed class CollectionAccess
             && type.Name
                 is not ("ComparisonComparer`1" or "DelegateEqualityComparer`1" or "ReferenceEqualityComparer"));
 
-    /// <summary>Whether a value is a collection to which elements can be added.</summary>
+    /// <summary>Whether a value is a collection that can be added to. An immutable one's Clear is not void.</summary>
     public static bool IsMutable([NotNullWhen(true)] object? value) => value is IEnumerable and not Array
         && Of(value.GetType()) is { _add: not null } access && access._clear?.ReturnType == typeof(void)
         && access._isReadOnly?.GetValue(value) is not true;
@@ -116,7 +116,7 @@ internal sealed class CollectionAccess
         return true;
     }
 
-    /// <summary>Reverses a stack, in place unless it is immutable.</summary>
+    /// <summary>Reverses a stack by pushing its elements again, top first. A mutable one changes in place.</summary>
     public static object Reverse(object stack) => Of(stack.GetType()).Replace(stack, [.. (IEnumerable)stack]);
 
     /// <summary>Creates an empty mutable collection; null if the class has no constructor for that.</summary>
@@ -139,7 +139,7 @@ internal sealed class CollectionAccess
             // An immutable collection of the same class can change its comparer. Any other is copied into a new one.
             object? converted = value.GetType() == kind.Type && Of(kind.Type)._withComparer is { } withComparer
                 ? withComparer.Invoke(value, [kind.Comparer])
-                : Create(kind) is { } empty && TryFill(empty, value) ? empty : null;
+                : CopyAs(value, kind);
             return converted is IEnumerable items && items.Cast<object>().Count() == value.Cast<object>().Count()
                 ? converted : value;
         }
@@ -149,10 +149,14 @@ internal sealed class CollectionAccess
         }
     }
 
+    private static object? CopyAs(IEnumerable value, CollectionKind kind) =>
+        Create(kind) is { } empty && TryFill(empty, value) ? empty : null;
+
     private static MethodInfo? Method(Type type, string name, int parameters) => Array.Find(
         type.GetMethods(), method => method.Name == name && method.GetParameters().Length == parameters
             && method.DeclaringType!.IsIn("System.Collections"));
 
+    // Clears the collection, adds each item, and returns the result.
     // The methods of an immutable collection return the new collection, and the others nothing.
     private object Replace(object collection, object?[] items) => items.Aggregate(
         _clear!.Invoke(collection, null) ?? collection, (filled, item) => _add!.Invoke(filled, [item]) ?? filled);
