@@ -90,7 +90,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         }
 
         Adopt(options);
-        _isTouched = options is not null; // the length or maxmemory may be lower
+        _isTouched = options is not null; // makes AppendPending trim, in case a limit was lowered
         if (!keepsKey)
             Reset("start"u8);
         else if (DiffersBeyondLength(options!, former!))
@@ -111,7 +111,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     {
         _isInEntry = true;
 
-        // A stream before the first entry was imported or recovered, and its consumers may have seen later events.
+        // If a stream already exists at the first entry, it was imported or recovered. Its consumers may have seen
+        // later events.
         if (index == 1)
             Reset("copy"u8);
     }
@@ -143,7 +144,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             return false;
 
         if (_pending.Length > BatchBytes)
-            context.Budget.Announce(_pending.Length);
+            context.Budget.Announce(_pending.Length); // lets the node free memory first
 
         Keyspace keyspace = context.Databases[0];
         StreamValue? stream = null;

@@ -61,7 +61,7 @@ internal sealed class EngineStep(CommandContext context)
     public bool WillRunAgain => context.Reply.ExceedsInlineLimit
         || (IsFirstRunOfRead && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
 
-    // CommandRunner.Read sets LeaderClock only for that run.
+    // CommandRunner.Read sets LeaderClock only for the first run of a read.
     private bool IsFirstRunOfRead => _databases.LeaderClock > 0;
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>
@@ -189,9 +189,9 @@ internal sealed class EngineStep(CommandContext context)
     private long NextForRead()
     {
         long now = LeaderClockNow;
-        long latest = _state.ScriptClock.LatestAt(now);
-        if (latest >= now * 1000)
-            return latest;
+        long valueOfLastEntry = _state.ScriptClock.LatestAt(now);
+        if (valueOfLastEntry >= now * 1000)
+            return valueOfLastEntry;
 
         if (MicrosecondsOfLastRead / 1000 == now)
             MicrosecondsOfLastRead = Math.Min(MicrosecondsOfLastRead + 1, (now * 1000) + 999);

@@ -68,9 +68,9 @@ internal sealed class OnceExecutor(CommandContext context)
     private StoredReplies Replies => context.Databases.StoredReplies;
 
     /// <summary>
-    /// Whether <paramref name="reply"/> is the capture buffer and may be truncated. The buffer's limit depends on a
-    /// node's memory use, so one node may truncate a reply that another keeps. The nodes still agree: the limit always
-    /// exceeds <see cref="MaxStoredReplyBytes"/>, so every node records such a reply as too long.
+    /// Whether <paramref name="reply"/> is the capture buffer and may be truncated. MayCapture truncates at a length
+    /// that depends on a node's memory use, so one node may truncate a reply that another keeps. The nodes still agree:
+    /// that length exceeds <see cref="MaxStoredReplyBytes"/>, so every node records such a reply as too long.
     /// </summary>
     public bool MayTruncate(RespWriter reply) => reply == CapturedReply && context.Version >= GroupVersion.StrictTokens;
 

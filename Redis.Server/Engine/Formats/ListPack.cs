@@ -124,7 +124,7 @@ internal struct ListPack
 
     public readonly PackedElement this[int position] => ListPackCodec.Read(Storage[position..]);
 
-    /// <summary>Reads an element that is known to be an integer. A first byte below 0x80 is itself the value.</summary>
+    /// <summary>Reads an element that is known to be an integer. A first byte below Text6 is the value.</summary>
     public readonly long IntegerAt(int position)
     {
         byte first = Storage[position];
@@ -294,7 +294,7 @@ internal struct ListPack
     /// <summary>Moves the listpack from a shared array to its own.</summary>
     public void Detach()
     {
-        if (_start > 0)
+        if (IsSlice)
             MoveTo(Size);
     }
 
@@ -408,6 +408,7 @@ internal struct ListPack
         byte encoding = rest[0];
         // The first byte determines how many bytes state the size. Values below 0xC0 or above 0xF0 need 1 byte, 0xF0 (a
         // long string) needs 5, and the other values need at most 2.
+        // So 0xF0 never fits, and 0xC0 to 0xEF fit if a second byte remains.
         return encoding < 0xC0 || (encoding < 0xF0 ? rest.Length >= 2 : encoding != 0xF0);
     }
 }

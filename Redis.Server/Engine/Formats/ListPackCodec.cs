@@ -113,6 +113,7 @@ internal static class ListPackCodec
 
     /// <summary>Recognizes the usual entry: a string with one encoding byte and one byte of back length.</summary>
     public static bool IsShortText(byte encoding, out int length) =>
+        // Tests Text6 <= encoding < Integer13 in one comparison: a negative length becomes a large uint.
         (uint)(length = encoding - Text6) < Integer13 - Text6;
 
     public static PackedElement Read(ReadOnlySpan<byte> at)

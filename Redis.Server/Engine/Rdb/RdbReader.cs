@@ -160,6 +160,7 @@ internal sealed class RdbReader
                 case RdbOpcode.Eof:
                     ReadChecksum();
                     keys.Finish();
+                    // Keys that were only inspected have no order to restore.
                     foreach (LoadedDatabase database in KeepsKeys ? _databases : [])
                         database.RestoreOrder();
                     return;
@@ -382,6 +383,7 @@ internal sealed class RdbReader
         // Skip empty collections, which old versions of Redis could save.
         if (value.IsNone)
             return;
+        // The inner Add only records that the database has a key, and returns its keyspace.
         keys.Add(SelectedDatabase().Add(), key, value, expiry);
         Volatile.Write(ref _keysRead, _keysRead + 1);
         KeyRead?.Invoke();
@@ -419,7 +421,7 @@ internal sealed class RdbReader
 
         // Move the database to the end of the list, where the check above finds it next time.
         LoadedDatabase? database = _databases.Find(one => one.Number == _database);
-        _databases.Remove(database!);
+        _databases.Remove(database!); // does nothing if none was found
         database ??= new LoadedDatabase(_target![(int)_database]);
         _databases.Add(database);
         return database;

@@ -46,6 +46,7 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
             int count = (int)Math.Min(candidates, Math.Clamp(wanted * samplesPerVictim, MinSamples, MaxSamples));
             Sample(count, candidates, scope, order);
             bool hasSeenAll = count == candidates;
+            // If all keys were sampled, their order is exact. Otherwise only the lowest samples are good victims.
             long victimLimit = hasSeenAll ? MaxVictims : Math.Max(wanted, count / samplesPerVictim);
             long freed = Take(count, victimLimit, bytes);
             if (freed >= bytes / 2 || hasSeenAll || wanted == MaxVictims)
@@ -76,8 +77,11 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
             long position = from + _random.Next(to - from);
 
             // Positions count through all databases, and 'first' is the position at which keyspaces[0] begins.
-            for (; position >= first + keyspaces[0].CountEvictable(scope); keyspaces = keyspaces[1..])
+            while (position >= first + keyspaces[0].CountEvictable(scope))
+            {
                 first += keyspaces[0].CountEvictable(scope);
+                keyspaces = keyspaces[1..];
+            }
             Keyspace keyspace = keyspaces[0];
             int index = (int)(position - first);
             _samples[i] = new Victim(keyspace, scope == EvictionScope.Volatile ? keyspace.ExpiringAt(index) : index);

@@ -118,7 +118,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         if (wasEnabled && _sessions.Count == 0)
         {
             databases.RemoveObserver(this);
-            _table.Clear([session]);
+            _table.Clear([session]); // this was the last session, so all keys can go
         }
         else
         {
@@ -173,7 +173,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     {
         _maxKeys = maxKeys > 0 ? maxKeys : long.MaxValue;
         _ownBytes = ownBytes;
-        EvictExcess(keptBytes: _table.Bytes);
+        EvictExcess(keptBytes: _table.Bytes); // enforces only maxKeys; Trim reduces the bytes in steps
     }
 
     /// <summary>Takes one short step towards a table that has no stale items, and fits into its memory.</summary>

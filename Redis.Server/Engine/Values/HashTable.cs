@@ -147,7 +147,7 @@ internal abstract class HashTable<TItem>
         // A chunk with more than one and a half growth steps to spare keeps half a step.
         for (int chunk = Count >> ChunkBits; chunk < _chunkCount; chunk++)
         {
-            int used = Count - (chunk << ChunkBits);
+            int used = Count - (chunk << ChunkBits); // negative for a spare chunk beyond the last entry
             if (_chunks[chunk].Length > Math.Max(0, used + (GrowthStep * 3 / 2)))
                 Array.Resize(ref _chunks[chunk], Math.Max(0, used + (GrowthStep / 2)));
         }
@@ -192,7 +192,7 @@ internal abstract class HashTable<TItem>
     {
         if (shape.Capacity > 0)
         {
-            EnsureCapacity(0);
+            EnsureCapacity(index: 0); // creates the first chunk if there is none
             _nominalCapacity = shape.Capacity;
         }
 

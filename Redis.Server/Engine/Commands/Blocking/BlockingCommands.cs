@@ -81,7 +81,7 @@ internal sealed class BlockingCommands
     /// <summary>Whether a blocked command is being run again.</summary>
     public bool IsServing => _servedKey != null;
 
-    /// <summary>While a waiter is served, where its command records the elements that it removes for good.</summary>
+    /// <summary>While a waiter is served, where its command records the elements that it pops for the client.</summary>
     public Reservation? Reserving { get; private set; }
 
     /// <summary>
@@ -93,6 +93,7 @@ internal sealed class BlockingCommands
 
     /// <summary>
     /// Blocks the current command. Returns false inside MULTI and scripts, where the caller must reply as on a timeout.
+    /// When the command is woken, it runs again: as the given frame if there is one, and otherwise as it was sent.
     /// </summary>
     public bool TryWait(
         CommandArgs args, int firstKey, int keyCount, RedisType type, long deadline, byte[]? frame = null)
@@ -133,6 +134,7 @@ internal sealed class BlockingCommands
         {
             _parser.Parse(client.Frame, out _);
             CommandArgs args = _parser.Args(client.Frame);
+            // WakesAt gives the time of the next check, and the key that can serve the waiter now, if any.
             long next = _context.Table.Find(args[0])!.WakesAt!(_context, args, client.Database,
                 out ReadOnlySpan<byte> key);
             if (!key.IsEmpty)
@@ -312,6 +314,7 @@ internal sealed class BlockingCommands
         End(client, reply, isRefused);
     }
 
+    /// <summary>Removes a waiter whose reply is already written, and delivers that reply.</summary>
     private void End(BlockedClient client, RespWriter reply, bool isRefused)
     {
         if (_clients.Reservations.Find(client.Id) is { } reservation)

@@ -29,6 +29,8 @@ internal static class LuaArguments
     public static void ChargeTable(LuaMachine machine, LuaThread lua, int written)
     {
         const int Cost = 20, Largest = 512 << 20;
+        // Iterating visits every slot of the table on top of the stack. Spend counts only from GroupVersion.ScriptCosts
+        // on, and Charge in all versions.
         machine.Spend(lua.Capacity(-1) / 2);
         if (!machine.Charge(lua, Cost) || written > Largest)
             throw new LuaErrorException("the result is too large");

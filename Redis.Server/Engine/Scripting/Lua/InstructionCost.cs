@@ -60,7 +60,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         LuaSlot* registers = thread->Call->Function + 1;
         LuaClosure* closure = (LuaClosure*)thread->Call->Function->Bits;
         LuaSlot* constants = closure->Prototype->Constants;
-        uint code = thread->Call->NextInstruction[-1];
+        uint code = thread->Call->NextInstruction[-1]; // Lua advances the pointer before it calls the hook
         int a = (byte)(code >> 7), b = (byte)(code >> 16), c = (byte)(code >> 24);
 
         // Values above the registers come from '...' or a call, and are about to be copied again.
@@ -101,7 +101,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
                 Order(registers[a], registers[b]);
                 break;
             case Operation.Call or Operation.TailCall:
-                Call(registers + a, arguments: b - 1);
+                Call(registers + a, arguments: b - 1); // B counts the function too
                 break;
             case Operation.BeginIteration or Operation.Iterate:
                 _cost += IterationCost;
@@ -131,6 +131,10 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         return found != null ? *found : default;
     }
 
+    /// <summary>
+    /// Adds the cost of indexing a value. A missing key leads on to the __index or __newindex metamethod, and each such
+    /// step costs MetatableCost. A write that finds no metamethod inserts the key.
+    /// </summary>
     private void Access(LuaSlot target, LuaSlot key, bool isWrite)
     {
         for (int i = 0; i < MaxChain && target.Type == LuaType.Table; i++, _cost += MetatableCost)
@@ -181,7 +185,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         }
 
         // Only next, rawequal, rawget and rawset are retraced. Their arguments follow the function on the stack.
-        nint code = function->NativeCode;
+        nint code = function->NativeCode; // 0 unless it is a C function
         if (code == internals.Next && arguments == 1 && function[1].Type == LuaType.Table)
             Advance(function[1].Table, default);
         if (code == 0 || arguments < 2)

@@ -61,6 +61,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private const long MaxRetainedStack = 64 << 10;
 
     // The instructions that are charged for calling a direct function (see PushFunction), besides its own charges.
+    // A metered machine charges them for every managed function.
     private const int DirectCallCost = 10;
 
     // The depth of calls up to which catching an error costs nothing extra.
@@ -216,6 +217,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <summary>The instructions charged to the script so far. Identical on every replica.</summary>
     public long InstructionsUsed => _meter?.Used ?? _instructionLimit - _instructionsLeft;
 
+    private int ScannedBytesPerInstruction => ChargesActualWork ? 256 : 8;
+
     private long ScriptMemory => _heap.Used + _heap.PendingBytes - _usedAtStart;
 
     private long WorkDone => (_instructionLimit - _instructionsLeft) * InstructionBytes + _heap.Charged;
@@ -304,7 +307,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         int status = LuaApi.lua_resume(_script.Handle, _main, arguments, &results);
         _heap.CanRefuse = false;
         _hasReturned = status == LuaApi.Ok;
-        bool isStopped = _meter?.Finish() == false;
+        bool isStopped = _meter?.Finish() == false; // Finish returns false if the meter has stopped the script
         if (_failure is not null)
             throw _failure;
         if (isStopped)
@@ -379,9 +382,9 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// <exception cref="LuaErrorException">The script must stop.</exception>
     public void SetEntry(LuaThread lua)
     {
-        const int FreeNodes = 64;
+        const int MaxUnchargedNodes = 64;
         LuaTable* table = lua.State->At(-3)->Table;
-        if (_meter is not null && table->NodeCount > FreeNodes)
+        if (_meter is not null && table->NodeCount > MaxUnchargedNodes)
             Spend(_meter.CostOfLookup(table, *lua.State->At(-2)));
         lua.SetRaw(-3);
     }
@@ -457,8 +460,10 @@ internal sealed unsafe class LuaMachine : IDisposable
             LuaLocation place = LuaActivation.Read(activation) with { IsMethodCall = isMethod, CalledName = name };
             if (place.Line > 0 && place.Source != PreludeChunk)
                 return place;
+            // A negative line marks a C function. Level 0 is the running function itself, and not a caller.
             if (place.Line < 0 && level > 0 && !crossesNative && !IsManaged(lua, activation))
                 return null;
+            // The next frame is the caller, whose location tells how it has called this function.
             isMethod = LuaActivation.IsMethod(activation);
             name = LuaActivation.NameOf(activation);
         }
@@ -556,7 +561,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     {
         long cost = ThrowCost * (2L + Math.Clamp(lua.Top - arguments, 0, MaxNesting));
         for (int i = 1; i <= Math.Min(arguments, lua.Top); i++)
-            cost += lua.Bytes(i).Length / (ChargesActualWork ? 256 : 8);
+            cost += lua.Bytes(i).Length / ScannedBytesPerInstruction;
         _meter?.TrySpend(cost);
     }
 
@@ -633,6 +638,7 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     private bool ShouldContinue() => OnPoll() && (WorkDone < _nextPause || Pause());
 
+    /// <summary>Counts one interval of the hook in an unmetered machine. Returns false to stop the script.</summary>
     private bool CountInterval(nint state)
     {
         _hookThread = state;

@@ -103,6 +103,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
     private static ulong Advance(ulong value, int direction, ulong between, ulong own) => direction switch
     {
         > 0 => (value + between + 1) & own,
+        // This equals (value - 1) & own: a borrow crosses the other bits while they are 0.
         < 0 => ((value | between) - (between + 1)) & own,
         _ => value,
     };
@@ -116,7 +117,7 @@ internal readonly record struct GeoHash(ulong Bits, int Step)
         >= 18446744073709551616.0 => 0,
         >= 9223372036854775808.0 => (ulong)(long)(score - 9223372036854775808.0) ^ (1UL << 63),
         >= 0 => (ulong)score,
-        > -9223372036854775809.0 => (ulong)(long)score,
+        > -9223372036854775808.0 => (ulong)(long)score,
         _ => 1UL << 63,
     };
 
