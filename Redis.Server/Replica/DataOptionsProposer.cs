@@ -68,6 +68,7 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     /// </summary>
     public bool ProposeAsLeader(Action done)
     {
+        // Until an entry of this term is applied, context.Options may be out of date.
         if (consensus.ApplyLoop.LastApplied.Term != consensus.State.Term || IsStale())
             return false;
         DataOptions wanted = Wanted;

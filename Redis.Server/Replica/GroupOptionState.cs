@@ -79,7 +79,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         ByteReader reader = new(payload, 1);
         int node = reader.Int();
         bool isInitial = reader.Byte() != 0;
-        OptionValues configuration = ReadValues(ref reader), added = ReadValues(ref reader);
+        OptionValues configuration = ReadValues(ref reader), fromConfigSet = ReadValues(ref reader);
 
         // A member may restart before it has announced the file with which it joined. Such a first announcement does
         // not count as an edit.
@@ -102,7 +102,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
             }
         }
 
-        Record(node, isInitial, configuration, added);
+        Record(node, isInitial, configuration, fromConfigSet);
     }
 
     /// <summary>
@@ -115,7 +115,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         int node = reader.Int();
         bool isInitial = reader.Byte() != 0;
         OptionValues configuration = ReadValues(ref reader), previous = ConfigurationOf(node) ?? configuration;
-        OptionValues added = ReadValues(ref reader), defaults = ReadValues(ref reader);
+        OptionValues fromConfigSet = ReadValues(ref reader), defaults = ReadValues(ref reader);
         foreach ((string name, string value) in Overrides)
         {
             // Keep the override if the file now has the same value. CONFIG REWRITE has saved that value, perhaps on
@@ -128,7 +128,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
             }
         }
 
-        Record(node, isInitial, configuration, added);
+        Record(node, isInitial, configuration, fromConfigSet);
     }
 
     public void ForgetRemoved(ClusterConfiguration members)
@@ -158,7 +158,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
             ByteReader reader = Open(bytes);
             Overrides = ReadValues(ref reader);
             for (int count = reader.Count(MinElementSize); count > 0; count--)
-                _configurations[reader.Int()] = ReadValues(ref reader);
+                _configurations[reader.Int()] = ReadValues(ref reader); // the node id is read first
         }
 
         Changed?.Invoke();
@@ -186,9 +186,9 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         Changed?.Invoke();
     }
 
-    private void Record(int node, bool isInitial, OptionValues configuration, OptionValues added)
+    private void Record(int node, bool isInitial, OptionValues configuration, OptionValues fromConfigSet)
     {
-        Overrides = Overrides.SetItems(added);
+        Overrides = Overrides.SetItems(fromConfigSet);
         _configurations[node] = configuration;
         if (isInitial)
             _configurations[Initial] = configuration;

@@ -45,6 +45,7 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
 
         int target = Math.Min(CommonVersion, Limit);
         int before = Volatile.Read(ref _proposed);
+        // Unlike context.Version, Group.Version includes Proposed, so a pending version is not proposed again.
         if (target <= consensus.Group.Version)
             return;
 

@@ -143,6 +143,7 @@ internal sealed class NodeStartup(
             bool mayImport = (files.Identity.IsFounding && log.Base.Index == 0) || ClusterBootstrap.MayImport(log);
             bool hasData = files.Snapshots.Exists
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
+            // Load returns null for imported data, which has no position in the log.
             RaftSnapshot? snapshot =
                 hasData ? loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
 
@@ -258,6 +259,6 @@ internal sealed class NodeStartup(
     {
         nodeStatus.State = NodeState.Loading;
         await Platform.Yield();
-        loader.Load(Files!.Snapshots, "", mayImport: true);
+        loader.Load(Files!.Snapshots, clusterId: "", mayImport: true);
     }
 }

@@ -39,7 +39,7 @@ internal readonly record struct OwnOptions(
 
 /// <summary>What the <see cref="GroupOptionState"/> has recorded.</summary>
 /// <param name="HasState">Whether any configuration or change is recorded.</param>
-/// <param name="Initial">The group's initial configuration, if any.</param>
+/// <param name="Initial">The group's initial configuration, if any: the values of options never changed.</param>
 /// <param name="Own">The configuration that this node has announced, if any.</param>
 /// <param name="EditedDatabases">The number of databases that the last edit has set; 0 if there was none.</param>
 internal readonly record struct RecordedOptions(
@@ -74,6 +74,7 @@ internal sealed class OptionAnnouncement
             || (origin == MemberOrigin.Founded && own.Start != StartAnnouncement.Committed);
         SetsInitialAsLeader = maySetInitial && !AwaitsDefaults;
         IsRecorded = Matches(group.Own);
+        // An announcement is due until the group has the values of CONFIG SET, of the file, and of the start.
         IsDueAsFollower = !own.Pending.IsEmpty || !Configuration.SequenceEqual(saved) || !IsRecorded;
         IsDueAsLeader = IsDueAsFollower || (maySetInitial && !Matches(group.Initial));
 

@@ -53,8 +53,8 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         {
             Enable(client, modes, redirect, prefixes);
 
-            // A target's PING waits for a read barrier, and for the invalidations that other nodes relay.
-            // This target, if there is one, is on this node, so there is nothing to fetch.
+            // Setting this callback makes the REDIRECT target's PING wait for a read barrier. The callback itself has
+            // nothing to fetch, because the target, if there is one, is on this node.
             clients.Find(redirect)?.FetchInvalidationsAsync ??= static () => Task.CompletedTask;
             reply.Ok();
         }
@@ -88,6 +88,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         List<byte[]> question = [[.. "LIST"u8], [.. "ID"u8], GroupClients.Digits(redirect)];
         group.Ask(question, static found => found.Text.Length > 0, options.Raft.ConnectionTimeout, replies =>
         {
+            // If a member has the target, Ask passes only its reply. Otherwise it passes all replies.
             if (replies is not [{ Reply.Text.Length: > 0 } owner])
             {
                 string error = replies.Exists(static one => one.Reply is null) ? GroupClients.NoAnswer : NoSuchTarget;

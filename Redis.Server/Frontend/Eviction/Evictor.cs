@@ -48,8 +48,8 @@ internal sealed class Evictor
         _sampler = new VictimSampler(context.Databases, (keyspace, key) =>
             context.State.Slots?.IsSettled(key) != false && !context.State.Changes.IsPinned(keyspace, key));
         applyLoop.Observers.EvictionDue = OnDue;
-        capacity.Deferred.TargetLowered = () => applyLoop.Add(Work.Run(CheckTarget));
-        applyLoop.EntriesApplied += CheckTarget;
+        capacity.Deferred.TargetLowered = () => applyLoop.Add(Work.Run(ScheduleIfDue));
+        applyLoop.EntriesApplied += ScheduleIfDue;
     }
 
     /// <summary>
@@ -103,7 +103,7 @@ internal sealed class Evictor
         bool mayPropose = IsDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
         long target = Target;
 
-        // TLS connections cannot use the gaps that evicted records leave, so that spare memory is released.
+        // TLS connections cannot use the gaps that evicted records leave. Release that spare memory for them.
         long excess = mayPropose ? _context.Budget.UsedBytes - TlsDataLimit : 0;
         if (excess > 0)
             _context.Databases.ReleaseSpare(excess);
@@ -126,10 +126,10 @@ internal sealed class Evictor
     private void OnResolved(ProposalFate fate, EntryId entry)
     {
         _isBusy = false;
-        CheckTarget();
+        ScheduleIfDue();
     }
 
-    private void CheckTarget()
+    private void ScheduleIfDue()
     {
         if (IsDue)
             OnDue();

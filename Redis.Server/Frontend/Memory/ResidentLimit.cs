@@ -28,11 +28,12 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     private const int OutgrownDivisor = 4;
 
     private readonly Lock _gate = new();
+    // The limit of the process: the container, less what the kernel and the program's code need.
     private readonly long _ceiling = HeapBudget.ResidentFor(container);
 
     // No memory is released again below this resident size.
     private long _nextReleaseAt;
-    private long _unchecked;
+    private long _uncheckedBytes;
 
     // The resident size at the last check, and the least one since the last release.
     private long _resident;
@@ -70,13 +71,13 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
         {
             if (bytes is > 0 and < CheckIntervalBytes)
             {
-                _unchecked += bytes;
-                if (_unchecked < CheckIntervalBytes)
+                _uncheckedBytes += bytes;
+                if (_uncheckedBytes < CheckIntervalBytes)
                     return true;
             }
 
             long resident = measure();
-            _unchecked = 0;
+            _uncheckedBytes = 0;
             // If the process has shrunk, the size for the next release falls with it.
             _nextReleaseAt = Math.Min(_nextReleaseAt, NextReleaseAfter(resident));
             _resident = resident;

@@ -47,6 +47,7 @@ internal sealed class ClientConnection
     private volatile TaskCompletionSource? _drained;
 
     // When SampleIdleTime first saw that the client's exemption from the timeout had ended; null while it lasts.
+    // It starts in the distant past, because a new client has never been exempt.
     private long? _exemptUntil = long.MinValue;
 
     // The start time and the number of the request whose latency is being sampled. The number is 0 if there is none.
@@ -315,6 +316,7 @@ internal sealed class ClientConnection
     public void EndIfIdle()
     {
         ConnectionState state = Lifecycle.State;
+        // Only the states from Retiring to Dismissed wait for the connection to become idle.
         if (state is ConnectionState.Open or > ConnectionState.Dismissed || OwesReply(state))
             return;
         if (state < ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes))
@@ -333,7 +335,7 @@ internal sealed class ClientConnection
             _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
         }
 
-        Lifecycle.EndStream(state);
+        Lifecycle.EndStream(state); // only ends the stream, since that state has been reached or passed
     }
 
     /// <summary>

@@ -8,10 +8,10 @@ internal enum ConnectionState : byte
     /// <summary>Like Open, but it ends once it is idle, unless it is a subscriber or a monitor.</summary>
     Retiring,
 
-    /// <summary>Like Retiring, on a node that stops. That node's pause already holds new requests back.</summary>
+    /// <summary>Like Retiring, but the node is stopping, and has already paused new requests.</summary>
     Stopping,
 
-    /// <summary>No request begins any more. One that has just begun is still answered.</summary>
+    /// <summary>No further request may begin. One that began during the transition is still answered.</summary>
     Quiescing,
 
     /// <summary>Like Quiescing, but only the requests that <see cref="OutageRules"/> names are awaited.</summary>

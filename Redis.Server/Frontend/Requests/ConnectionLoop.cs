@@ -9,7 +9,8 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Serves one connection: alternates between reading its socket, submitting a batch through the
-/// <see cref="RequestPipeline"/>, and waiting for what its <see cref="WaitReason"/> names.
+/// <see cref="RequestPipeline"/>, and waiting for what its <see cref="WaitReason"/> names. Before it ends or
+/// waits for output or capacity, it gives up its place in the ArrivalOrder, so that it holds up no other connection.
 /// </summary>
 internal sealed class ConnectionLoop(PipelineContext node, ClientConnection client)
 {
@@ -85,7 +86,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         {
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
 
-            // EndIfIdle leaves a connection alone while it submits, so that call is repeated after the batch.
+            // EndIfIdle cannot end the connection while IsSubmitting is set, so it is posted again after the batch.
             client.Requests.IsSubmitting = true;
             bool needsInput = _pipeline.SubmitBatch();
             client.Requests.IsSubmitting = false;

@@ -106,6 +106,7 @@ internal sealed class DeferredWrites(CommandContext context)
     private static uint IdOf(ReadOnlySpan<byte> queued) =>
         KeyTable.HashOf(queued[..Math.Min(queued.Length, IdentifyingBytes)]);
 
+    /// <summary>The position of a write among the deferred ones, or -1.</summary>
     private int PositionOf(uint id)
     {
         int position = _deferred.Count - 1;
@@ -143,7 +144,9 @@ internal sealed class DeferredWrites(CommandContext context)
         else if (fits)
         {
             // It may overtake the oldest deferred write, unless that one has waited too long.
-            waits = position != 0 && now - Math.Max(_deferred[0].Since, _releasedAt) > MaxOvertakingTime;
+            // There is such a write, or TryAdmit would not have called this method.
+            bool isOldest = position == 0;
+            waits = !isOldest && now - Math.Max(_deferred[0].Since, _releasedAt) > MaxOvertakingTime;
         }
         else
         {

@@ -32,7 +32,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// </summary>
     public long UsedMemory => context.Budget.UsedBytes;
 
-    /// <summary>The limit in effect: maxmemory, or what a majority of the voters holds. Thread-safe.</summary>
+    /// <summary>The limit in effect: maxmemory, capped at what a majority of voters can hold. Thread-safe.</summary>
     public long MaxMemory => context.Budget.Lower(options.Data.MaxMemoryIn(context.Version));
 
     /// <summary>
@@ -128,7 +128,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
 
     /// <summary>Whether the members' disks have space for this many bytes of new data. Thread-safe.</summary>
     public bool HasDiskSpaceFor(int bytes) =>
-        replica().Read(_ => replica().Disk.HasSpaceForData(bytes), otherwise: true);
+        replica().Read(_ => replica().Disk.HasSpaceForData(bytes), otherwise: true); // takes the consensus lock
 
     /// <summary>The error reply to a write that <see cref="Check"/> has refused.</summary>
     /// <param name="command">The refused command; null for a transaction.</param>
@@ -184,7 +184,9 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
 
         int offset = 0;
         ReadOnlySpan<byte> first = payload[PipelinePayload.Next(payload, ref offset)];
+        // DeferredWrites recognizes the retry of a queued write by its payload, and keeps no record of other writes.
         ReadOnlySpan<byte> queued = isQueued ? payload : [];
+        // Eviction concerns only a write that may add data, and a snapshot only one that may change data.
         bool evicts = nodeEvicts && MayAddData(first);
         bool isPaced = snapshotPacesWrites && MayChangeData(first);
         if (!evicts && !isPaced)
@@ -199,7 +201,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         if (evicts && isRunOfWrites)
             maxUsed -= size.DataBytes; // the last write of a run must fit too, or it would evict random keys
 
-        if (!Deferred.TryAdmit(size, maxUsed, lastIndex + 1, queued, isPaced: isPaced && Snapshot.MustDefer()))
+        bool waitsForSnapshot = isPaced && Snapshot.MustDefer();
+        if (!Deferred.TryAdmit(size, maxUsed, lastIndex + 1, queued, waitsForSnapshot))
             return true;
 
         if (isPaced)

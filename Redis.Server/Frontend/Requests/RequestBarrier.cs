@@ -130,9 +130,11 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
             return false;
 
         long parsed = client.Socket.BytesReceived - client.Socket.Length;
+        // A proposed blocking command counts only if it was within the received bytes, and did not arrive later.
         if (requests.Newest is { MayBlock: true, State: var state })
             return state == RequestState.Proposed && parsed <= received;
 
+        // Some of those bytes may be unparsed. They count if the client is about to submit them.
         return parsed < received && (client.WaitsFor is WaitReason.Replies or WaitReason.Turn || requests.IsSubmitting);
     }
 

@@ -15,7 +15,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
 
-    /// <summary>Whether the options make even a plain command need this class.</summary>
+    /// <summary>Whether commands are renamed or ignored, so that even plain ones (IsPlain) need this class.</summary>
     public bool ChangesPlainCommands => node.Commands.HasRenamed || node.Options.Raft.IgnoredCommands.Count > 0;
 
     /// <summary>
@@ -61,6 +61,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     {
         Affinity.Require(ThreadRole.Network);
         LocalRole? role = (command as LocalCommand)?.Role;
+        // An invalid ACL rule stays out of the log, because it may be a mistyped password.
         bool setsUser = role == LocalRole.SetUser && node.Users.AreReplicated(node.Status)
             && !node.UserEntries.HasInvalidRule(args);
         bool changesUsers = setsUser || (role == LocalRole.DeleteUser && node.Users.AreReplicated(node.Status));
@@ -91,7 +92,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             frame = WithOriginalName(command, args, frame);
 
             // A log entry may begin with headers, two of which are encoded like commands. No real command has the name
-            // and arity of such a header, so this exception is never thrown.
+            // and arity of such a header, and a new command must not have them either.
             if (!Envelope.IsBareCommand(frame.Span))
                 throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
         }

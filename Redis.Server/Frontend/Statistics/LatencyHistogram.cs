@@ -73,19 +73,15 @@ internal sealed class LatencyHistogram
     {
         // Values below 256 have a Log2 of 7 here, and so fall into bucket 0.
         int bucket = BitOperations.Log2((ulong)value | (SubBuckets - 1)) - 7;
-        return ((bucket + 1) * HalfSubBuckets) + (int)(value >> bucket) - HalfSubBuckets;
+        return (bucket * HalfSubBuckets) + (int)(value >> bucket);
     }
 
     /// <summary>The range of durations, in nanoseconds, that the counter at an index covers.</summary>
     private static (long Lowest, long Highest) BoundsOf(int index)
     {
-        int bucket = (index / HalfSubBuckets) - 1;
-        int sub = (index % HalfSubBuckets) + HalfSubBuckets;
-        if (bucket < 0)
-        {
-            bucket = 0;
-            sub -= HalfSubBuckets;
-        }
+        // The inverse of IndexOf. The first 256 counters all belong to bucket 0.
+        int bucket = Math.Max(0, (index / HalfSubBuckets) - 1);
+        int sub = index - (bucket * HalfSubBuckets);
 
         return ((long)sub << bucket, ((long)(sub + 1) << bucket) - 1);
     }

@@ -34,7 +34,7 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
         Statistics = (Statistics.Count + 1, Math.Max(Statistics.Longest, microseconds), Statistics.Sum + microseconds);
         // An internal log command (one with a Form) is shown as the client command that it stands for. For such a
         // command, and for one that arrives without arguments, the client's spelling of the name is not known. Use
-        // lower case if the client's last MULTI or EXEC was in lower case.
+        // lower case if the client's last MULTI or EXEC was in lower case, and for an internal command of another node.
         bool isLowerCase = client is { SentLowerCaseMultiExec: true };
         IReadOnlyList<byte[]> words;
         if (command.Form is { } form)
@@ -42,7 +42,7 @@ internal sealed class SlowLog(DiagnosticsSection options, SecretArguments secret
             words =
             [
                 .. NamesOf(form.ClientCommand, isLowerCase || client is null),
-                .. args.Count > 0 ? form.Arguments(args) : [], // a relayed one has none here
+                .. args.Count > 0 ? form.Arguments(args) : [], // a relayed request arrives without arguments
             ];
         }
         else

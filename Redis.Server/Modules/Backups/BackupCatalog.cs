@@ -135,17 +135,18 @@ internal sealed class BackupCatalog
         Cluster own = Merge(contents.Groups.Select(group => group.ShortId));
         int complete = 1; // counts the backup that was just written
         StoredBackup oldestKept = new(_store, written, isMarked: false);
-        foreach ((int newer, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
+        foreach ((int rank, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
         {
             // The backups come newest first, and include those whose cluster is unknown. A backup of an unknown cluster
-            // is deleted only if it is damaged and at least `keep` backups are newer. `written` counts as newer.
+            // is deleted only if it is damaged and at least `keep` backups are newer.
+            int newerBackups = rank + 1; // includes the one that was just written
             bool isOwn = own.Backups.Contains(backup);
             if (isOwn && complete < keep && backup.IsComplete)
             {
                 complete++;
                 oldestKept = backup;
             }
-            else if ((isOwn && complete == keep) || (backup.IsDamaged && newer + 1 >= keep))
+            else if ((isOwn && complete == keep) || (backup.IsDamaged && newerBackups >= keep))
             {
                 // This manifest may be the last that lists a removed group, whose archive would otherwise stay forever.
                 if (isOwn && !own.Groups.IsSupersetOf(Archive.Groups))

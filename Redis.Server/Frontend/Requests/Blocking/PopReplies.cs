@@ -49,7 +49,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     /// <param name="payload">Another node's request with its headers.</param>
     /// <param name="request">The decoded request, which is about to run.</param>
     /// <param name="mayBeMissed">Whether the client's node may miss the entry. If false, the reply is needed only if a
-    /// script in the request waits for an answer.</param>
+    /// script in the request pauses for the leader's answer on whether it may continue.</param>
     public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request, bool mayBeMissed)
     {
         // Command is null for a transaction, which may contain a script.
@@ -127,6 +127,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             extras.Add(Field, writer.ToArray());
     }
 
+    /// <summary>Saves nothing, because members keep different replies.</summary>
     public void SaveForDigest(RdbExtras extras)
     {
     }
@@ -145,7 +146,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         while (!reader.IsAtEnd)
         {
             // Each source has its id, its time, and two generations of records with their lengths.
-            Source kept = _sources[reader.Long()] = new Source { Time = reader.Long() };
+            Source kept = _sources[reader.Long()] = new Source { Time = reader.Long() }; // the id is read first
             kept.Older.Write(reader.Take(reader.Int()));
             kept.Newer.Write(reader.Take(reader.Int()));
         }

@@ -52,7 +52,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         foreach (ArchiveName gone in _isIntact.Keys.Where(file => !Files.Containing(group, file.First).Contains(file)))
             _isIntact.Remove(gone);
 
-        // A backup that could not be read is tried again, if the failure may be transient or its upload unfinished.
+        // Keep what is known of backups that have not failed, or are damaged for good. The others are read again,
+        // because their failure may be transient or their upload unfinished.
         Dictionary<string, StoredBackup> known = _backups
             .Where(backup => backup.Failure is null || (backup.IsDamaged && !backup.HasUnfinishedMarker))
             .ToDictionary(backup => backup.Name);
@@ -94,6 +95,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         {
             try
             {
+                // After the time limit or a failure, all remaining files stay without a size.
                 isComplete &= Platform.ElapsedSince(startedAt) <= limit;
                 return isComplete ? file with { Size = store.SizeOf($"{file.Name}") } : file;
             }
@@ -183,6 +185,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         Files = ArchiveListing.FromSorted(Files.WithSizes.Where(file => !IsObsolete(file.Name)));
         return next;
 
+        // If no start was found, no file is obsolete.
         bool IsObsolete(ArchiveName file) => next?.Supersedes(file) == true && file.Last < newest;
     }
 

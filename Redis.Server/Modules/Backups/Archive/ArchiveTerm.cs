@@ -26,7 +26,7 @@ internal sealed class ArchiveTerm : IDisposable
 
     private const int IntervalsBetweenInspections = 10;
 
-    // The budget is checked again whenever an eighth of it has been stored.
+    // The budget is the most that the archived log may take. It is checked whenever an eighth of it has been stored.
     private const int ChecksPerBudget = 8;
 
     private static readonly TimeSpan CommitTimeout = TimeSpan.FromSeconds(10);
@@ -177,15 +177,17 @@ internal sealed class ArchiveTerm : IDisposable
         _inventory.Refresh();
 
         // If measuring the files takes too long, continue after the next upload.
-        _isBudgetDue = !_inventory.Measure(Interval / 2);
-        if (_isBudgetDue)
+        if (!_inventory.Measure(Interval / 2))
+        {
+            _isBudgetDue = true;
             return;
+        }
 
         if (_store.FreeBytes is { } free)
             budget = Math.Min(budget, SpaceForLog(free));
 
         _bytesUntilBudgetCheck = budget / ChecksPerBudget;
-        if (_inventory.LogBytesAfter(0) <= budget / 2)
+        if (TotalLogBytes() <= budget / 2)
             return;
 
         Trim();
@@ -202,7 +204,7 @@ internal sealed class ArchiveTerm : IDisposable
 
         void Trim()
         {
-            while (_inventory.LogBytesAfter(0) > budget && _isCurrent() && _inventory.DeleteOldest() is { } oldest)
+            while (TotalLogBytes() > budget && _isCurrent() && _inventory.DeleteOldest() is { } oldest)
             {
                 _logger.LogInformation("The log archive exceeded {Budget}, and now begins at {Time}",
                     InfoText.HumanBytes(budget), LogPoint.Format(oldest.Time));
@@ -237,10 +239,12 @@ internal sealed class ArchiveTerm : IDisposable
     /// </summary>
     private long SpaceForLog(long freeBytes)
     {
-        long space = freeBytes + _inventory.LogBytesAfter(0);
+        long space = freeBytes + TotalLogBytes();
         long reserve = Math.Clamp(2 * _node.Control.Snapshots.Latest.Size, min: space / 5, max: space / 2);
         return space - reserve;
     }
+
+    private long TotalLogBytes() => _inventory.LogBytesAfter(0);
 
     private bool AgreesWithAllVoters()
     {
@@ -349,7 +353,7 @@ internal sealed class ArchiveTerm : IDisposable
         {
             int count = (int)Math.Min(through - _writer.NextIndex + 1, int.MaxValue);
             isInLog = _node.Control.ReadLog(_writer.NextIndex, count, SliceBytes, entry => _writer.Add(entry))
-                ?? throw new OperationCanceledException();
+                ?? throw new OperationCanceledException(); // the node has stopped
         }
 
         Volatile.Write(ref _retainAfter, _writer.NextIndex - 1);

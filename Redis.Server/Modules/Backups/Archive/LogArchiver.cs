@@ -39,9 +39,9 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     private readonly ArchiveState _state = ArchiveState.Of(node.Engine);
     private readonly CancellationTokenSource _stop = new();
 
-    // _gate guards _isWoken, and _lock serializes OnOptionsChanged.
-    private readonly object _gate = new();
-    private readonly Lock _lock = new();
+    // _wakeGate guards _isWoken, and _optionsLock serializes OnOptionsChanged.
+    private readonly object _wakeGate = new();
+    private readonly Lock _optionsLock = new();
     private readonly StoreActivity _activity = new();
     private BackgroundThread? _thread;
     private bool _isWoken;
@@ -92,10 +92,10 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     public void Wake()
     {
-        lock (_gate)
+        lock (_wakeGate)
         {
             _isWoken = true;
-            Monitor.Pulse(_gate);
+            Monitor.Pulse(_wakeGate);
         }
     }
 
@@ -128,7 +128,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     private void OnOptionsChanged()
     {
-        lock (_lock)
+        lock (_optionsLock)
         {
             if (!IsEnabled)
                 Volatile.Write(ref _enabledAt, 0);
@@ -163,7 +163,8 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
             node.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
         using ArchiveTerm term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);
         _term = term;
-        _activity.End(""); // the attempts below are timed one by one
+        // Run has called this method through Attempt. End that attempt now, or the whole term would look like a hang.
+        _activity.End(failure: "");
         try
         {
             while (IsCurrent())
@@ -182,6 +183,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
                         logger.LogInformation("The log is archived again, up to {Entry}", term.Position);
 
                     _failureLoggedAt = null;
+                    // Imported keys are in no log entry, so the archive may need a snapshot of them.
                     Attempt(term.CoverImport, BaseFailure, ref _baseFailureLoggedAt);
                     Attempt(term.EnforceBudget, BudgetFailure, ref _budgetFailureLoggedAt);
                 }
@@ -199,9 +201,9 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     /// <summary>Waits for this long, or until <see cref="Wake"/> is called.</summary>
     private void Wait(TimeSpan time)
     {
-        lock (_gate)
+        lock (_wakeGate)
         {
-            Platform.Wait(_gate, () => _isWoken || _stop.IsCancellationRequested, (int)time.TotalMilliseconds);
+            Platform.Wait(_wakeGate, () => _isWoken || _stop.IsCancellationRequested, (int)time.TotalMilliseconds);
             _isWoken = false;
         }
     }
@@ -213,7 +215,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         {
             _activity.Begin();
             work();
-            _activity.End("");
+            _activity.End(failure: "");
             return true;
         }
         catch (OperationCanceledException)

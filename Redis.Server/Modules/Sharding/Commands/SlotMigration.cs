@@ -74,6 +74,7 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
     /// </summary>
     private async Task<(List<KeyBatch> Batches, string? Failure)> FindAsync(List<SlotRange> ranges)
     {
+        // Scan again until there is a result, each time after a new barrier.
         while (true)
         {
             Completion<(List<KeyBatch>, string?)?> found = new();
@@ -119,7 +120,7 @@ internal sealed class SlotMigration(ServerOptions options, Databases databases, 
             .FirstOrDefault() ?? Enumerable.Empty<int>();
         List<SlotRange> joined = [];
         foreach (int slot in slots)
-            SlotRange.Add(joined, slot, SlotRole.Migrating, 0);
+            SlotRange.Add(joined, slot, SlotRole.Migrating, session: 0);
 
         return joined;
     }

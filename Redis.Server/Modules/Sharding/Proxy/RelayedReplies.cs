@@ -19,7 +19,8 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         if (request.MayBlock && remote.SequenceEqual(queue.NullReply))
             queue.Lifecycle.CloseIfGone();
 
-        if (request.Command is null && queue.OriginalCommands is { } commands)
+        bool isTransaction = request.Command is null;
+        if (isTransaction && queue.OriginalCommands is { } commands)
             WriteTransaction(queue, commands, remote, reply);
         else
             reply.Raw(remote);
@@ -30,9 +31,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
 
     /// <summary>
     /// Writes the reply to EXEC. Queued commands that concern only this node or connection run now, and their replies
-    /// replace the other group's placeholders. SELECT is the exception, recognized by its <c>Handler</c>. It has
-    /// already run in the other group, and is repeated here only if it succeeded there. TIME keeps the other
-    /// group's reply, which is an array and no placeholder.
+    /// replace the other group's placeholders.
     /// </summary>
     private static void WriteTransaction(
         RequestQueue queue, (Command, byte[])[] commands, ReadOnlySpan<byte> remote, RespWriter reply)
@@ -58,6 +57,10 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         }
     }
 
+    /// <summary>
+    /// Whether a local command runs here, given the first byte of the other group's reply. SELECT, which has a Handler,
+    /// has already run there, and is repeated only if it succeeded. TIME keeps that group's reply, which is an array.
+    /// </summary>
     private static bool MustRunHere(Command command, byte remoteType)
     {
         bool hasRunRemotely = command.Handler is not null;
