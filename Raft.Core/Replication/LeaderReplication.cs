@@ -7,6 +7,11 @@ namespace Raft.Core;
 /// a voter that stores entry ids without payloads. An idle leader asks its peers to quiesce, that is, to accept a
 /// longer heartbeat interval.
 /// </summary>
+/// <remarks>
+/// To mark a round is to advance its number without asking the voters to confirm it. A peer is probed, one
+/// request at a time, until the leader knows where their logs match. A peer's Depth is the number of
+/// requests that are worth sending to it per round trip.
+/// </remarks>
 internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshots, WitnessReplication witnesses)
 {
     private Leadership Leadership => state.Leadership!;
@@ -346,6 +351,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// Whether a full message fits beside the bytes in flight. Many small messages must not queue more bytes on a link
     /// than the full messages that <see cref="RaftOptions.MaxAppendsInFlight"/> allows.
     /// </summary>
+    // The quotient counts the bytes in flight as full messages, rounded down. The 1 is the new message.
     private bool HasCapacity(Peer peer) =>
         peer.BytesInFlight / FullAppendBytes(peer) < state.Options.MaxAppendsInFlight - 1;
 

@@ -74,7 +74,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger, HasOlderReaders);
         _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger, HasOlderReaders);
 
-        // Whether a member may run release 0.5.0, which reads only the first form of images.
+        // Whether a member may run release 0.5.0, which reads only the first form of images (the JSON
+        // format of ImageFormat).
         bool HasOlderReaders() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
     }
 
@@ -305,6 +306,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     void INodeBound<TResult>.CheckPayload(ReadOnlyMemory<byte> payload)
     {
+        // A tick is an entry that fires a timer. It holds no command.
         if (!TypedEntry.IsTick(payload.Span))
             _commands.Decode(payload);
     }
@@ -360,10 +362,12 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     Action<Stream>? IStateMachine<TResult>.CaptureDigest() =>
         CaptureDigest() is { } writeState ? _timers.Capture(_commands.DigestOf) + writeState : null;
 
+    // The test cluster compares its nodes by this digest if the program supplies none.
     Action<Stream>? INodeBound<TResult>.CaptureTestDigest() =>
         _serializer is JsonRaftSerializer { HasNoReferences: true } && _states.TryWritePublic(State) is { } json
             ? _timers.Capture(_commands.DigestOf) + (digest => JsonDigest.Write(json, digest)) : null;
 
+    // For the test cluster: a digest that is the same whichever build wrote the restored snapshot.
     Action<Stream>? INodeBound<TResult>.CaptureDeployDigest(bool coversAllFields)
     {
         if (_serializer is JsonRaftSerializer json)

@@ -149,7 +149,7 @@ internal sealed class EntryTable
         long firstLeft = (_firstChunk + wholeChunks) << ChunkBits;
         long firstCachedLeft = Math.Max(Math.Max(_firstCached, Base.Index + 1), firstLeft);
         for (long index = firstCachedLeft; index <= through.Index; index++)
-            Uncache(index, _chunks[0]);
+            Uncache(index, _chunks[0]); // ChunkOf is wrong until _firstChunk is updated below
 
         _firstChunk += wholeChunks;
         if (through.Index == Last.Index)

@@ -201,6 +201,7 @@ internal sealed class LogRecovery
     /// </summary>
     private bool IsTail(int current, RecordReader reader, LogPosition stop)
     {
+        // Search the rest of the current segment, and then each later segment from its first record.
         bool hasTornTail = false;
         for (int i = current; i < _segments.Count; i++)
         {

@@ -22,7 +22,7 @@ public sealed class StallTimer(TimeProvider time)
     // Each sample that sees new items adds an element, which holds the time (by the _elapsed clock) and the newest
     // item's number. The samples are cleared whenever an item completes, which restarts all timeouts.
     private readonly Queue<(double SeenAt, long Item)> _samples = new();
-    private long _completed;
+    private long _completed; // the last item that has completed or expired
     private long _newest;
     private long _sampledAt;
     // A clock in milliseconds that leaves out pauses.
@@ -46,6 +46,7 @@ public sealed class StallTimer(TimeProvider time)
             _elapsed += Math.Min(now - _sampledAt, timeout.TotalMilliseconds / MinTicks);
 
         _sampledAt = now;
+        // Restart all timeouts if an item has completed, or if the newest items are no longer in the queue.
         if (completed != _completed || newest < _newest)
         {
             _samples.Clear();

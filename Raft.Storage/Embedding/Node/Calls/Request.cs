@@ -29,8 +29,9 @@ internal enum Verdict
 /// </summary>
 /// <remarks>
 /// The objects of successful requests are pooled, so a request that has been answered may already be in use for
-/// another call. An answered request must therefore not be answered again, except by a node that is stopping. The
-/// methods are thread-safe. Only the <see cref="RequestQueue"/> sets the properties, under its lock.
+/// another call. A late answer could then reach that call, so only a node that is stopping may answer twice. The
+/// methods are thread-safe. The <see cref="RequestQueue"/> sets the properties under its lock, with three exceptions:
+/// Refuse sets Reason, TryRepeat sets MayBeApplied, and the apply loop may clear HasToken.
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
@@ -102,7 +103,8 @@ internal abstract class Request : IThreadPoolWorkItem
     public bool TryWithdraw() => Interlocked.CompareExchange(ref _phase, Withdrawn, Waiting) != Begun;
 
     /// <summary>
-    /// Records that the proposal may have been applied. Returns whether its token makes another attempt safe.
+    /// Records that the proposal may have been applied. Returns whether its token makes another attempt safe. The
+    /// caller makes that attempt.
     /// </summary>
     public bool TryRepeat()
     {
@@ -121,7 +123,7 @@ internal abstract class Request : IThreadPoolWorkItem
     }
 
     /// <summary>
-    /// Answers that the attempt's outcome is unknown. Has no effect on a read whose function has already started.
+    /// Answers that the attempt's outcome is unknown. Unlike Abandon, it spares a read whose function has started.
     /// </summary>
     public virtual void Lose() => Abandon();
 

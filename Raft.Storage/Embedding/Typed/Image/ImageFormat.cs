@@ -28,6 +28,10 @@ namespace Raft.Storage.Typed;
 /// <item><term>$notes</term><description>In a last element; see <see cref="ImageNotes"/>.</description></item>
 /// </list>
 /// <para>
+/// A shape describes how one runtime type is stored. A place is a field, an element or the root. Code is a
+/// value that cannot be stored as data, such as a comparer made from a lambda.
+/// </para>
+/// <para>
 /// The format is frozen: it gains no further shapes, and infers nothing more about a program. A case that it does not
 /// cover is a limit in docs/serialization.md, and its remedy is a converter or an <see cref="IRaftSerializer"/>.
 /// </para>
@@ -54,7 +58,7 @@ internal sealed class ImageFormat
     private const int MaxCheckedShapes = 4096;
 
     private readonly Func<ILogger> _logger;
-    private readonly FlatReader _flat;
+    private readonly FlatReader _flat; // a fast path for objects that hold only scalars and byte arrays
     private readonly ConcurrentDictionary<string, bool> _warned = new();
     private readonly Dictionary<string, object> _initialCode = [];
     private readonly ConcurrentBag<Scratch> _scratchPool = [];
@@ -277,6 +281,8 @@ internal sealed class ImageFormat
         }
         catch (Exception exception) when (exception is not (OutOfMemoryException or IOException or StorageException))
         {
+            // Add advice if an adapted image (see ReadAdapted) has failed with another kind of exception than a
+            // refusal.
             throw reader.Path.Describe(root.Type, exception, !reader.IsAdapted || exception is SerializationException
                 ? "" : " If the member's type has changed, change it back, or give the member a [JsonConverter] that "
                     + "also reads the earlier form.");

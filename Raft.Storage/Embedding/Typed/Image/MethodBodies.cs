@@ -20,7 +20,7 @@ internal static class MethodBodies
 
     /// <summary>
     /// The calls and field accesses of a method, in order. Some callees are traced too, each at its first use: the
-    /// methods of the same class, and the program's lambdas and functions that return an int. With followsAll, every
+    /// methods of the same class, and the program's functions (even lambdas) that return an int. With followsAll, every
     /// called method outside the framework is traced.
     /// </summary>
     public static List<(ILOpCode Code, MemberInfo Operand)> Trace(MethodBase start, bool followsAll = false)
@@ -33,7 +33,7 @@ internal static class MethodBodies
         bool IsCallWithinClass(ILOpCode code, Type owner) =>
             code is ILOpCode.Call or ILOpCode.Callvirt && start.DeclaringType!.IsAssignableTo(owner);
 
-        // Ldftn makes a delegate without calling it. A function that returns an int may compute a hash code.
+        // Ldftn makes a delegate without calling it. An int function may be part of a GetHashCode.
         bool IsFollowedElsewhere(ILOpCode code, MethodBase callee) =>
             followsAll ? code != ILOpCode.Ldftn : (callee as MethodInfo)?.ReturnType == typeof(int);
 

@@ -25,8 +25,7 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
     /// <summary>Null unless a private field of the type is declared in a package.</summary>
     public static PackageClass? Of(ObjectShape shape, ShapeCatalog catalog) =>
         shape.Slots.Select(slot => slot.Field).Concat(shape.Omitted.Where(ObjectShape.IsIgnored)).Any(
-            field => IsPackage(field.DeclaringType!.Assembly, catalog) && !field.IsPublic
-                && field.Declaration() is not PropertyInfo { GetMethod.IsPublic: true })
+            field => IsPackage(field.DeclaringType!.Assembly, catalog) && IsHidden(field))
             ? new PackageClass(shape, catalog) : null;
 
     /// <summary>
@@ -62,6 +61,7 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
     {
         try
         {
+            // Test a round trip: the JSON must not be empty, and must restore the same values and comparers.
             if (_triesJson && catalog.PlainJson.TryGetTypeInfo(shape.Type, out JsonTypeInfo? contract)
                 && JsonSerializer.SerializeToUtf8Bytes(value, contract) is var json && !"{}"u8.SequenceEqual(json)
                 && JsonSerializer.Deserialize(json, contract) is var copy && InitialValue.AreSame(value, copy, catalog)
@@ -83,6 +83,9 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         CodeValues.ComparerOf(slot.Field.GetValue(value), catalog)
         == CodeValues.ComparerOf(slot.Field.GetValue(copy), catalog));
 
+    private static bool IsHidden(FieldInfo field) =>
+        !field.IsPublic && field.Declaration() is not PropertyInfo { GetMethod.IsPublic: true };
+    
     private static bool IsConstant(Place place) => place.Type.IsSealed && place.Shape.IsDeeplyImmutable;
 
     private static bool IsUnexposedPlainCollection(Slot slot, ObjectShape holder) =>

@@ -16,6 +16,11 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// An added member is set last, and only if it differs. So an index that the type's constructor or callback has rebuilt
 /// stays, and is not replaced by one that refers to copies.
+/// <para>
+/// A member's Kind says how it is serialized: by System.Text.Json (Stored), by this class (Restored, or
+/// Added for a private field), through a getter (View), or not at all (Index and Unstored). A slot's Kind
+/// is a CollectionKind: the type and comparer of a collection.
+/// </para>
 /// </remarks>
 internal sealed class JsonContract
 {
@@ -212,6 +217,7 @@ internal sealed class JsonContract
         IEnumerable<FieldInfo> removed = json.Type.SelfAndBases()
             .SelectMany(level => level.GetFields(TypeFacts.Declared | BindingFlags.Static))
             .Where(ObjectShape.IsIgnored);
+        // The ignored fields come last, so that they take no name that another field can use.
         foreach (FieldInfo field in json.Type.AllFields().Except(removed).Concat(removed))
         {
             string? declared = field.Attribute<JsonPropertyNameAttribute>()?.Name.TrimStart('#');
@@ -264,6 +270,7 @@ internal sealed class JsonContract
         bool callbackMissedData = false;
         for (int i = 0; i < members.Length; i++)
         {
+            // Restore each value that was read, but skip a view if the JSON also had the field behind it.
             if (slots[i].HasValue && !(members[i].Kind == MemberKind.View && HasField(members[i].Field))
                 && Restore(owner, members[i], Adjust(slots[i].Value, slots[i].Kind)))
             {
