@@ -22,7 +22,7 @@ internal sealed class Node : INode
     private readonly CleanStop _cleanStop;
     private readonly ClientRegistry _clients;
     private readonly Completion _ended = new(); // completed when a shutdown is requested
-    private long _ticks;
+    private long _ticks; // how often the host's clock has ticked
     // Whether the requested shutdown stops the node without first transferring its leadership.
     private volatile bool _skipsTransfer;
 
@@ -98,7 +98,8 @@ internal sealed class Node : INode
             // several nodes can form.
             using TlsEndpoint tls = new(options, NullLogger.Instance);
             int founders = options.Raft.BootstrapName?.Count ?? options.Raft.Bootstrap.Count;
-            if (!options.Raft.FormsAlone && founders != 1 && tls.PeerFault is { } fault)
+            bool expectsPeers = !options.Raft.FormsAlone && founders != 1;
+            if (expectsPeers && tls.PeerFault is { } fault)
                 throw new ConfigurationException("the configuration", 0, "tls-*", $"No cluster can form: {fault}");
         });
         if (options is { Port: 0, Tls.Port: 0, UnixSocket: "" })

@@ -115,7 +115,7 @@ internal sealed class RespWriter : IDisposable
                 byte[] whole = BufferPool.Rent(Length);
                 blocks.CopyTo(whole);
                 _buffer.AsSpan(0, _length).CopyTo(whole.AsSpan(blocks.Length));
-                int length = Length;
+                int length = Length; // Dispose frees the old buffers, and resets the length
                 Dispose();
                 _buffer = whole;
                 _length = length;
@@ -452,7 +452,8 @@ internal sealed class RespWriter : IDisposable
         Reserve(size);
         if (IsDropped)
             return;
-        if (Length - _length > bytesInBlocks)
+        bool hasAddedBlock = Length - _length > bytesInBlocks;
+        if (hasAddedBlock)
         {
             // Reserve moved the full buffer into the blocks, so the header goes there.
             _blocks!.Insert(offset, header[..size]);

@@ -10,7 +10,7 @@ namespace Redis.Server.Replica;
 internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents clients, ScriptMonitor scripts,
     RaftSection options, ILogger logger)
 {
-    // How long the last replies get to leave this machine. The node then stays until its log has been idle for as long,
+    // How long the last replies get to leave this machine. The node then stays until a QuietTime brings no entry,
     // but for at most MaxLinger.
     private static readonly TimeSpan QuietTime = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan MaxLinger = TimeSpan.FromMilliseconds(300);
@@ -30,9 +30,9 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
         (server, _) => server.Configuration.HasMajority(
                 voter => voter.Id == server.NodeId || host.Mesh.IsConnected(voter.Id))
             || (server.Leader != 0 && server.Leader != server.NodeId && host.Mesh.IsConnected(server.Leader)),
-        false);
+        otherwise: false);
 
-    private long LastIndex => host.Consensus.Read(static (server, _) => server.Cursors.Last, 0L);
+    private long LastIndex => host.Consensus.Read(static (server, _) => server.Cursors.Last, otherwise: 0L);
 
     public async Task RunAsync(TimeSpan limit)
     {

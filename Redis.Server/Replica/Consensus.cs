@@ -51,7 +51,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         ElectionPause = new ElectionPause(_options);
         Backpressure = new WriteBackpressure(() => _options.ProxyResponseTimeout, Platform.Time,
             _options.QueueBytes ?? Math.Min(WriteBackpressure.MaxHighWatermark, HeapBudget.QueueBytes));
-        ApplyLoop = new ServerApplyLoop(Group, this, this, this, LiftUnappliedLimit, engine, meter, users, options);
+        ApplyLoop = new ServerApplyLoop(Group, proposer: this, readBarrier: this, submitter: this,
+            LiftUnappliedLimit, engine, meter, users, options);
         capacity.Snapshot.Released = () => ApplyLoop.Post(RetryDeferredWrites);
     }
 
@@ -180,7 +181,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// on the apply thread.
     /// </summary>
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
-        Replica.Propose(propose, new RaftWaiter(null, 0, done));
+        Replica.Propose(propose, new RaftWaiter(Queue: null, Number: 0, done));
 
     public bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done) =>
         Propose((RaftServer server, out EntryId id) =>
@@ -370,7 +371,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// </summary>
     private bool OnOverdue(RequestQueue queue, in RaftWaiter waiter, bool mayCommit)
     {
-        // The node that has relayed a request can try another member.
+        // Stop waiting if the client has left. If the write cannot commit, also stop if it was withdrawn, or if
+        // another node has relayed it, because that node can try another member.
         if (queue.Lifecycle.IsGone || (!mayCommit && (queue.Client.IsProxied || queue.Blocking.IsWithdrawn)))
             return false;
 

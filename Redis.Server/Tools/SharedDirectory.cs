@@ -4,7 +4,7 @@ using Raft.Storage.Driver;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// Finds a node's files if several nodes have the same <c>dir</c>, as in RedisRaft's first steps. The first node has
+/// Finds a node's files if several nodes have the same <c>dir</c>, which RedisRaft also allows. The first node has
 /// its files in that directory, and each further one in a subdirectory.
 /// </summary>
 /// <remarks>

@@ -10,6 +10,7 @@ internal sealed class Subscriptions
     private const int EntryBytes = 400;
     private const int NameCopies = 4;
 
+    // One set of names for each SubscriptionKind, created on first use. The values are unused.
     private readonly Dict<bool>?[] _names = new Dict<bool>?[3];
     private volatile int _total;
 

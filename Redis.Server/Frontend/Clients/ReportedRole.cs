@@ -87,7 +87,8 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
             Volatile.Write(ref _leaderKnownAt, Platform.TickCount);
 
         (bool Serves, FollowerRole Option) current = (ServesWrites, options.Raft.FollowerRole);
-        if (current == _announced && !(current.Serves && _hasReportedOutage))
+        bool mayHaveMisinformed = current != _announced || (current.Serves && _hasReportedOutage);
+        if (!mayHaveMisinformed)
             return;
 
         _announced = current;

@@ -49,6 +49,7 @@ internal sealed class MaxClientsLimit
         // The log may use the descriptors that maxclients leaves free.
         options.Raft.MaxLogGrowth =
             () => Math.Clamp(_ceiling - options.MaxClients, 0, int.MaxValue) * LogBytesPerDescriptor;
+        // CONFIG SET fails with this message if it raises maxclients above the ceiling.
         options.Table.OnApply(option => option.Name == Name, _ => options.MaxClients > _ceiling
             ? $"The operating system is not able to handle the specified number of clients, try with {_ceiling}"
             : null);

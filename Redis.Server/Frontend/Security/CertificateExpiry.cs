@@ -26,9 +26,9 @@ internal sealed record CertificateExpiry(
         get
         {
             string expiry = Left > TimeSpan.Zero
-                ? $"expires on {CertificateCheck.FormatTime(ExpiresAt)}, in {Left.Days} days. Then other"
-                : $"expired on {CertificateCheck.FormatTime(ExpiresAt)}. Other";
-            return $"{Option}: the certificate '{Subject}' {expiry} nodes and clients refuse this node: "
+                ? $"expires on {CertificateCheck.FormatTime(ExpiresAt)}, in {Left.Days} days. Then other nodes"
+                : $"expired on {CertificateCheck.FormatTime(ExpiresAt)}. Other nodes";
+            return $"{Option}: the certificate '{Subject}' {expiry} and clients refuse this node: "
                 + $"renew it in {Path}, {DescribeLoading()}";
         }
     }

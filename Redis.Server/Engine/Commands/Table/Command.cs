@@ -66,7 +66,8 @@ internal class Command
         Handler = handler;
         Keys = keys;
         bool isWritingScript = MayWrite && (categories & AclCategories.Scripting) != 0;
-        bool pops = keys.Any(key => isWritingScript || (key.Flags & ReadAndDeleted) == ReadAndDeleted);
+        bool pops = (isWritingScript && keys.Count > 0)
+            || keys.Any(key => (key.Flags & ReadAndDeleted) == ReadAndDeleted);
         PopsIf = pops ? Always : null;
         SingleKeyPosition =
             keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;

@@ -56,7 +56,7 @@ internal static class FloatFormat
 
         if (magnitude < Decades[0])
             return false;
-        // In the first decade, three zeros precede the digits. Each higher decade needs one decimal place less.
+        // Below 0.001, three zeros follow the point. Each higher power of ten needs one decimal place less.
         int decimals = digits + 3;
         for (int i = 1; magnitude >= Decades[i]; i++)
             decimals--;

@@ -219,7 +219,7 @@ internal sealed class Shortcuts(LuaMachine machine)
     {
         if (lua.Top > 2 || !(lua.IsNoneOrNil(2) || lua.TypeOf(2) == LuaType.String) || !HasPlainTable(lua))
             return 0;
-        ReadOnlySpan<byte> separator = lua.Bytes(2);
+        ReadOnlySpan<byte> separator = lua.Bytes(2); // empty unless the argument is a string
         long count = lua.RawLength(1);
         if (count > MaxLength)
             return 0;
@@ -243,6 +243,7 @@ internal sealed class Shortcuts(LuaMachine machine)
         ReadOnlySpan<byte> rest = lua.Bytes(1);
         if (rest.Length is 0 or > MaxLength)
             return 0;
+        // Charge one for each byte, but at most MaxLiteralCost plus one for each '%'.
         machine.Charge(lua, Math.Min(rest.Length, MaxLiteralCost + rest.Count((byte)'%')));
         _length = 0;
         int argument = 1;
@@ -301,7 +302,8 @@ internal sealed class Shortcuts(LuaMachine machine)
                 string specification = Encoding.ASCII.GetString(format[..length]);
                 return TryWrite(Encoding.ASCII.GetBytes(FloatFormat.Format(specification, value)));
             case [(byte)'d' or (byte)'x' or (byte)'X', ..] when value is >= 0 and < MaxExact:
-                ((long)value).TryFormat(text, out written, [(char)format[length++]], CultureInfo.InvariantCulture);
+                ((long)value).TryFormat(text, out written, [(char)format[length]], CultureInfo.InvariantCulture);
+                length++;
                 break;
             default:
                 return false;

@@ -25,6 +25,9 @@ internal ref struct HyperLogLogEditor
     public readonly byte[]? Replacement => _copy;
 
     /// <summary>Sets a register to <paramref name="count"/> if that is greater than its current value.</summary>
+    /// <remarks>
+    /// After a change, the caller must invalidate the cached estimate. Only the sparse path does so itself.
+    /// </remarks>
     public HllChange Raise(int register, byte count)
     {
         if (!HyperLogLog.IsSparse(_value))

@@ -11,6 +11,9 @@ namespace Redis.Server.Engine.Values;
 /// DUMP exposes how the elements are divided into nodes, and a script can store its result, so the following rule must
 /// never change. A new element joins its neighbour's node if it fits. Otherwise the list is cut at that point, and the
 /// element joins the node beyond the cut, or else starts a node. The result equals Redis's.
+/// <para>
+/// A node's Pack and Elements are the same listpack, but Pack first copies it if a snapshot shares it.
+/// </para>
 /// </remarks>
 internal sealed class QuickList : RedisObject
 {
@@ -218,6 +221,7 @@ internal sealed class QuickList : RedisObject
         QuickListNode? beyond = index > 0 && index < node.Count ? Cut(node, index, keepsFront: isAfter) : null;
         if (beyond == null || isPlain)
         {
+            // The element belongs at an edge of the node. After a cut, the neighbour there is 'beyond'.
             QuickListNode? front = isAfter ? node : node.Previous;
             QuickListNode? back = isAfter ? node.Next : node;
             AddBetween(front, back, text, isPlain);

@@ -113,7 +113,7 @@ internal sealed class StreamValue : RedisObject
         if (_nodes.Count == 0 || _nodes.ValueAt(_nodes.Last).IsFull(pairs.TotalLength, options))
             BeginNode(id, pairs);
         IdPosition last = _nodes.Last;
-        StreamId master = _nodes.IdAt(last);
+        StreamId master = _nodes.IdAt(last); // the node's id; its entries store their differences from it
         ref StreamNode node = ref NodeForWrite(last);
         node.Append(unchecked((long)(id.Milliseconds - master.Milliseconds)),
             unchecked((long)(id.Sequence - master.Sequence)), pairs);
@@ -465,6 +465,7 @@ internal sealed class StreamValue : RedisObject
         StreamNode removed = _nodes.ValueAt(place);
         Account(removed, sign: -1);
         _nodes.RemoveAt(place);
+        // This may copy the remaining nodes out of their shared block, and returns the change in their size.
         _nodeBytes += _blocks.Remove(id, removed, _nodeBytes);
         _removedNodeCount++;
     }

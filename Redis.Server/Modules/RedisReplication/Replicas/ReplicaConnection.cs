@@ -161,6 +161,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     /// <summary>Takes a new snapshot and opens it.</summary>
     private async Task<Stream> TakeSnapshotAsync(Transport transport, CancellationToken cancellation)
     {
+        // The tail is the end of the Raft log, which followers that lag a little still need.
         Task<string?> taking = replicas.Snapshots.TakeAsync(keepsTail: true, waits: true);
         if (await AwaitWithKeepaliveAsync(taking, transport, cancellation).ConfigureAwait(false) is { } failure)
         {
@@ -327,6 +328,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         }
     }
 
+    // Handles REPLCONF ACK offset [FACK offset]. FACK gives the offset that the replica has synced to disk.
     private void OnMessage(CommandArgs args)
     {
         if (args.Count >= 3 && args.Is(0, "replconf"u8) && args.Is(1, "ack"u8)

@@ -13,6 +13,13 @@ namespace Redis.Server.Modules.Sharding;
 /// <remarks>
 /// A messenger is fresh if its digest was requested after the last Refresh. It is exempt if its group is unreachable
 /// and has no slots, so that a change need not wait for it.
+/// <para>
+/// One group, the coordinator, orders all changes. A position is a point in their history. Its Owner is the
+/// coordinator, or the group that is about to become it. Its epoch rises at each takeover, like a Raft
+/// term, and the position is ordered once the first epoch has begun. Clusters that were formed
+/// independently have different lineages. A new branch begins when a group with slots is removed, which
+/// splits the cluster.
+/// </para>
 /// </remarks>
 internal sealed class MetadataService : IDisposable
 {
@@ -118,10 +125,10 @@ internal sealed class MetadataService : IDisposable
 
         // Losing the leadership, or a split of the cluster, removes the messengers of groups that may still lack the
         // change. The wait must not take that for success.
-        bool neededBranch = Coordination.NeedsBranch;
+        bool wasSplitAtStart = Coordination.NeedsBranch;
         return WaitAsync(Timeout, () =>
         {
-            if (!_node.Group.IsUpToDateLeader || (Coordination.NeedsBranch && !neededBranch))
+            if (!_node.Group.IsUpToDateLeader || (Coordination.NeedsBranch && !wasSplitAtStart))
                 return "the others (the leader or the groups have changed)";
 
             // A coordinator may have been chosen only after the change was made. In that case, if this group serves
@@ -193,6 +200,7 @@ internal sealed class MetadataService : IDisposable
         return _state.IsRestored ? null : NextRoleChange(table, Coordination.Position);
     }
 
+    // Changes wait for the groups with slots. So if this group has slots, the other group must know that.
     private static bool WaitsForThisGroup(GroupDigest theirs, ShardTable table) =>
         table.Own.Ranges.Count == 0 || theirs.GroupsWithSlots.Contains(table.Own.Id);
 

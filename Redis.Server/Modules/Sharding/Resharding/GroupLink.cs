@@ -140,7 +140,7 @@ internal sealed class GroupLink : IDisposable
 
     /// <summary>Fetches the node list, whose first node is the leader to which clients are redirected.</summary>
     /// <exception cref="IOException">The group does not answer, or another tool has changed its slots.</exception>
-    public void RefreshNodes() => WaitFor(Group.Ranges, Group.Ranges);
+    public void RefreshNodes() => WaitFor(before: Group.Ranges, wanted: Group.Ranges); // the slots must not change
 
     /// <summary>Sends the group a new slot table. Returns null on success, or the group's error reply.</summary>
     /// <param name="groups">The arguments of RAFT.SHARDGROUP REPLACE.</param>
