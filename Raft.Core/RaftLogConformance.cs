@@ -51,8 +51,8 @@ public static class RaftLogConformance
             {
                 return kind switch
                 {
-                    < 3 => Truncate(_expected.Count - random.Next(Math.Min(_expected.Count, 5)) - 1),
-                    3 => Truncate(random.Next(_expected.Count)),
+                    < 3 => Truncate(kept: _expected.Count - random.Next(Math.Min(_expected.Count, 5)) - 1),
+                    3 => Truncate(kept: random.Next(_expected.Count)),
                     _ => Compact(1 + random.Next(_expected.Count)),
                 };
             }
