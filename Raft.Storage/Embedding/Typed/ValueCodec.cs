@@ -118,7 +118,8 @@ internal sealed class ValueCodec<T>(
     /// <param name="isPlain">Whether JSON is read as release 0.3.0 does.</param>
     public T Decode(ReadOnlyMemory<byte> bytes, bool isPlain = false)
     {
-        if (bytes.Span is var span && IsImage(span))
+        ReadOnlySpan<byte> span = bytes.Span;
+        if (IsImage(span))
             return (T)Image!.Read(span[1..])!;
 
         T value = (isPlain ? Plain : Legacy ?? Plain).FromBytes<T>(bytes);

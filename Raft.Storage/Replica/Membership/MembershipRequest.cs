@@ -74,7 +74,7 @@ public sealed record MembershipRequest(MembershipChange Change, int NodeId, stri
     /// <summary>Whether the sender has a way to set <see cref="Force"/>, so that a refusal can suggest it.</summary>
     internal bool CanBeForced { get; init; } = true;
 
-    /// <summary>Whether the member has no vote after the change.</summary>
+    /// <summary>Whether the change takes away any vote that the member has.</summary>
     internal bool TakesVote => this is { Change: MembershipChange.Remove or MembershipChange.Demote }
         or { Change: MembershipChange.SetRole, Role: MemberRole.Learner };
 }

@@ -195,7 +195,7 @@ internal sealed class MembershipRequestHandler(
                 .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId))
                 .Where(member => HostPort.AreSame(member.Address, address)
                     || registered.Any(one => one.Id == member.Id))
-                .MinBy(member => member.Role != MemberRole.Learner); // prefer a learner
+                .MinBy(member => member.Role == MemberRole.Learner ? 0 : 1); // prefer a learner
             if (existing is null && request.Instance is not null && server.Configuration.Members.Any(IsSender))
             {
                 entry = default;

@@ -46,6 +46,7 @@ internal sealed class ResultJournal(DataDirectory directory) : IDisposable
         {
             int length = BinaryPrimitives.ReadInt32LittleEndian(header.AsSpan(LengthAt));
             offset += HeaderSize;
+            // Refused (-1) is the only valid negative length.
             if (length < Refused || length > file.Length - offset)
                 return;
 

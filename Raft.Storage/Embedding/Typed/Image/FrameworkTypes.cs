@@ -122,7 +122,8 @@ internal static class FrameworkTypes
         {
             MethodInfo get = type.GetMethod("Get", [typeof(string)])
                 ?? throw new NotSupportedException("Its method Get was trimmed.");
-            return Of<object>([typeof(string)], name => [name.ToString()], parts => get.Invoke(null, parts)!, false);
+            return Of<object>(
+                [typeof(string)], name => [name.ToString()], parts => get.Invoke(null, parts)!, canChange: false);
         }
 
         if (IsConcreteJsonNode(type))
@@ -215,6 +216,7 @@ internal static class FrameworkTypes
         if (type.Is(typeof(ImmutableArray<>)))
         {
             // Two ImmutableArrays are equal only if they wrap the same array, so an empty one is restored as Empty.
+            // The only part is the wrapped array. For Empty, the shared empty array of that type stands in.
             FieldInfo array = type.AllFields().Single();
             object empty = type.GetField("Empty")!.GetValue(null)!;
             return new PartsShape(type, Places(catalog, array.FieldType),
@@ -274,6 +276,7 @@ internal static class FrameworkTypes
         object Join(object?[] parts)
         {
             // The parts are the items, the capacity (-1 if unbounded), and whether adding is completed.
+            // The constructor gets the capacity only if the collection is bounded.
             object joined = Activator.CreateInstance(type, parts[1] is > 0 ? parts[..2] : parts[..1])!;
             if (parts[2] is true)
                 type.GetMethod(nameof(BlockingCollection<>.CompleteAdding))!.Invoke(joined, null);
@@ -315,6 +318,7 @@ internal static class FrameworkTypes
         type.Definition().FullName == "System.ComponentModel.BindingList`1"
         && !type.GenericTypeArguments[0].IsAssignableTo(typeof(INotifyPropertyChanged));
 
+    // The text is parsed once as a test, so that no zone is stored that cannot be restored.
     private static string FormatZone(TimeZoneInfo zone) => zone.ToSerializedString() is var text
         && TryParseZone(text) is not null ? text : throw new NotSupportedException(
             $".NET cannot read back the rules of the time zone {zone.Id}. Store its Id, or give it a JsonConverter.");

@@ -36,7 +36,8 @@ internal sealed class GraphCompletion(ShapeCatalog catalog)
     public void Run()
     {
         bool needsProvisionalBuild = _pending.Count > 1 || _keys is not null;
-        foreach (PendingCollection collection in needsProvisionalBuild ? _pending : [])
+        List<PendingCollection> provisional = needsProvisionalBuild ? _pending : [];
+        foreach (PendingCollection collection in provisional)
         {
             try
             {

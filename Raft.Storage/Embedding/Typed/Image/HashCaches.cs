@@ -32,7 +32,8 @@ internal static class HashCaches
 
         candidates = Array.FindAll(candidates, field => used.Any(field.HasSameMetadataDefinitionAs));
         HashSet<FieldInfo> caches = [];
-        foreach (MethodBase method in candidates.Length == 0 ? [] : MethodsOf(type))
+        IEnumerable<MethodBase> methods = candidates.Length == 0 ? [] : MethodsOf(type);
+        foreach (MethodBase method in methods)
         {
             // The first candidate that is assigned after each computation of a hash code is taken to hold it.
             bool hasUnstoredHash = false;
@@ -89,9 +90,11 @@ internal static class HashCaches
         // Returns a constructor argument that a real restore would pass too: an immutable value, or a copy of an
         // unshared collection of such values; otherwise null. The constructor must not get hold of live objects that it
         // could change.
-        object? ArgumentFor(object? part) => IsImmutable(part) ? part
-            : catalog.Of(part!.GetType()) is CollectionShape items && !shared.Contains(part)
-                && items.Entries(part).All(entry => IsImmutable(entry.Key) && IsImmutable(entry.Value))
+        object? ArgumentFor(object? part) => IsImmutable(part) ? part : CopyIfSafe(part!);
+
+        object? CopyIfSafe(object part) =>
+            catalog.Of(part.GetType()) is CollectionShape items && !shared.Contains(part)
+            && items.Entries(part).All(entry => IsImmutable(entry.Key) && IsImmutable(entry.Value))
                 ? items.ShallowCopy(part) : null;
 
         bool IsImmutable(object? part) => part is null || catalog.Of(part.GetType()).IsDeeplyImmutable;

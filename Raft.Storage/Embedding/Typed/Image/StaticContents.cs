@@ -39,7 +39,7 @@ internal sealed class StaticContents(ImageFormat format)
     /// <summary>Returns this process's instance if it has the stored content, and otherwise that content.</summary>
     public object Reconcile(string name, object? instance, Shape shape, ReadOnlySpan<byte> stored)
     {
-        if (instance is not null && TryDescribe(instance, shape) is { } own && Agree(name, own, stored))
+        if (instance is not null && TryDescribe(instance, shape) is { } own && MatchAndWarn(name, own, stored))
             return instance;
 
         // The same content may have had another form, or its field another name.
@@ -84,7 +84,7 @@ internal sealed class StaticContents(ImageFormat format)
     /// Whether the contents match, apart from added members. A static instance that gains a member must keep its
     /// identity, because programs compare other values with it.
     /// </summary>
-    private bool Agree(string name, byte[] own, ReadOnlySpan<byte> stored)
+    private bool MatchAndWarn(string name, byte[] own, ReadOnlySpan<byte> stored)
     {
         if (stored.SequenceEqual(own))
             return true;

@@ -34,6 +34,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
             return true;
 
         (object? one, object? other) = (CustomComparer(value), CustomComparer(copy));
+        // Comparers of one class count as the same, except StringComparers, whose instances differ in their rules.
         return Equals(one, other) || (one is not StringComparer && one?.GetType() == other?.GetType());
 
         static object? CustomComparer(object collection) =>
@@ -58,6 +59,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
             return null;
 
         TypeShape shape = shapes.Of(declared);
+        // The kind None means that a converter writes the value as a whole.
         if (shape is { Json.Kind: JsonTypeInfoKind.None, Fault: null } && declared != typeof(object))
             return CompareConverted(value, copy, shape.Json);
 
@@ -93,6 +95,8 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
 
         RuntimeHelpers.EnsureSufficientExecutionStack();
         _depth++;
+        // Compare any elements, and then the members. Skip the members of an enumerable whose declared type is not a
+        // JSON collection.
         string? difference = (isCollection ? CompareElements((IEnumerable)value, (IEnumerable)copy, shape) : null)
             ?? (isCollection && !shape.IsCollection ? null : CompareMembers(value, copy, shape));
         _depth--;
@@ -177,6 +181,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
 
         bool losesComparer = toleratesForms && !HaveSameComparer(value, copy, shape.Type);
         Type element = shape.Json?.ElementType ?? typeof(object);
+        // Dictionaries with the same keys are compared key by key, in any order.
         if (shape.Json?.Kind != JsonTypeInfoKind.Enumerable && value is IDictionary one && copy is IDictionary other
             && one.Count == other.Count && one.Keys.Cast<object>().All(other.Contains))
         {

@@ -262,7 +262,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             {
                 MembershipClient client =
                     new(context, new(MembershipChange.Move, context.NodeId, context.Host.Address));
-                await client.SendAsync(await policy.ResolveAsync(stopping).ConfigureAwait(false), stopping, stopping)
+                IReadOnlyList<string> seeds = await policy.ResolveAsync(stopping).ConfigureAwait(false);
+                await client.SendAsync(seeds, stopRetrying: stopping, cancellation: stopping)
                     .ConfigureAwait(false);
             }
             catch (IOException)
@@ -290,7 +291,8 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             if (leader is not null)
             {
                 MembershipClient client = new(context, new(MembershipChange.Remove, former));
-                (_, MembershipReply reply) = await client.SendAsync([leader], stopping, stopping).ConfigureAwait(false);
+                (_, MembershipReply reply) = await client
+                    .SendAsync([leader], stopRetrying: stopping, cancellation: stopping).ConfigureAwait(false);
                 context.Logger.LogInformation(
                     "This node was node {Former} before it lost its data. Removing that node from the cluster: {Reply}",
                     former, reply.Status == MembershipStatus.Done ? "OK" : reply.Text);
@@ -353,6 +355,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     private void ReportWaitReason(string reason)
     {
         _waitReason = reason;
+        // Without WarnAfter, the wait is never overdue.
         bool isOverdue = Platform.TickCount - _createdAt >= context.Options.WarnAfter?.TotalMilliseconds;
         LogLevel level = isOverdue ? LogLevel.Warning : LogLevel.Information;
         if (_logged != (reason, level))
