@@ -99,8 +99,15 @@ internal static class Grisu
         /// How many units a candidate that lies <paramref name="gap"/> below the upper end must descend to be nearest
         /// to the centre, without leaving the interval.
         /// </summary>
-        public ulong StepsToCentre(ulong gap, ulong unit) => High - Low - gap < unit || High - Centre <= gap ? 0
-            : Math.Min(High - Centre - gap + ((unit - 1) / 2), High - Low - gap) / unit;
+        public ulong StepsToCentre(ulong gap, ulong unit)
+        {
+            ulong aboveLow = High - Low - gap;
+            if (aboveLow < unit || High - Centre <= gap)
+                return 0;
+            ulong aboveCentre = High - Centre - gap;
+            ulong rounding = (unit - 1) / 2;
+            return Math.Min(aboveCentre + rounding, aboveLow) / unit;
+        }
     }
 
     /// <summary>10^Power, rounded to Significand * 2^Exponent with 64 significant bits.</summary>
@@ -113,6 +120,7 @@ internal static class Grisu
             BigInteger one = BigInteger.One << ExtraBits, magnitude = BigInteger.Pow(10, Math.Abs(power));
             BigInteger wide = power < 0 ? one / magnitude : one * magnitude;
             int excess = (int)wide.GetBitLength() - 64;
+            // Drop the excess bits, and round by the highest of them.
             return new Scale(power, (ulong)(((wide >> (excess - 1)) + 1) >> 1), excess - ExtraBits);
         }
 

@@ -119,6 +119,7 @@ internal sealed class RdbSnapshots(
         if (beginsSlowing)
             applyLoop.IsSlowed = true;
 
+        // Report only the pace. The allocated bytes add up until a later call accounts for them.
         if (!isSliceDue || beginsSlowing)
         {
             backpressure.OnApplied(allocated: 0, _pace);

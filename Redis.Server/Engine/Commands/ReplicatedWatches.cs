@@ -101,6 +101,7 @@ internal sealed class ReplicatedWatches(CommandContext context) : ISnapshotPart
         // _nextDeadline may belong to a watch that is gone, so each round first takes it from the oldest watch.
         while (_nextDeadline < context.Now)
         {
+            // Drop the oldest watch if it has expired. Otherwise the new _nextDeadline ends the loop.
             (long index, (long deadline, _)) = _watches.FirstOrDefault();
             _nextDeadline = _watches.Count == 0 ? long.MaxValue : deadline;
             if (_nextDeadline < context.Now)

@@ -199,7 +199,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
         bool isExpired = kind == EventClass.Expired;
-        bool isEvictedOrMigrated = !_isCommandRunning && kind is EventClass.Generic or EventClass.Evicted;
+        bool isEvictedOrMigrated = !_isCommandRunning && (kind is EventClass.Generic or EventClass.Evicted);
 
         // Record changes that no running command accounts for: expiry, eviction, and keys that migrate between groups.
         if (_context.Step.IsApplying && (isExpired || isEvictedOrMigrated))
@@ -421,12 +421,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         HashValue? hash = Find<HashValue>(args[1]);
         int wordsPerField = hasValues ? 2 : 1;
-        _ = FieldBlock.TryFind(args, wordsPerField, out int fields, out int end);
+        _ = FieldBlock.TryFind(args, wordsPerField, out int keywordAt, out int end);
         bool recordsAll = hasValues || _context.Version >= GroupVersion.ReplicatedFieldExpiries;
 
         // The fields follow the word FIELDS and their number. If a field has lost its expiry, the HSET of RecordField
         // clears it on the replica.
-        for (int i = fields + 2; i < end; i += wordsPerField)
+        for (int i = keywordAt + 2; i < end; i += wordsPerField)
         {
             if (hash is null || !hash.Contains(args[i], _context.ExpiryCutoff))
                 Begin(3, "HDEL"u8).With(args[1]).With(args[i]);

@@ -47,6 +47,7 @@ internal sealed class KeyPrefetcher(CommandContext context)
     public void Note(ReadOnlySpan<byte> payload, EntryPosition entry)
     {
         // Strip the headers that name the ACL user and the database.
+        // The default user's headers have fixed lengths, and LengthIfDefault is 0 if there is no such header.
         if (payload[0] == EntryPayload.User)
             UserPayload.Take(ref payload, out _);
         else

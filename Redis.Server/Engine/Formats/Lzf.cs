@@ -83,7 +83,7 @@ internal sealed class Lzf
 
             if (control >= MaxLiterals)
             {
-                length += size == 3 ? input[1] : 0;
+                length += size == 3 ? input[1] : 0; // a long match has an extra byte for its length
                 if (!TryRepeat(output, written, length, distance: ((control & 31) << 8) + input[size - 1] + 1))
                     return false;
             }
@@ -107,6 +107,7 @@ internal sealed class Lzf
             return false;
 
         // A match may overlap its source. Each copy then doubles the part that can be repeated.
+        // That part reaches from "source" to "at", so its length is at - source.
         for (int source = at - distance, end = at + length; at < end; at += at - source)
             output.Slice(source, Math.Min(at - source, end - at)).CopyTo(output[at..]);
         return true;

@@ -84,7 +84,8 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     {
         int sender = BinaryPrimitives.ReadInt32LittleEndian(encoded);
         bool countsSecond = encoded.Length > MemberLength && context.Version >= GroupVersion.LargerShares;
-        long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[(countsSecond ? MemberLength : sizeof(int))..]);
+        int sizeAt = countsSecond ? MemberLength : sizeof(int);
+        long bytes = BinaryPrimitives.ReadInt64LittleEndian(encoded[sizeAt..]);
 
         // The sender may be the one small member, so members without a record are left for Update to fill in. Older
         // group versions assume that they have the sender's memory.
@@ -104,6 +105,7 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         SortedList<int, long> memory = [];
         if (extras.Find(Field) is { } bytes)
         {
+            // Only whole members may follow the one format byte.
             if (bytes is not [Format, ..] || bytes.Length % MemberLength != 1)
                 throw new FormatException($"{Field} has an unknown format");
 

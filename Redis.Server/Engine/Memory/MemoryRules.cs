@@ -132,6 +132,7 @@ internal class MemoryRules
 
         // The charge may be covered by the space below the hard limit, or by the free heap.
         long fittingLimit = hardLimit - charge;
+        // RealSize.Inverse converts the heap that the charge leaves into counted bytes of data.
         long fittingHeap = Math.Min(UsableHeap(heap) - charge, RealSize.Inverse.Of(FreeHeap(heap, 0) - charge));
         long fitting = Math.Max(fittingLimit, fittingHeap);
 

@@ -140,10 +140,13 @@ internal static class ScriptCommands
             return;
 
         // Older releases never evict scripts, so eviction starts only once all members support it.
-        if (isNew && context.Step.IsApplying && context.Version >= GroupVersion.RecentScripts)
-            scripts.Cache.AddEvictable(script);
-        else if (isNew && context.Step.IsApplying)
-            scripts.Cache.Pin(script);
+        if (isNew && context.Step.IsApplying)
+        {
+            if (context.Version >= GroupVersion.RecentScripts)
+                scripts.Cache.AddEvictable(script);
+            else
+                scripts.Cache.Pin(script);
+        }
 
         Run(context, script, args, keys, isReadOnly);
 

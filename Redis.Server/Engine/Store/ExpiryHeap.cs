@@ -60,6 +60,7 @@ internal sealed class ExpiryHeap
         int position = _keys.EntryAt(entry).ExpirySlot - 1;
         if (position < 0)
         {
+            // The capacity doubles up to one chunk, and then grows by a chunk at a time.
             if (Count == _capacity)
                 Resize(_capacity + Math.Clamp(_capacity, MinCapacity, ChunkSize));
             position = Count++;

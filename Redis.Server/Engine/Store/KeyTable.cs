@@ -111,7 +111,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         KeyEntry entry = default;
         int reserved = valueSizeHint <= RecordHeader.MaxBytes ? valueSizeHint : 0;
         if (!TryAddRecord(ref entry, key, RecordKind.None, 0, reserved))
-            entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), Count);
+            entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), index: Count);
         return Add(entry, hash);
     }
 
@@ -130,7 +130,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
         else
         {
-            int slot = AddOutOfLine(value, RecordArena.NullAddress, key, Count);
+            int slot = AddOutOfLine(value, RecordArena.NullAddress, key, index: Count);
             entry.OutOfLineIndex = slot;
             UpdateNominalBytes(ref _outOfLine[slot]);
         }
@@ -258,7 +258,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     public void EndEntry()
     {
-        RepackModified();
+        RepackModified(); // does nothing if the first phase has already run
         long added = _records.AddedBytes;
         _records.Recycle();
         if (IsFragmented)
@@ -413,7 +413,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             if (entry.IsOutOfLine)
                 _outOfLine[entry.OutOfLineIndex].Value = value;
             else
-                value.Pack([]).CopyTo(_records.ValueAt(entry.Record));
+                value.Pack([]).CopyTo(_records.ValueAt(entry.Record)); // only an integer needs scratch space
             return;
         }
 

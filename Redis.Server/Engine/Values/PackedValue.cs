@@ -24,7 +24,7 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     /// </summary>
     public long Prefix { get; init; }
 
-    public bool IsLong => Kind >= RecordKind.LongText;
+    public bool IsLong => Kind >= RecordKind.LongText; // the long kinds come last
 
     /// <summary>The bytes that the value takes in a record.</summary>
     public int Length => Bytes.Length + (IsLong ? RecordHeader.PrefixSize : 0);
@@ -42,7 +42,7 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
     public void CopyTo(Span<byte> value)
     {
         Span<byte> target = value[^Bytes.Length..];
-        if (Bytes != target)
+        if (Bytes != target) // compares the addresses, not the contents
             Bytes.CopyTo(target);
         if (IsLong)
             MemoryMarshal.Write(value, Prefix);

@@ -184,6 +184,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     private async Task<bool> PollAsync(Func<bool> mayWait, Func<bool> check)
     {
         Task<bool> attempt = Post(check);
+        // Go on while the attempt is pending or has returned false. The await only reads a finished result.
         while (!attempt.IsCompleted || !await attempt.ConfigureAwait(false))
         {
             if (!mayWait())

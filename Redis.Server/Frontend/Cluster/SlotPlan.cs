@@ -227,7 +227,9 @@ internal sealed class SlotPlan
            group move.Slot by (move.From, move.To) into route
            let leadingSingles = !haveBegun && CountOf(route.Key.To) == 0 ? 1 : 0
            let slots = route.Order().ToArray()
-           from batch in slots.Take(leadingSingles).Chunk(1).Concat(slots.Skip(leadingSingles).Chunk(BatchSlots))
+           let singleSlotBatches = slots.Take(leadingSingles).Chunk(1)
+           let regularBatches = slots.Skip(leadingSingles).Chunk(BatchSlots)
+           from batch in singleSlotBatches.Concat(regularBatches)
            select new SlotBatch(route.Key.From, route.Key.To, batch),
     ];
 

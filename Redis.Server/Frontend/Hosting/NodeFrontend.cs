@@ -176,7 +176,7 @@ internal sealed class NodeFrontend : IDisposable
 
     public ClientEvents Events { get; }
 
-    /// <summary>Caps maxclients by the limit of open files.</summary>
+    /// <summary>Caps maxclients by the limit of open files. The constructor of MaxClientsLimit does that.</summary>
     public void LimitClients() => _ = new MaxClientsLimit(_options, OpenFiles.RaiseLimit(), OpenFiles.Count, _logger);
 
     /// <summary>Starts the background work, once the node listens.</summary>

@@ -179,9 +179,11 @@ internal sealed class UserDirectory
         {
             // Drop an unconfigured local user once a replicated user has its name. The group does not know of the local
             // user, so deleting the replicated one would leave no tombstone, and the local user would reappear.
+            // HidesNoLocalUser is the view of the group: it has this user, and knows of no local one.
             if (Replicated.HidesNoLocalUser(name) && _unconfigured.Remove(name))
                 _local.Remove(name);
 
+            // A tombstone is found too, with null rights, and so hides the local user.
             AclRights? rights = !UsesFile && Replicated.TryFind(name, out AclRights? replicated)
                 ? replicated : _local.GetValueOrDefault(name);
             AclUser? user = _users.GetValueOrDefault(name);

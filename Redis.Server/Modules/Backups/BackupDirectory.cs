@@ -49,7 +49,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
                 File.Move(unfinished, path);
                 written = path;
                 SyncDirectory(directory);
-                return true;
+                return true; // unused, but WithIoErrors needs a result
             }
             catch
             {
@@ -65,7 +65,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
     {
         using FileStream file = File.OpenRead(Path.Combine(directory, name));
         read(file);
-        return true;
+        return true; // unused, but WithIoErrors needs a result
     });
 
     public void Delete(string name) => WithIoErrors(() =>
@@ -80,7 +80,7 @@ internal sealed class BackupDirectory(string directory) : IBackupStore
         else
             File.Delete(path);
 
-        return true;
+        return true; // unused, but WithIoErrors needs a result
     });
 
     /// <summary>

@@ -53,7 +53,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
         void Advance(string group, IEnumerator<LogEntry> entries)
         {
             if (entries.MoveNext())
-                logs.Enqueue((group, entries), -entries.Current.Time);
+                logs.Enqueue((group, entries), -entries.Current.Time); // negated, so that the newest comes first
         }
     }
 
@@ -86,6 +86,7 @@ internal sealed class BackupLogTool(SubcommandSyntax syntax)
             ? NewestFirst(groups, id => history.ReadBackward(id, first, last, problems))
             : groups.SelectMany(id => history.ReadForward(id, first, last, problems), (id, entry) => (id, entry));
         IEnumerable<(string Group, string Text)> lines = FindLines(entries, files, readsBackward, context.Error, stop);
+        // OrderBy is stable, so the lines of each group stay oldest first.
         if (readsBackward && !isNewestFirst)
             lines = lines.Reverse().OrderBy(line => groups.IndexOf(line.Group));
 

@@ -39,10 +39,10 @@ internal static class ElementReturn
     private static void Push(TakenElements taken, CommandContext context)
     {
         // If the key is gone, the push creates it anew, without its former expiry.
-        bool restoresExpiry = taken.Expiry >= 0 && context.Keyspace.Peek(taken.Key).IsNone;
+        bool isExpiringKeyGone = taken.Expiry >= 0 && context.Keyspace.Peek(taken.Key).IsNone;
 
         // In older group versions, expired elements are dropped only if their key is gone.
-        if (taken.HasExpiredAt(context.Now) && (restoresExpiry || context.Version >= GroupVersion.ReservedKeys))
+        if (taken.HasExpiredAt(context.Now) && (isExpiringKeyGone || context.Version >= GroupVersion.ReservedKeys))
             return;
 
         // NX keeps the score of a member that was added again meanwhile.
@@ -51,7 +51,7 @@ internal static class ElementReturn
             Run(context, [Word("ZADD"), taken.Key, Word("NX"), .. taken.Words]);
         else
             Run(context, [Word(push), taken.Key, .. Enumerable.Reverse(taken.Words)]);
-        if (restoresExpiry)
+        if (isExpiringKeyGone)
             Run(context, [Word("PEXPIREAT"), taken.Key, Word(taken.Expiry)]);
     }
 
@@ -68,10 +68,12 @@ internal static class ElementReturn
         if (stream?.FindGroup(name) is not { } group)
             return;
 
-        bool canRewind = Word(group.LastDeliveredId).AsSpan().SequenceEqual(taken.Words[^1]);
+        byte[] lastTakenId = taken.Words[^1];
+        bool canRewind = Word(group.LastDeliveredId).AsSpan().SequenceEqual(lastTakenId);
+        const int minIdleTime = 0;
         byte[][] command = canRewind
             ? [Word("XGROUP"), Word("SETID"), taken.Key, name, previousId, Word("ENTRIESREAD"), previousCount]
-            : [Word("XCLAIM"), taken.Key, name, consumer, Word(0), .. ids, Word("FORCE"), Word("JUSTID")];
+            : [Word("XCLAIM"), taken.Key, name, consumer, Word(minIdleTime), .. ids, Word("FORCE"), Word("JUSTID")];
         Run(context, command);
         context.Databases.Blocked.SignalKeyAsReady(context.Keyspace.Number, taken.Key);
     }

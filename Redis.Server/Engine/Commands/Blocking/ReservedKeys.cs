@@ -25,6 +25,7 @@ internal readonly struct ReservedKeys(CommandContext context)
     /// </summary>
     public void OnChangedBy(Command command, CommandArgs args)
     {
+        // With ReportsTarget, as for COPY and RENAME, the handler itself reports the key that it overwrites.
         if (command.Has(CommandTraits.ReportsTarget) || !MayStoreCollection(command))
             return;
 
@@ -32,7 +33,8 @@ internal readonly struct ReservedKeys(CommandContext context)
         KeyFinder.TryFind(command, args, keys);
         foreach (KeyPosition key in keys)
         {
-            if ((key.Flags & (KeyFlags.Overwrite | KeyFlags.Insert)) == KeyFlags.Overwrite)
+            bool replacesValue = (key.Flags & KeyFlags.Overwrite) != 0 && (key.Flags & KeyFlags.Insert) == 0;
+            if (replacesValue)
                 OnDeleted(context.Keyspace.Number, args[key.Position]);
         }
     }

@@ -37,6 +37,8 @@ internal static class KeyFinder
         first = spec.Position;
         if (spec.Begin == BeginSearch.Index)
             return true;
+        // The keys follow a keyword. A negative StartFrom counts from the last argument, and searches backward. The
+        // search stops before the argument at "end".
         bool isForward = spec.StartFrom > 0;
         int end = isForward ? args.Count - 1 : 1;
         byte[] word = spec.WordBytes;

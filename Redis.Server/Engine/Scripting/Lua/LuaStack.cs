@@ -74,9 +74,11 @@ internal unsafe struct LuaStack
         LuaApi.lua_pushnumber(lua.Handle, 1.5);
         lua.Push(text);
         lua.Push(text[..6]);
+        // Check the layouts of a float, a long string and a short string.
         bool matches = lua.Top == top + 3 && *((LuaStack*)lua.Handle)->At(top + 1) is { IsFloat: true, Float: 1.5 }
             && lua.Bytes(-2).SequenceEqual(text) && lua.Bytes(-1).SequenceEqual(text[..6]);
         LuaApi.lua_settop(lua.Handle, top);
+        // Check the offsets of the hook fields, and of the first call frame.
         LuaApi.lua_sethook(lua.Handle, null, 0, AnyCount);
         return matches && *lua.State is { AllowsHook: 1, HookInterval: AnyCount, HookCountdown: AnyCount }
             && lua.State->Call == &lua.State->FirstCall && lua.State->Call->Function == lua.State->Bottom;

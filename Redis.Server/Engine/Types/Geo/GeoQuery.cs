@@ -117,7 +117,7 @@ internal ref struct GeoQuery
     {
         while (next < _args.Count)
         {
-            int taken = TryReadFlag(_args[next]) ? 1 : TryReadOption(next, _args.Count - next - 1);
+            int taken = TryReadFlag(_args[next]) ? 1 : ReadOption(next, _args.Count - next - 1);
             if (taken == 0)
                 return false;
             next += taken;
@@ -153,7 +153,7 @@ internal ref struct GeoQuery
     /// <summary>
     /// Parses an option with operands. Returns the number of arguments consumed, or 0 after replying with an error.
     /// </summary>
-    private int TryReadOption(int at, int following)
+    private int ReadOption(int at, int following)
     {
         ReadOnlySpan<byte> word = _args[at];
         if (Ascii.EqualsIgnoreCase(word, "count"u8) && following >= 1)
@@ -166,11 +166,11 @@ internal ref struct GeoQuery
             return 2;
         }
 
-        return TryReadCentreOrShape(at, following);
+        return ReadCentreOrShape(at, following);
     }
 
-    /// <summary>Parses a FROM… or BY… option of GEOSEARCH. The result is as for TryReadOption.</summary>
-    private int TryReadCentreOrShape(int at, int following)
+    /// <summary>Parses a FROM… or BY… option of GEOSEARCH. The result is as for ReadOption.</summary>
+    private int ReadCentreOrShape(int at, int following)
     {
         ReadOnlySpan<byte> word = _args[at];
         if (_polygon is not null)
@@ -182,7 +182,7 @@ internal ref struct GeoQuery
         bool hasCentreOrShape = _isFromMember || _isFromPoint || _isCircle || _isBox;
         bool allowsPolygon = IsSearch && !hasCentreOrShape && _context.Version >= GroupVersion.Redis88Details;
         if (allowsPolygon && following >= 1 && Ascii.EqualsIgnoreCase(word, "bypolygon"u8))
-            return TryReadPolygon(at + 1);
+            return ReadPolygon(at + 1);
 
         if (IsSearch && !_isFromPoint && following >= 1 && Ascii.EqualsIgnoreCase(word, "frommember"u8))
         {
@@ -241,8 +241,8 @@ internal ref struct GeoQuery
         return isRead;
     }
 
-    /// <summary>Parses the vertex count and coordinates. The result is as for <see cref="TryReadOption"/>.</summary>
-    private int TryReadPolygon(int at)
+    /// <summary>Parses the vertex count and coordinates. The result is as for <see cref="ReadOption"/>.</summary>
+    private int ReadPolygon(int at)
     {
         const int FewestVertices = 3;
         if (!_context.TryInteger(_args[at], long.MinValue, long.MaxValue, out long count,

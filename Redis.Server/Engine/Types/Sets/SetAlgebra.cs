@@ -129,7 +129,7 @@ internal static class SetAlgebra
         int count = 0;
         for (IntersectionCursor cursor = new(context, sets); cursor.MoveNext(); count++)
             reply.BulkString(cursor.Member);
-        reply.EndDeferred(headerOffset, '~', count);
+        reply.EndDeferred(headerOffset, '~', count); // '~' marks a set in RESP3
     }
 
     private static SetValue Intersect(CommandContext context, SetValue?[] sets)
@@ -145,7 +145,9 @@ internal static class SetAlgebra
         SetValue result = SetValue.CreateIntegers();
         foreach (SetValue? set in sets)
         {
-            for (int index = 0; index < set?.Count; index++)
+            if (set is null)
+                continue;
+            for (int index = 0; index < set.Count; index++)
                 Add(context, result, set[index]);
         }
         return result;

@@ -66,7 +66,8 @@ internal static class StreamReleaseCommand
             : args.Is(3, "fail"u8) ? Reason.Fail
             : Reason.Fatal;
         options = new Options { Reason = reason };
-        if (options.Reason == Reason.Fatal && !args.Is(3, "fatal"u8))
+        bool isUnknownMode = reason == Reason.Fatal && !args.Is(3, "fatal"u8);
+        if (isUnknownMode)
         {
             context.Reply.Error("ERR mode must be SILENT, FAIL, or FATAL"u8);
             return false;
@@ -93,7 +94,7 @@ internal static class StreamReleaseCommand
             }
             else if (hasOperand && options.Count == 0 && args.Is(i, "ids"u8))
             {
-                if (!TryIds(context, args, i, ref options))
+                if (!TryLocateIds(context, args, i, ref options))
                     return false;
                 i = options.First + options.Count - 1;
             }
@@ -109,7 +110,7 @@ internal static class StreamReleaseCommand
         return options.Count > 0;
     }
 
-    private static bool TryIds(CommandContext context, CommandArgs args, int at, ref Options options)
+    private static bool TryLocateIds(CommandContext context, CommandArgs args, int at, ref Options options)
     {
         if (!context.TryInteger(args[at + 1], 1, int.MaxValue, out long count,
             "ERR numids must be a positive integer"u8))

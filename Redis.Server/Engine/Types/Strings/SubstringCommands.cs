@@ -41,6 +41,7 @@ internal static class SubstringCommands
                 return;
             length += oldLength;
             RedisValue value = context.Budget.Resize(old, length);
+            // BufferForWrite saves the given range for a running snapshot, and returns the whole buffer.
             suffix.CopyTo(context.Keyspace.BufferForWrite(value, oldLength, suffix.Length)[oldLength..]);
             context.Keyspace.Store(entry, value);
         }
@@ -109,7 +110,8 @@ internal static class SubstringCommands
     private static bool TryCheckLength(CommandContext context, long size, long added)
     {
         long total = unchecked(size + added);
-        if (total >= size && total <= Math.Min(context.Options.ProtoMaxBulkLen, Array.MaxLength))
+        bool overflows = total < size;
+        if (!overflows && total <= Math.Min(context.Options.ProtoMaxBulkLen, Array.MaxLength))
             return true;
         context.Reply.Error(Errors.StringTooLong);
         return false;

@@ -31,6 +31,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         }
 
         output.Length((ulong)value.Count);
+        // A flat hash is a small table stored as a listpack. It never has expiries, and is written at once.
         return value.TryWriteFlat(output) ? null : WriteFields(value, times, output);
     }
 
@@ -49,7 +50,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
             HashField field = hash.FieldAt(next);
             output.BulkString(field.Name);
             output.BulkString(field.Value);
-            hash.MarkRead(next + 1);
+            hash.MarkRead(next + 1); // a frozen copy may now drop the fields so far
         }, output);
     }
 
@@ -62,10 +63,11 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         // With long.MinValue as the current time, expired fields are included.
         for (HashCursor cursor = value.EnumerateFields(long.MinValue); cursor.MoveNext();)
         {
+            // The order of calls matters for Append, but not for Add.
             RedisDigest pair = new();
             ReadOnlySpan<byte> field = cursor.Field.AsText(scratch);
             pair.Append(field);
-            bool expires = value.Expiry?.TimeOf(field) >= 0;
+            bool expires = value.Expiry?.TimeOf(field) >= 0; // before the value overwrites the field in scratch
             pair.Append(cursor.Value.AsText(scratch));
             if (expires)
                 pair.Add("!!hexpire!!"u8);
@@ -79,7 +81,7 @@ internal sealed class HashSerializer : ValueSerializer<HashValue>
         for (int next = 0; next < hash.Count; next++)
         {
             WriteField(hash.FieldAt(next), times, output);
-            hash.MarkRead(next + 1);
+            hash.MarkRead(next + 1); // a frozen copy may now drop the fields so far
             yield return true;
         }
     }

@@ -370,10 +370,10 @@ internal sealed class HashValue : RedisObject
             AddTo(ref digest.Value); // a listpack has no access by index
 
         // Without a table, this loop does not run.
-        for (int index = 0; index < _table?.Count; index++)
+        for (int index = 0; _table != null && index < _table.Count; index++)
         {
             yield return AddField(ref digest.Value, FieldAt(index));
-            MarkRead(index + 1);
+            MarkRead(index + 1); // a frozen copy may now drop the fields so far
         }
     }
 
@@ -445,7 +445,8 @@ internal sealed class HashValue : RedisObject
     private void AppendFlat(ReadOnlySpan<byte> text)
     {
         int size = ListPackCodec.SizeOfBytes(text.Length);
-        ListPackCodec.Write(_pack.Extend(1, size + ListPackCodec.BackLengthSize(size), 0), text, size);
+        Span<byte> space = _pack.Extend(elements: 1, bytes: size + ListPackCodec.BackLengthSize(size), capacity: 0);
+        ListPackCodec.Write(space, text, size);
     }
 
     private bool RemoveFlat(ReadOnlySpan<byte> field)

@@ -61,7 +61,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else if (command == Exec)
         {
-            StageExec(queue, args, args.Count > 1 ? frame : default);
+            StageExec(queue, args, conditions: args.Count > 1 ? frame : default);
         }
         else if (command == Discard)
         {
@@ -146,6 +146,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else if (!conditions.IsEmpty && !ExecConditions.TryFindKeys(args, []))
         {
+            // The search for keys fails if the conditions are malformed.
             RefuseExec([(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
         }
         else if (!conditions.IsEmpty && node.Group.Version < GroupVersion.Redis88)

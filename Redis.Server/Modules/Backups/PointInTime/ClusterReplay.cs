@@ -113,6 +113,7 @@ internal sealed class ClusterReplay(
     private List<ClusterFacts> ListGroups(string cluster)
     {
         List<ClusterFacts> groups = [];
+        // Each group spans from the start of its earliest file to the end of its latest.
         foreach ((string id, (long began, long ended)) in history.Ranges
             .Where(range => BackupName.Matches(range.Group, cluster))
             .AggregateBy(range => range.Group, (From: long.MaxValue, To: long.MinValue),
@@ -209,9 +210,9 @@ internal sealed class ClusterReplay(
         // the backups of another cluster, which this group had left or not yet joined.
         return clusters.ConvertAll(cluster =>
         {
-            if (cluster.MayHaveKeys || BackupsOf(cluster.Id) is not { MayHaveKeys: true } all)
+            if (cluster.MayHaveKeys || BackupsOf(cluster.Id) is not { MayHaveKeys: true } backups)
                 return cluster;
-            bool areOfAnother = clusters.Exists(other => other.MayHaveKeys && other.Groups.Overlaps(all.Groups));
+            bool areOfAnother = clusters.Exists(other => other.MayHaveKeys && other.Groups.Overlaps(backups.Groups));
             return areOfAnother ? cluster : cluster with { MayHaveKeys = true };
         });
     }
@@ -247,6 +248,7 @@ internal sealed class ClusterReplay(
         hasKeys |= hasSlots && origins.Length > 0;
         return (group with { Groups = ids, MayHaveKeys = hasKeys, Origins = origins }, hasSlots);
 
+        // A group whose log is known to end before the target is replayed to its end.
         RecoveryTarget MomentOf(string id) =>
             groups.Find(known => known.Id == id)?.Ended < target.MaxTime ? RecoveryTarget.Latest : target;
     }
@@ -352,7 +354,7 @@ internal sealed class ClusterReplay(
         }
 
         // The order decides which of the named nodes get which slots, so it must not depend on who wrote last.
-        return [.. groups.OrderBy(group => SlotsOf(group).FirstOrDefault(KeySlot.Count))];
+        return [.. groups.OrderBy(group => SlotsOf(group).FirstOrDefault(defaultValue: KeySlot.Count))];
     }
 
     /// <summary>Returns null on failure. If the group turns out to be needed, its replay reports the reason.</summary>

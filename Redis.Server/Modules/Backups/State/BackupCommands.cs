@@ -102,7 +102,10 @@ internal static class BackupCommands
         else if (args.Count == 5 && args.Is(1, "piece"u8))
         {
             if (context.TryInteger(args[3], out long offset))
-                Reply(context, restoring.Add(id, offset, args[4]), restoring.IsFull ? 1 : 0);
+            {
+                string? refusal = restoring.Add(id, offset, args[4]);
+                Reply(context, refusal, restoring.IsFull ? 1 : 0);
+            }
         }
         else if (args.Count == 3 && args.Is(1, "check"u8))
         {

@@ -42,6 +42,7 @@ internal sealed record MetadataPosition(
     /// <summary>Whether a group at this position may overwrite the metadata of a group at the other position.</summary>
     public bool IsAfter(MetadataPosition other)
     {
+        // Another branch may be overwritten only up to the position at which this branch replaced it.
         if (IsOnOtherBranch(other))
             return Superseded.Any(last => last.Branch == other.Branch && !other.IsAfter(last));
         if (!IsOrdered)
@@ -64,6 +65,7 @@ internal sealed record MetadataPosition(
     public IEnumerable<MetadataPosition> History(bool includesLater) =>
         Superseded.Append(this with { Epoch = includesLater ? long.MaxValue : Epoch, Superseded = [] });
 
+    /// <summary>Compares only the branch, the epoch with its author, and the version.</summary>
     public bool Equals(MetadataPosition? other) => other is not null && IsSameEpoch(other) && Version == other.Version;
 
     public override int GetHashCode() => HashCode.Combine(Branch, Epoch, Version);

@@ -63,9 +63,9 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
         ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);
 
-        bool isExecAfterWatch = TrackWatches(command, isExec, slot, table);
+        bool hasEarlierWatch = TrackWatches(command, isExec, slot, table);
         bool needsAsking = false;
-        if (isExecAfterWatch && client.Requests.Routing.WatchedAt is { } watchedAt)
+        if (isExec && hasEarlierWatch && client.Requests.Routing.WatchedAt is { } watchedAt)
         {
             link = watchedAt; // EXEC must use the link to which the WATCH was redirected
             needsAsking = isMoving; // an importing group serves the slot only after ASKING
@@ -89,7 +89,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     /// <summary>
     /// A transaction must run in the group that has its watched keys. So this records the slot of its first WATCH, and
-    /// checks each later WATCH and the EXEC against it. Returns whether the request is an EXEC with watched keys.
+    /// checks each later WATCH and the EXEC against it. Returns whether it has made such a check.
     /// </summary>
     private bool TrackWatches(Command command, bool isExec, int? slot, ShardTable table)
     {
@@ -102,7 +102,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             // Look up both slots in the current table. If the watched slot has moved since the WATCH, the EXEC goes to
             // its new owner. That group has not seen the WATCH, and aborts the transaction.
             IsCrossShard = slot is not null && GroupOf(slot, table) != GroupOf(_watchedSlot, table);
-            return isExec;
+            return true;
         }
 
         if (isWatch)
