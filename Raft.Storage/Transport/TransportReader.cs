@@ -199,10 +199,11 @@ public sealed class TransportReader
         _needed = needed;
         _readsIntoBuffer = false;
 
-        // The last read has filled the buffer, so the next buffer is larger.
+        // If the last read has filled the buffer, make the next buffer larger.
         if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
             _minCapacity = (int)Math.Clamp(2L * _buffer.Length, _minCapacity, MaxAdaptiveCapacity);
 
+        // The pipe needs its segment back before the next read.
         if (_segmentEnd is { } segmentEnd)
         {
             _segmentEnd = null;

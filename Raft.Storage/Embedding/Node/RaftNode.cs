@@ -137,6 +137,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     internal RaftNode(RaftNodeOptions options, IStateMachine<TResult> stateMachine)
     {
+        // Reset and Bind apply to the caller's state machine even on a witness, where _typed is null.
         (stateMachine as INodeBound<TResult>)?.Reset();
         _options = options;
         _stateMachine = options.Role == MemberRole.Witness ? new WitnessStateMachine<TResult>() : stateMachine;
@@ -673,7 +674,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         try
         {
-            token = HeaderFor(payload.Span, token);
+            token = CheckAndChooseToken(payload.Span, token);
             EnsureHasState();
         }
         catch (Exception exception)
@@ -720,7 +721,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// Checks a proposal, and returns the token for its header; null if it needs none. A payload without a token that
     /// happens to begin like a header is escaped.
     /// </summary>
-    private Guid? HeaderFor(ReadOnlySpan<byte> payload, Guid? token)
+    private Guid? CheckAndChooseToken(ReadOnlySpan<byte> payload, Guid? token)
     {
         if (payload.Length > _options.Raft.MaxEntryBytes)
             throw _failures.TooLarge(payload);

@@ -110,7 +110,7 @@ internal sealed class StateCodec<TState>(
     /// <param name="writeTimers">Writes the timers.</param>
     /// <param name="snapshot">The destination.</param>
     /// <param name="needsLegacyJson">Whether a release without images may have to read the snapshot.</param>
-    /// <param name="isBackup">Whether to use the current format if the earlier one would lose data.</param>
+    /// <param name="isBackup">Whether to use an image if the legacy JSON would lose data.</param>
     /// <exception cref="IOException">The state would not be restored.</exception>
     public void Write(TState state, Action<Stream> writeTimers, Stream snapshot, bool needsLegacyJson, bool isBackup)
     {
@@ -231,6 +231,8 @@ internal sealed class StateCodec<TState>(
         using ChunkStream written = new(limit);
         try
         {
+            // An image reports an exceeded limit by returning false. A custom serializer overflows `written`, and
+            // throws.
             bool? isImageWithinLimit = Image?.TryOut(state, limit);
             isLarge = isImageWithinLimit == false;
             if (Image is null)

@@ -39,7 +39,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     private readonly List<ForwardedEntry> _frame = [];
     private readonly StallTimer _stall = new(time);
 
-    // The connection that carried the last frame.
+    // The connection that carried the last frame. Elsewhere in the comments, "the queue" means _proposals.
     private IFrameQueue? _queue;
 
     // A separate connection for large proposals, and the link that opened it.
@@ -202,7 +202,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         if (_reachesLeader)
             _leaderSeenAt = now;
         else if (!ExpectsLeader && !WaitsThroughOutages)
-            Abandon(_proposals.Count, mayWaitOn: true);
+            Abandon(_proposals.Count, keepsAwaited: true);
 
         NoteProgress(now);
 
@@ -230,17 +230,18 @@ internal sealed class ProposalForwarder<TWaiter>(
         long expired = _stall.Sample(completed, _proposals.Completed + _proposals.Count, timeout, isPaused,
             uncommittedBytes + _proposals.OldestLength);
         if (expired > completed || IsAnyOverdue)
-            Abandon((int)(expired - _proposals.Completed), mayWaitOn: true);
+            Abandon((int)(expired - _proposals.Completed), keepsAwaited: true);
 
         return expired > completed;
     }
 
     /// <summary>Fails all proposals. The outcome of those that a leader may have received is unknown.</summary>
-    public void FailAll() => Abandon(_proposals.Count, mayWaitOn: false);
+    public void FailAll() => Abandon(_proposals.Count, keepsAwaited: false);
 
     /// <summary>
     /// Fails the proposals that an installed snapshot may already include. This member never applies their entries, so
-    /// it cannot compute their results. The other proposals stay queued.
+    /// it cannot compute their results. The other proposals stay queued. <c>applied</c> is the highest sequence number
+    /// of this session that the snapshot includes.
     /// </summary>
     public void FailCoveredBySnapshot(EntryId last, long applied)
     {
@@ -283,11 +284,11 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>Forgets the connection, so that the next Send takes it for a new one and starts over.</summary>
     private void ResendFromOldest() => _queue = null;
 
-    /// <summary>Fails the oldest proposals. With <c>mayWaitOn</c>, keeps those that the host still awaits.</summary>
-    private void Abandon(int count, bool mayWaitOn)
+    /// <summary>Fails the oldest proposals. With <c>keepsAwaited</c>, keeps those that the host still awaits.</summary>
+    private void Abandon(int count, bool keepsAwaited)
     {
         List<(TWaiter Waiter, bool MayCommit)> abandoned = _proposals.Abandon(count, (proposal, mayCommit) =>
-            mayWaitOn && host.AwaitsOutcome(proposal.Waiter, header.Unwrap(proposal.Payload.Span), mayCommit));
+            keepsAwaited && host.AwaitsOutcome(proposal.Waiter, header.Unwrap(proposal.Payload.Span), mayCommit));
 
         // Stop sending a large proposal, unless the host may still await it.
         if (_proposals.Overdue == 0)

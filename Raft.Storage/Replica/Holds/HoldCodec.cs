@@ -26,10 +26,10 @@ internal readonly record struct HoldReport
     /// <summary>The round whose promise the member keeps; 0 if it has none in this term.</summary>
     public required long Round { get; init; }
 
-    /// <summary>The last command that its state includes.</summary>
+    /// <summary>The last command that its present state includes, whether applied or loaded.</summary>
     public required long Reached { get; init; }
 
-    /// <summary>The last command that it has ever applied, as far as it knows.</summary>
+    /// <summary>The last command that it has applied in this run or an earlier one, as far as it knows.</summary>
     public required long Passed { get; init; }
 
     /// <summary>The command at which it is held, or which it is applying; otherwise 0.</summary>
@@ -50,7 +50,7 @@ internal readonly record struct SkipAnswer(long RequestId, SkipOutcome Outcome, 
 
 /// <summary>
 /// Encodes the frames of <see cref="EntryHolds"/>, whose fields are 8 bytes each, little-endian, in the order of their
-/// declaration. An entry that records a skip is the host's kind (1 byte) and the skipped position (8).
+/// declaration. An entry that records a skip has a kind byte, which the host chooses, and the skipped position.
 /// </summary>
 internal static class HoldCodec
 {

@@ -118,6 +118,7 @@ internal sealed class VersionCoordinator(
     /// </summary>
     private bool HaveAllReplayed(RaftServer server, int version)
     {
+        // Replayed is 0 until a member has replayed its log, and then the version that it offers.
         if (reports.Own.Replayed == 0)
             return false;
 

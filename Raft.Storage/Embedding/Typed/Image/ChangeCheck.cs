@@ -12,7 +12,7 @@ namespace Raft.Storage.Typed;
 internal sealed class ChangeCheck(ImageFormat format)
 {
     private Dictionary<(ObjectShape Holder, string Name), bool>? _unknown; // true if any value is not zero
-    private HashSet<(Slot Slot, Shape Shape)>? _otherKinds; // see Slot.NeedsInitialKind
+    private HashSet<(Slot Slot, Shape Shape)>? _otherKinds; // collections that differ from their initializers
     private HashSet<ScalarShape>? _aliased;
 
     public static SerializationException Lacks(ObjectShape shape, string name) => new(
@@ -83,8 +83,10 @@ internal sealed class ChangeCheck(ImageFormat format)
                     : "as a list that cannot grow, unlike that of its initializer.");
 
             // A known change throws, so that the adapter gets its turn. After the adapter, or in doubt, it only warns.
-            format.Warn(isOwn == false && !isAdapted ? throw new SerializationException(fault)
-                : $"{fault} It stays so. If the member has changed, replace the collection in OnDeserialized.");
+            if (isOwn == false && !isAdapted)
+                throw new SerializationException(fault);
+
+            format.Warn($"{fault} It stays so. If the member has changed, replace the collection in OnDeserialized.");
         }
     }
 }

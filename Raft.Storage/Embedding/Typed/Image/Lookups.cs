@@ -15,9 +15,9 @@ internal static class Lookups
         ? Array.Find(type.GetInterfaces(), IsKnown) : null;
 
     /// <summary>How a lookup or a group is split into stored parts and joined again; null for other types.</summary>
-    public static PartsShape? PartsOf(ShapeCatalog catalog, Type type) => !IsKnown(type) ? null
-        : (PartsShape)typeof(Lookups).GetMethod(
-            type.Is(typeof(ILookup<,>)) ? nameof(OfLookup) : nameof(OfGroup))!
+    public static PartsShape? PartsOf(ShapeCatalog catalog, Type type) => !IsKnown(type)
+        ? null
+        : (PartsShape)typeof(Lookups).GetMethod(type.Is(typeof(ILookup<,>)) ? nameof(OfLookup) : nameof(OfGroup))!
             .MakeGenericMethod(type.GenericTypeArguments).Invoke(null, [catalog])!;
 
     // The framework's class has no public constructor, so a group is rebuilt with GroupBy. The comparer treats all keys
@@ -52,7 +52,8 @@ internal static class Lookups
             .SelectMany(pairs => pairs)
             .ToLookup(pair => pair.key, pair => pair.element, (IEqualityComparer<TKey>?)parts[0]);
 
-        // Any other key or comparer might still be incomplete when a reader needs a hash code.
+        // Settled are null, the standard comparers, and immutable types without serialization callbacks. Any other key
+        // or comparer might still be incomplete when a reader needs a hash code.
         bool IsSettled(object? value) => value is null or StringComparer || value == EqualityComparer<TKey>.Default
             || catalog.Of(value.GetType()) is { IsDeeplyImmutable: true } and not ObjectShape { Callbacks: { } };
     }

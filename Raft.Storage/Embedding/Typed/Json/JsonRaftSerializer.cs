@@ -104,8 +104,11 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
     [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed program was compiled for this one.")]
     private static Version? ReferencedVersion(Type owner, Assembly library) =>
         !RuntimeFeature.IsDynamicCodeSupported ? null
-        : (owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly)?.GetReferencedAssemblies()
+        : ProgramOf(owner, library)?.GetReferencedAssemblies()
             .FirstOrDefault(used => used.Name == library.GetName().Name)?.Version;
+
+    private static Assembly? ProgramOf(Type owner, Assembly library) =>
+        owner.Assembly == library ? Assembly.GetEntryAssembly() : owner.Assembly;
 
     private static bool Knows(JsonSerializerOptions json, Type type)
     {
