@@ -13,6 +13,9 @@ internal sealed class CoreOptions(ServerOptions options)
         get
         {
             RaftSection raft = options.Raft;
+
+            // raft.QueueBytes is null, so the defaults after ?? apply. Only the simulator sets it, to resize both
+            // queues.
             return new RaftOptions
             {
                 ElectionTimeout = raft.ElectionTimeout,
@@ -26,7 +29,6 @@ internal sealed class CoreOptions(ServerOptions options)
                 // LogDisableApply is for fault injection: a limit of 0 stops entries from being applied.
                 MaxUnappliedBytes = raft.Failures.LogDisableApply ? 0
                     : raft.QueueBytes ?? Math.Min(new RaftOptions().MaxUnappliedBytes, HeapBudget.QueueBytes),
-                // QueueBytes is null, except in the simulator, which uses it to resize both queues.
                 MaxUncommittedBytes = (4 * raft.QueueBytes) ?? new RaftOptions().MaxUncommittedBytes,
                 // The tail that is kept after a snapshot is limited only by DiskBudget, to a quarter of the log.
                 KeptEntries = int.MaxValue,

@@ -34,7 +34,7 @@ internal sealed class CommandContext
 
     /// <summary>
     /// The <see cref="GroupVersion"/>: the feature level of all members. A new group starts at the oldest version, and
-    /// a log entry raises the version.
+    /// a log entry raises the version. A node therefore replaces this default with the oldest version.
     /// </summary>
     public int Version { get; set; } = GroupVersion.Newest;
 
@@ -90,6 +90,7 @@ internal sealed class CommandContext
         else
             command.Handler!(this, args);
 
+        // An overwritten key also loses the elements that are reserved for blocked clients.
         if (Databases.ChangedKeys != changes && command.IsWrite)
             ReservedKeys.Of(this)?.OnChangedBy(command, args);
     }

@@ -45,13 +45,13 @@ internal sealed class StoredReplies
     private readonly ExpiringBytes _counted = new();
     private StoredReplyBlock? _first;
     private StoredReplyBlock? _latest;
-    private TokenFilter? _filter;
+    private TokenFilter? _filter; // null only while there are no blocks
 
-    // The filter being rebuilt. It contains all tokens added since the rebuild began, the first _nextBlocks blocks, and
-    // the following block up to _nextSlot.
+    // The filter being rebuilt. It contains all tokens added since the rebuild began, the first _rebuiltBlocks blocks,
+    // and the following block up to _rebuildSlot.
     private TokenFilter? _nextFilter;
-    private int _nextBlocks;
-    private int _nextSlot;
+    private int _rebuiltBlocks;
+    private int _rebuildSlot;
     private long _memoryBytes;
 
     /// <summary>The number of stored replies, including expired ones that have not been freed yet.</summary>
@@ -141,11 +141,11 @@ internal sealed class StoredReplies
         AddMemoryBytes(-block.MemoryBytes);
 
         // The remaining blocks have moved down by one, so adjust the position of the filter rebuild.
-        _nextBlocks--;
-        if (_nextBlocks < 0)
+        _rebuiltBlocks--;
+        if (_rebuiltBlocks < 0)
         {
-            _nextBlocks = 0;
-            _nextSlot = 0;
+            _rebuiltBlocks = 0;
+            _rebuildSlot = 0;
         }
 
         if (_first is null)
@@ -279,18 +279,19 @@ internal sealed class StoredReplies
         if (_nextFilter is null)
         {
             _nextFilter = new TokenFilter((int)Math.Clamp(3L * Count, MinFilterTokens, MaxFilterTokens));
-            _nextBlocks = 0;
-            _nextSlot = 0;
+            _rebuiltBlocks = 0;
+            _rebuildSlot = 0;
             AddMemoryBytes(_nextFilter.MemoryBytes);
         }
 
-        if (!_blocks[_nextBlocks].AddToFilter(ref _nextSlot, SlotsPerStep, _nextFilter))
+        bool hasMoreSlots = _blocks[_rebuiltBlocks].AddToFilter(ref _rebuildSlot, SlotsPerStep, _nextFilter);
+        if (!hasMoreSlots)
         {
-            _nextBlocks++;
-            _nextSlot = 0;
+            _rebuiltBlocks++;
+            _rebuildSlot = 0;
         }
 
-        if (_nextBlocks == _blocks.Count)
+        if (_rebuiltBlocks == _blocks.Count)
         {
             AddMemoryBytes(-_filter!.MemoryBytes);
             _filter = _nextFilter;

@@ -225,7 +225,8 @@ internal sealed class ScriptEngine : IDisposable
         LuaOutcome outcome = RunLibrary(library, isRequested, _context.Version, out error);
 
         // The shortcuts (fast paths of library functions) change instruction counts, and nothing records whether a
-        // restored library first ran with them. So retry at a group version with the opposite setting.
+        // restored library first ran with them. So retry at a group version with the opposite setting: the one before
+        // ScriptShortcuts if they are on, and otherwise ScriptShortcuts itself.
         if (!isRequested && outcome == LuaOutcome.Stopped && !IsMetered)
         {
             int oppositeVersion = GroupVersion.ScriptShortcuts - (_hasShortcuts ? 1 : 0);
@@ -431,6 +432,7 @@ internal sealed class ScriptEngine : IDisposable
         new LuaToReply(lua, _context.Reply, _redis.Version, IsMetered).Write();
     }
 
+    // isCounted means that the error statistics already include this error.
     private void WriteError(string error, string name, bool isCounted = false)
     {
         string location = LuaMachine.FindLocation(_machine.Script) is { } found
@@ -524,7 +526,7 @@ internal sealed class ScriptEngine : IDisposable
 
         string code = Encoding.Latin1.GetString(LuaArguments.Text(lua, 1, "loadstring"));
         string name = Encoding.Latin1.GetString(LuaArguments.Text(lua, 2, "loadstring"));
-        _machine.Charge(lua, code.Length);
+        _machine.Charge(lua, code.Length); // unlike Spend, this also counts in a machine that is not metered
         _machine.IsCompiling = true;
         string error;
         try
@@ -665,16 +667,16 @@ internal sealed class ScriptEngine : IDisposable
     {
         if (!LuaMachine.Load(lua, Prelude.Shortcuts, LuaMachine.PreludeChunk))
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
-        lua.NewTable();
+        lua.NewTable(); // argument 1: the functions of the libraries
         AddDirect("redis.", _redis.Functions);
         AddDirect("cjson.", _json.Functions);
         AddDirect("cmsgpack.", new MessagePackLibrary(_machine, _math).Functions);
         AddDirect("struct.", new StructLibrary(_machine, _math).Functions);
         AddDirect("string.", new StringLibrary(_machine).Functions.Where(row => row.Name is "find" or "match"));
-        lua.NewTable();
+        lua.NewTable(); // argument 2: the shortcuts
         Shortcuts shortcuts = new(_machine);
         AddDirect("", IsMetered ? [.. shortcuts.Functions, .. shortcuts.MeteredFunctions] : shortcuts.Functions);
-        lua.NewTable();
+        lua.NewTable(); // argument 3: helpers
         Add(lua, [("fix", FixMessage), ("caught", shortcuts.Caught), ("charge_coroutine", shortcuts.ChargeCoroutine)]);
         lua.PushReference(_globals[InScript]);
         lua.PushReference(_globals[InFunction]);
@@ -698,6 +700,8 @@ internal sealed class ScriptEngine : IDisposable
         lua.SetField(-3, name);
     }
 
+    // Adds functions to the table on top of the stack. A "direct" function raises its Lua errors itself; any other
+    // needs a wrapper in Lua.
     private void Add(LuaThread lua, IEnumerable<(string Name, LuaFunction Function)> functions, bool isDirect = false)
     {
         foreach ((string name, LuaFunction function) in functions)

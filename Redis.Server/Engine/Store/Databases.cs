@@ -136,8 +136,8 @@ internal sealed class Databases
     public bool IsNoTouch { get; set; }
 
     /// <summary>
-    /// The time against which a read checks for overdue keys: equal to <see cref="Clock"/>, or 0 to skip the check.
-    /// <see cref="Now"/> can lag behind the leader's clock. A key is overdue if it has expired by the leader's clock,
+    /// Equal to <see cref="Clock"/> while a read checks expiry by the leader's clock; 0 skips that check.
+    /// <see cref="Now"/> can lag behind the leader's clock, so a key may have expired by that clock
     /// but not yet by cluster time. A read that finds such a key sets <see cref="SawExpiredKey"/>. The read then runs
     /// again, without the check, after a new log entry has advanced <see cref="Now"/>.
     /// </summary>

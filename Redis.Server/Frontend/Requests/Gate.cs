@@ -54,6 +54,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private AclRights? _plainRights;
     private bool _hasVerdict;
 
+    // Makes a request wait until this node has applied the leader's read index, so that its checks see current state.
     public RequestBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Group, node.ReadBarrier,
         node.Status);
 
@@ -204,7 +205,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         {
             if (!TransactionControl.IsExec(command))
                 return Ordering.None;
-            Ordering ordering = queue.IsHeldByWritePause ? Ordering.Write : Ordering.None;
+            bool mayWrite = queue.IsHeldByWritePause;
+            Ordering ordering = mayWrite ? Ordering.Write : Ordering.None;
             if (queue.ChangesObserver)
                 ordering |= Ordering.Observer;
             return ordering;
@@ -285,6 +287,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool MustWaitForBarrier(Command command, CommandArgs args, bool needsAuth, bool isDenied)
     {
         bool needsCurrentState = NeedsCurrentState(command, args, needsAuth, isDenied);
+
+        // A PING that fetches invalidations waits even without a known leader, because their senders may have one.
         bool fetchesInvalidations =
             command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
         if (needsCurrentState && (fetchesInvalidations ? Barrier.IsDueWithoutLeader : Barrier.IsDue))
@@ -328,7 +332,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
             _access.RecheckQueued();
-            client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
+            client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..]; // judged by the first letter
             pipeline.Transactions.Stage(command, args, _classifier.WithOriginalName(command, args, frame));
         }
         else

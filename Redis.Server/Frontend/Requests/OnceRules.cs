@@ -114,7 +114,7 @@ internal static class OnceRules
     /// <summary>
     /// Marks the payload as out of memory if this node exceeds maxmemory. The request is not refused at once, because
     /// it may be a retry. When the entry is applied, a retry gets its stored reply, and a new request gets the OOM
-    /// error.
+    /// error. The mark is a flag in the header of ScriptLimits, even if the command is not a script.
     /// </summary>
     public static ReadOnlyMemory<byte> WithLimits(NodeCapacity capacity, Command command,
         ReadOnlyMemory<byte> payload) =>

@@ -63,7 +63,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return read.State == RequestState.Resolved; // it was refused instead of proposed
 
         // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
-        // transaction that contains one must not run twice.
+        // transaction that contains one (and therefore has OriginalCommands) must not run twice.
         bool runsOnce = read.Command is null && queue.OriginalCommands is not null;
         if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryWaitForEntry(queue, read, entry: null))
             return false;
@@ -197,7 +197,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
     /// <summary>
     /// Proposes the given entry, or a tick if it is null, and makes the read wait for it. Returns false if nothing can
-    /// be proposed.
+    /// be proposed. In both cases, the read's next attempt judges expiry by cluster time alone.
     /// </summary>
     private bool TryWaitForEntry(RequestQueue queue, ClientRequest read, byte[]? entry)
     {

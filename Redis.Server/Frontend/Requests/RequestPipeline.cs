@@ -44,8 +44,8 @@ internal sealed class RequestPipeline
     private long _bytesAnswered;
     private bool _batchHasWrite;
 
-    // The input position at which the request ends that is queued in the ArrivalOrder, waiting for a pause or for other
-    // connections; 0 if there is no such request.
+    // The next request may wait in the ArrivalOrder, for a pause or for other connections. This is the input position
+    // of its end; 0 if it does not wait there.
     private long _waitingEnd;
 
     // Until the input is parsed up to this position, the connection keeps its place in the ArrivalOrder even while it
@@ -53,9 +53,8 @@ internal sealed class RequestPipeline
     private long _keepsPlaceThrough;
     private Lookahead? _lookahead;
 
-    // Whether the latest request may take long, and whether there has been any read or write.
-    private bool _mayWaitLong;
-    private bool _hasUsedData;
+    private bool _mayWaitLong; // the reply to the latest request may take long
+    private bool _hasUsedData; // the connection has staged a read or a write
 
     // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
     private long _lastSubscription;
@@ -153,6 +152,7 @@ internal sealed class RequestPipeline
     /// <summary>Stages a command that may block. No later request is staged until it is answered.</summary>
     public void StageBlocking(Command command, ReadOnlyMemory<byte> bytes)
     {
+        // If the client is presumed gone, a popped element could be lost. Close the connection without a reply.
         if (!_client.Lifecycle.MayBeginBlocking)
         {
             Stage(RequestKind.Reply, null, default);
@@ -328,8 +328,8 @@ internal sealed class RequestPipeline
                 ReadOnlyMemory<byte> frame = _parser.WasInline ? args.Frame.ToArray() : input[..length];
                 Command? command = _client.Commands.Lookup(args);
 
-                // A node's login ends the batch, because it changes the user. For other requests, try the fast path for
-                // simple commands such as GET and SET, unless requests may have to wait.
+                // Another node's login, as the connection's first request, ends the batch because it changes the user.
+                // Otherwise try the fast path for commands such as GET and SET, unless requests may have to wait.
                 if (_bytesParsed == 0 && _node.Peers.TryAnswerLogin(_client, command, args, bytes[length..]))
                 {
                     endsBatch = true;
@@ -400,6 +400,9 @@ internal sealed class RequestPipeline
 
         _gate.Barrier.SetRequestEnd(endInInput);
         _gate.Stage(command, args, frame);
+
+        // Instead of staging the request, the gate may have made it wait for the barrier: until this node has caught up
+        // with the leader, or for another client.
         if (_client.WaitsFor == WaitReason.Barrier)
             return false;
 

@@ -102,8 +102,11 @@ internal static class BackupArchive
             long hashBytes = summary.Contents.HasHash ? BlockSize + TailLength : 0;
 
             // Without seeking, skipping a file means reading all of it. In that case stop at the first group with keys.
-            foreach (BackedUpGroup group in summary.Contents.Groups.TakeWhile(_ => input.CanSeek || !summary.HasKeys))
+            foreach (BackedUpGroup group in summary.Contents.Groups)
             {
+                if (!input.CanSeek && summary.HasKeys)
+                    break;
+
                 TarEntry file = NextFile(archive, group);
                 if (input.CanSeek && input.Length < file.DataOffset + file.Length + hashBytes)
                     throw Truncated(null);
@@ -177,7 +180,7 @@ internal static class BackupArchive
             if (NextEntry(archive)?.Name != HashFileName)
                 throw new InvalidDataException("its checksum is missing");
         }
-        catch (Exception exception) when (exception is InvalidDataException or EndOfStreamException && !isAnnounced)
+        catch (Exception exception) when (!isAnnounced && exception is InvalidDataException or EndOfStreamException)
         {
             return;
         }

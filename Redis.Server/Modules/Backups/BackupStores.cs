@@ -27,7 +27,7 @@ internal static class BackupStores
         long size = 0;
         store.Read(name, stream =>
         {
-            // A seekable stream knows its length. Its buffer is empty, so the loop reads nothing.
+            // A seekable stream knows its length. It is given an empty buffer, which ends the loop at once.
             size = stream.CanSeek ? stream.Length : 0;
             byte[] buffer = stream.CanSeek ? [] : new byte[64 * 1024];
             while (stream.Read(buffer) is > 0 and int count)

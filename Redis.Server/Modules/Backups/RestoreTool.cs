@@ -97,6 +97,8 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         HashSet<string> target = [.. targetGroups.Select(BackupName.ShortId)];
         IEnumerable<ArchiveName> newer = files.Where(
             file => positions.TryGetValue(file.Group, out LogPoint saved) && file.Last > saved.Index);
+
+        // The latest time that the backup and its groups' archives reach.
         long end = newer.Select(file => file.To).Concat(positions.Values.Select(saved => saved.Time)).Max();
         if (newer.MaxBy(file => file.To) is { } last)
         {
@@ -114,7 +116,8 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
                 + $"To restore that instead, use --until latest --cluster {group} --replace");
         }
 
-        bool BeganLater(string id) => !target.Contains(id) && files.All(file => file.Group != id || file.From > end);
+        bool BeganLater(string id) =>
+            !target.Contains(id) && files.Where(file => file.Group == id).All(file => file.From > end);
     }
 
     private RecoveryTarget? ReadTarget() => (_until.Value, _before.Value, _name.Value) switch

@@ -59,6 +59,8 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
             if (Size == 0 || Option == 'c')
                 return 0;
             int align = Math.Min(Size, _align);
+
+            // The first mask gives the offset from the last boundary. The second makes the padding 0 at a boundary.
             return align > 1 ? (int)(align - (position & (align - 1))) & (align - 1) : 0;
         }
 
@@ -144,6 +146,8 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                 case 'c' or 's':
                     ReadOnlySpan<byte> text = LuaArguments.Text(lua, argument++, "pack");
                     int size = format.Size == 0 ? text.Length : format.Size;
+
+                    // As in the C library, the error gives the number of the argument after the string.
                     if (text.Length < size)
                         throw LuaErrorException.Argument(argument, "pack", "string too short");
                     machine.Spend(size / CopiedBytesPerInstruction);

@@ -64,6 +64,7 @@ internal readonly struct StreamReadArguments
             }
             else if (left > 0 && args.Is(i, "streams"u8))
             {
+                // An unbalanced list, which is reported below, takes precedence over a missing GROUP.
                 bool hasIdPerKey = left % 2 == 0;
                 if (isGroup && group == 0 && hasIdPerKey)
                     return Fail(context, "ERR Missing GROUP option for XREADGROUP"u8);

@@ -36,7 +36,7 @@ internal sealed class StreamGroup : INamed
         _consumers = new NameTable<StreamConsumer>();
         _consumersByNumber = [];
         _freeNumbers = [];
-        memory.AddOwner(MemoryBytes);
+        memory.AddOwner(MemoryBytes); // to the counter, groups and consumers are owners of tables
     }
 
     private StreamGroup(StreamGroup other, MemoryCounter memory)
@@ -261,6 +261,7 @@ internal sealed class StreamGroup : INamed
     /// <summary>Records a delivery and returns the consumer number of the entry's previous owner, or NoOwner.</summary>
     private int Store(StreamId id, Delivery delivery)
     {
+        // The order is a set of (time, id). If the time is unchanged, this adds nothing, and the old pair must stay.
         _deliveryOrder?.Add(delivery.Time, id);
         if (TryAddPending(id, delivery))
             return NoOwner;

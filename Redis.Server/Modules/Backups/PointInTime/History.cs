@@ -5,7 +5,8 @@ namespace Redis.Server.Modules.Backups;
 /// <summary>
 /// Reassembles each Raft group's log for a point-in-time restore, from several sources (backup stores and nodes' data
 /// directories). A source offers snapshots, and "ranges" of consecutive entries: archived log segments, or a node's own
-/// log. Groups are identified by their short id, the first characters of the full id.
+/// log. Groups are identified by their short id, the first characters of the full id. A range's First and Last are log
+/// indexes, and its From and To are their timestamps.
 /// </summary>
 internal sealed class History(IReadOnlyList<IHistorySource> sources)
 {
@@ -162,8 +163,12 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         IEnumerable<LogRange> plan = SortedSequences
             .Merge(_listings.ConvertAll(listing => listing.Descending(group)), Descending)
             .Where(range => range.First <= range.Last && range.To >= since && range.From <= until);
+
+        // For each range, fetch ahead the file that Open will choose for its first entry.
         ReadAhead files = new(plan.Select(range => Best(Containing(group, range.First)) ?? range), Slots);
         long returned = long.MaxValue; // the lowest index so far; ranges may overlap
+
+        // The filter is lazy, so it skips the ranges that the loop has covered meanwhile.
         foreach (LogRange range in plan.Where(range => range.First < returned))
         {
             // A range that began earlier may reach further.
@@ -205,6 +210,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         string group, long index, LogPoint? expected, ReadAhead files, List<string> problems)
     {
         List<LogRange> tried = [];
+
+        // The loop ends when Open returns null: no remaining range has the next entry.
         while (Open(group, index + 1, tried, files, problems) is var (range, excerpt))
         {
             EntryId previous = excerpt.Previous;

@@ -3,6 +3,7 @@ using static Redis.Server.Frontend.Hosting.Conditions;
 namespace Redis.Server.Modules.Monitoring;
 
 /// <summary>Combines the members' warnings for the cluster page, and adds those that no single node can find.</summary>
+/// <remarks>The conditions, such as ClockOff and NoLeader, and their list All are members of Conditions.</remarks>
 internal static class AlertEvaluator
 {
     /// <summary>The alerts that are firing, critical ones first.</summary>
@@ -21,11 +22,12 @@ internal static class AlertEvaluator
             .Concat(wrongClocks)
             .DistinctBy(one => ConcernsWholeGroup(one) ? one.Alert : one.Summary);
         if (leader == 0 && members.Count > 0)
-            firing = firing.Prepend(NoLeader.Fire(new(0), ""));
+            firing = firing.Prepend(NoLeader.Fire(new Reading(0), node: ""));
 
         return [.. firing.OrderBy(warning => warning.Severity != Critical)];
     }
 
+    // An older release sends no warnings, so they are derived from its figures.
     private static IEnumerable<PageWarning> WarningsOf(NodeReport node, string address) => node.Warnings
         ?? ReadingsOf(node).Where(one => one.Row.Holds(one.Reading)).Select(one => one.Row.Fire(one.Reading, address));
 

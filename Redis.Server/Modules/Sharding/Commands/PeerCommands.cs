@@ -33,6 +33,8 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
             ShardState state = sharding.State;
             int version = context.Version;
             ShardTable table = state.TableOrAllSlots(group.Self.ClusterId);
+
+            // Without a table, a group answers only if an epoch of ordered metadata has begun (IsOrdered).
             if (version < GroupVersion.ShardAgreement || (state.Table is null && !state.Coordination.IsOrdered))
                 answer.Error(ShardState.AloneError);
             else
@@ -71,13 +73,13 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
     /// <summary>TELL entry: commits, in this group's log, an entry that another group has sent.</summary>
     public LocalResult Tell(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        if (args.Count != 3 || SenderOf(args[2], context.Version) is not { } group)
+        if (args.Count != 3 || SenderOf(args[2], context.Version) is not { } sender)
             return reply.Fail(Invalid);
 
         // Refuse a sender that is not in the table of groups. It may be a clone of a group, or a new group that this
         // one has not learned of yet.
-        return sharding.State.Table?.Find(group) is null
-            ? reply.Fail($"TRYAGAIN shard group {group} is not known here")
+        return sharding.State.Table?.Find(sender) is null
+            ? reply.Fail($"TRYAGAIN shard group {sender} is not known here")
             : sharding.Propose(client, new ShardWriter(args[2]));
     }
 

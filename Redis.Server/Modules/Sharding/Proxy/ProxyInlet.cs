@@ -63,6 +63,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
             node.Clients.AddRelayed(client.Requests);
         }
 
+        // Set before IsDraining is read, so that a drain either sees these requests or has them refused.
         client.Requests.IsSubmitting = true;
         if (node.Clients.IsDraining)
             client.Requests.Refusal ??= Refusal.NoLeader; // the sender tries another node
@@ -72,6 +73,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         byte[]? refusal = _unverifiedLogins.Count > 0 ? VerifyLogin(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
+            // TryAdmit refuses a change of metadata that comes from a removed group.
             if (refusal is null && client.TryAdmit(request))
                 Stage(client.Requests, request);
             else
@@ -121,6 +123,8 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
 
         RequestKind kind = (request.Traits & ProxyTraits.Writes) != 0 ? RequestKind.Write : RequestKind.Read;
         ReadOnlyMemory<byte> payload = request.Bytes;
+
+        // This checks the memory, and sets the payload's out-of-memory flag to this node's state.
         if (!_crossGroup.TryAdmit(ref payload))
         {
             kind = RequestKind.Reply;

@@ -71,7 +71,8 @@ internal sealed class ProxyLink : IPeerReceiver
             foreach (ref readonly ProxyCandidate candidate in candidates)
             {
                 // Abort an EXEC here if one of its WATCH commands has failed, or was sent in another session. The other
-                // group would not know all the watched keys, and could miss a conflict.
+                // group would not know all the watched keys, and could miss a conflict. EndWatch ends the session's
+                // watch in either case, and returns the set that the other group has been watching.
                 if (candidate.Watched is { } watched && (watched != session.EndWatch() || watched.HasUnconfirmedWatch))
                 {
                     _counters.OnReplied();
@@ -278,6 +279,7 @@ internal sealed class ProxyLink : IPeerReceiver
             bool isInDoubt = !_transport.WasRefused && refusal == Refusal.NoReply;
             foreach (ProxySession session in _byId.Values)
             {
+                // If its requests may have run, the client is disconnected, unless it has subscriptions.
                 if (isInDoubt && session.Calls.Count > 0)
                     _applyLoop.Add(Work.Run(session.OnLinkBroken));
 
