@@ -75,6 +75,7 @@ internal sealed class LeaderReads(RaftState state)
             // disk was not wiped. It can do so only if the configuration at the read index lists its store id
             // (IsVoterAt).
             Reply(batch);
+            // That read index is not committed here yet. AnswerFollowers may send a lower one after the next round.
             if (leadership.Announced > state.Committed)
                 _provisional.Add(batch);
         }
@@ -99,6 +100,7 @@ internal sealed class LeaderReads(RaftState state)
             Reply(_remote.Take());
 
         // If a provisional read index has proved higher than necessary, reply again with the commit index.
+        // IndexOf is the index after lowering, and batch.Index is the one that was sent.
         while (_provisional.Count > 0 && IndexOf(_provisional[0]) <= state.Committed)
         {
             Batch batch = _provisional.Take();
