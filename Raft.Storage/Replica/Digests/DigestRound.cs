@@ -93,9 +93,9 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
     private bool IsBinding(int[] agreeing, int[] differing, IReadOnlySet<int> diverged)
     {
         Member[] voters = [.. members.Members.Where(member => member.IsVoter && !diverged.Contains(member.Id))];
-        IEnumerable<int> unconfirmed = agreeing.Concat(differing).Except(_confirmed);
-        int[] counted = [.. voters.Select(voter => voter.Id).Except(unconfirmed)];
-        if (counted.Intersect(agreeing).Count() >= Majority.Of(counted.Length))
+        IEnumerable<int> knownUnconfirmed = agreeing.Concat(differing).Except(_confirmed);
+        int[] maybeConfirmed = [.. voters.Select(voter => voter.Id).Except(knownUnconfirmed)];
+        if (maybeConfirmed.Intersect(agreeing).Count() >= Majority.Of(maybeConfirmed.Length))
             return true;
 
         return IsQuorum(agreeing)

@@ -115,7 +115,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     {
         get
         {
-            TimeSpan next = Min(TickInterval(), Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
+            TimeSpan next = Min(SleepOrGetTickInterval(),
+                Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
             if (Disk.IsFilling)
                 next = Min(next, FillingDiskTick);
 
@@ -281,6 +282,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         if (PeerCodec.TermOfLongFrame(start) is not { } term)
             return;
 
+        // The start of a long frame counts as contact with its sender, unless the LimpDetector ignores that member.
         Steps.Step(
             static (server, part) =>
             {
@@ -429,7 +431,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// The host's tick interval, or a longer sleep while the cluster is quiescent. In that case the clock is also
     /// marked as asleep, so that a step wakes it when needed.
     /// </summary>
-    private TimeSpan TickInterval()
+    private TimeSpan SleepOrGetTickInterval()
     {
         using (Steps.Lock())
         {

@@ -111,14 +111,14 @@ internal sealed class SnapshotSchedule(
         if (replica.Digests.IsDiverged)
             return SnapshotUrgency.None;
 
-        // A snapshot acknowledges its entries, so the leader would send more although earlier entries still wait for
-        // the disk.
+        // This follower's disk is behind. Entries in a snapshot count as durable, so the follower would acknowledge
+        // them, and the leader would send even more.
         if (replica.Steps.Backlog.IsFull && replica.State.Role != RaftRole.Leader)
             return SnapshotUrgency.None;
 
         long size = replica.Files!.Log!.FileSize;
-        SnapshotUrgency urgency = options.SnapshotInterval is { } interval
-            ? UrgencyByGrowth(interval(Volatile.Read(ref _latestSize)), size)
+        SnapshotUrgency urgency = options.SnapshotInterval is { } intervalForSize
+            ? UrgencyByGrowth(intervalForSize(Volatile.Read(ref _latestSize)), size)
             : UrgencyBySize(size);
         if (urgency == SnapshotUrgency.None && IsOptionalDue(size))
             return SnapshotUrgency.Optional;
@@ -175,8 +175,8 @@ internal sealed class SnapshotSchedule(
 
     /// <summary>
     /// Whether a snapshot is due to shorten a restart, or for the host. It is never urgent, so it waits for a transfer.
-    /// It waits for a lagging reader only if compaction might not keep that reader's entries (see
-    /// <see cref="SnapshotManager.RetainAfter"/>).
+    /// It waits for a lagging reader of the log, such as an archiver, only if compaction might not keep that reader's
+    /// entries (see <see cref="SnapshotManager.RetainAfter"/>).
     /// </summary>
     private bool IsOptionalDue(long size)
     {

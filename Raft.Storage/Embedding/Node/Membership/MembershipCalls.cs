@@ -37,7 +37,7 @@ internal sealed class MembershipCalls<TResult>(
         using CallDrain.Scope call = drain.Enter();
         node.EnsureRunning();
         requests.Submit(); // earlier proposals are appended before the transfer blocks the log
-        member.Leadership.Work.ExemptCaller();
+        member.Leadership.Work.ExemptCaller(); // leader work that calls this method must not wait for its own end
 
         // Start another transfer whenever the previous one has ended, until this node no longer leads.
         Task transfer = Task.CompletedTask;
@@ -46,10 +46,10 @@ internal sealed class MembershipCalls<TResult>(
         {
             if (!node.IsLeader)
             {
-                if (node.Completion.IsCompleted)
-                    break; // the node has stopped instead, which the exception below reports
-
-                return;
+                bool hasStopped = node.Completion.IsCompleted;
+                if (!hasStopped)
+                    return; // the handover has succeeded
+                break;
             }
 
             // 0 selects the most up-to-date voter.
@@ -129,7 +129,7 @@ internal sealed class MembershipCalls<TResult>(
         do
         {
             if (node.ActiveVersion < version)
-                continue;
+                continue; // wait, and look again
 
             member.Step(server =>
             {
@@ -218,7 +218,8 @@ internal sealed class MembershipCalls<TResult>(
             CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, cancellationToken);
         try
         {
-            return await requests.ReadAsync(static _ => true, 0, isLocal: false, ended.Token).ConfigureAwait(false);
+            return await requests.ReadAsync(static _ => true, argument: 0, isLocal: false, ended.Token)
+                .ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is OperationCanceledException or RaftUnavailableException)
         {

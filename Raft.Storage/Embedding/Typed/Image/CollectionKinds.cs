@@ -63,6 +63,7 @@ internal sealed class ArrayShape : CollectionShape
     public override object Build(CollectionContent content)
     {
         IList items = content.Items;
+        // Without a layout, it is an ordinary array, or the shared Empty if it has no items.
         Array array = (Array)(CreateShell(content.Layout)
             ?? (items.Count == 0 ? Empty : null) ?? Array.CreateInstanceFromArrayType(Type, items.Count));
         if (array.Length != items.Count)
@@ -184,6 +185,7 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         _add = AdderOf(_toBuilder?.ReturnType ?? type, ItemsPerElement);
     }
 
+    // Only the default comparer of values, which Empty has, is accepted. Other types than dictionaries have none.
     public override object? ComparerOf(object collection) =>
         _valueComparer?.GetValue(collection) == _valueComparer?.GetValue(Empty) ? base.ComparerOf(collection)
         : throw new SerializationException("A comparer for the values of a dictionary cannot be stored.");
@@ -258,6 +260,7 @@ internal sealed class FrozenShape : CollectionShape
         Type[] arguments = type.GenericTypeArguments;
         Empty = type.GetProperty("Empty")!.GetValue(null);
         _source = For(catalog, (Value is null ? typeof(HashSet<>) : typeof(Dictionary<,>)).MakeGenericType(arguments))!;
+        // The overload that takes a source and a comparer.
         _freeze = (Value is null ? typeof(FrozenSet).GetMethods() : typeof(FrozenDictionary).GetMethods())
             .Single(method => method.Name
                 is nameof(FrozenSet.ToFrozenSet) or nameof(FrozenDictionary.ToFrozenDictionary)

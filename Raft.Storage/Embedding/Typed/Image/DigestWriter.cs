@@ -40,8 +40,11 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         if (TryWrite(format, value, limit) is { } tree)
             return digest => JsonDigest.Write(tree.Span, digest);
 
+        if (TryWriteRows(format, value, limit) is not { } rows)
+            return null;
+
         // Equal rows count once, because healthy nodes may share equal objects differently.
-        return TryWriteRows(format, value, limit) is not { } rows ? null : digest => JsonDigest.Write(
+        return digest => JsonDigest.Write(
             rows.Select(row => JsonDigest.Of(row.Span)).Distinct().Aggregate(static (sum, row) => sum + row), digest);
     }
 
@@ -97,8 +100,9 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
 
     private void Write(object? value, Place? place = null)
     {
-        Shape? shape = value is null ? null
-            : place?.Shape is ScalarShape or ConvertedShape ? place.Shape : catalog.Of(value.GetType());
+        Shape? shape = value is null ? null : ShapeOf(value, place);
+
+        // IsCode is set for types such as Lazy, whose value may have been computed on only some nodes.
         if (shape is null or CodeShape or RefusedShape or PartsShape { IsCode: not null })
             json.WriteNullValue();
         else if (shape is ScalarShape scalar)
@@ -118,8 +122,11 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
             throw new SerializationException("The state is too large for a digest.");
     }
 
-    // The framework's classes and those of packages may be written by their content, and so are part of their holder's
-    // row.
+    private Shape ShapeOf(object value, Place? place) =>
+        place?.Shape is ScalarShape or ConvertedShape ? place.Shape : catalog.Of(value.GetType());
+
+    // Only the program's own mutable classes get a row. Those of packages, the framework, the compiler and F# may be
+    // written by their content, and so are part of their holder's row.
     private static bool HasRow(object value, Shape shape) =>
         shape is ObjectShape { Type.IsValueType: false, IsDeeplyImmutable: false, Package: not { IsForeign: true } }
         && !shape.Type.IsFramework() && !(shape.Type.IsGenerated() && value is IEnumerable)

@@ -89,6 +89,7 @@ internal abstract class HashLayout
                 object entry = entries.GetValue(slot)!;
                 _next.SetValue(entry, StartOfFreeList - successor);
                 entries.SetValue(entry, slot);
+                // The count falls short if an earlier addition has found its key present.
                 if ((int)_count.GetValue(collection)! != slot)
                     throw new SerializationException($"Two keys of a {type.DisplayName()} are equal.");
 

@@ -41,14 +41,14 @@ internal sealed class Initializers
     /// <summary>
     /// The only public constructor, if the preferred constructor is non-public and has no parameters; otherwise empty.
     /// </summary>
-    private Candidate[] Public => field ??= _constructors is [{ Parameters: [], Constructor: var first }, ..]
+    private Candidate[] PublicFallbacks => field ??= _constructors is [{ Parameters: [], Constructor: var first }, ..]
         && !first.IsPublic && !first.IsDefined(typeof(JsonConstructorAttribute))
         && Array.FindAll(_constructors, one => one.Constructor.IsPublic) is [{ } only] ? [only] : [];
 
-    /// <summary>The slots to which only the <see cref="Public"/> constructor gives an initial value.</summary>
-    private int[] SetByPublic => field ??= Public is not [{ } only] ? []
+    /// <summary>The slots to which only that public constructor gives an initial value.</summary>
+    private int[] SetByPublic => field ??= PublicFallbacks is not [{ } only] ? []
         : [.. Enumerable.Range(0, _shape.Slots.Length).Where(slot => Uses(only, slot) && !Uses(_constructors[0], slot)
-            && only.ParameterOf(slot) is not { HasDefaultValue: false })];
+            && !only.RequiresArgumentFor(slot))];
 
     /// <summary>Runs the initializers of an object whose stored fields have been read.</summary>
     /// <param name="target">The object.</param>
@@ -71,7 +71,7 @@ internal sealed class Initializers
         object?[] arguments = [.. stored.Select(
             (value, i) => value is not null && isStored[i] && isExclusive(value) ? value : null)];
         bool needsPublic = isStored.Contains(false) && Array.Exists(SetByPublic, slot => !isStored[slot]);
-        Candidate[] constructors = needsPublic ? [.. Public, .. _constructors] : _constructors;
+        Candidate[] constructors = needsPublic ? [.. PublicFallbacks, .. _constructors] : _constructors;
         if (Construct(constructors, target, arguments, isExclusive) is { } failure)
             EnsureInitialized(target, isStored, failure);
 
@@ -84,8 +84,7 @@ internal sealed class Initializers
             // Keep that object and move the stored content into it, provided that the constructor created it. A second
             // run of the constructor checks this: it must yield a different object.
             if (arguments[i] is { } value && made[i] is { } wired && MayBeWired(slots[i], value, wired)
-                && made.Count(other => other == wired) == 1
-                && (madeBySecondRun ??= ValuesOf(Prototype(constructors, arguments, isExclusive)))[i] != wired)
+                && IsInOneSlot(wired) && MadeBySecondRun(i) != wired)
             {
                 MoveContent(slots[i].Shape, value, wired);
             }
@@ -97,9 +96,17 @@ internal sealed class Initializers
 
         HasRun = true;
         return made;
+
+        bool IsInOneSlot(object part) => made.Count(other => other == part) == 1;
+
+        object? MadeBySecondRun(int index)
+        {
+            madeBySecondRun ??= ValuesOf(Prototype(constructors, arguments, isExclusive));
+            return madeBySecondRun[index];
+        }
     }
 
-    /// <summary>Creates another object in the way that <see cref="Run"/> initializes one.</summary>
+    /// <summary>Creates another object as <see cref="Run"/> does, but keeps changes to the arguments.</summary>
     /// <param name="arguments">For each slot, a value that the constructor may get and change.</param>
     public object Prototype(object?[] arguments) => Prototype(_constructors, arguments, isExclusive: null);
 
@@ -110,9 +117,9 @@ internal sealed class Initializers
     public object CreateFresh(bool mayConstruct)
     {
         object fresh = _shape.CreateUninitialized();
-        Candidate[] constructors = SetByPublic.Length > 0 ? Public : _constructors;
+        Candidate[] constructors = SetByPublic.Length > 0 ? PublicFallbacks : _constructors;
         Candidate[] harmless = mayConstruct ? Array.FindAll(constructors, one => !one.Guard.MayEndProcess) : [];
-        if (harmless.Length > 0 && Construct(harmless, fresh, new object?[_shape.Slots.Length], null) is null)
+        if (harmless.Length > 0 && TryConstructWithDefaults(harmless, fresh))
             return fresh;
 
         foreach ((int index, Slot slot) in _shape.Slots.Index())
@@ -150,6 +157,12 @@ internal sealed class Initializers
 
     private static bool IsUnset(FieldInfo field, object target) => field.GetValue(target) is not { } value
         || (field.FieldType == value.GetType() && field.FieldType.IsValueType && value.Equals(field.FieldType.Zero()));
+
+    private bool TryConstructWithDefaults(Candidate[] constructors, object target)
+    {
+        Exception? failure = Construct(constructors, target, new object?[_shape.Slots.Length], isExclusive: null);
+        return failure is null;
+    }
 
     private bool Uses(Candidate candidate, int slot) => MethodBodies.FieldsUsedBy(candidate.Constructor)
         ?.Any(_shape.Slots[slot].Field.HasSameMetadataDefinitionAs) == true;
@@ -300,6 +313,8 @@ internal sealed class Initializers
     private sealed record Candidate(ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)
     {
         public ConstructorGuard Guard => field ??= new ConstructorGuard(Constructor);
+
+        public bool RequiresArgumentFor(int slot) => ParameterOf(slot) is { HasDefaultValue: false };
 
         public ParameterInfo? ParameterOf(int slot) => Parameters.ElementAtOrDefault(Array.IndexOf(Sources, slot));
     }

@@ -30,8 +30,10 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
     /// </summary>
     public bool NeedsInitialKind(Shape shape) => shape is CollectionShape { Comparer: not null }
         ? Initial is { HasComparer: true } initial && initial.Kind == shape
-        : shape != Shape && (shape is ArrayShape || shape.Type.IsGenerated())
-            && (Type.Is(typeof(IList<>)) || Type.Is(typeof(ICollection<>))) && Initial?.Kind is MutableCollectionShape;
+        : LosesGrowth(shape);
+
+    private bool LosesGrowth(Shape shape) => shape != Shape && (shape is ArrayShape || shape.Type.IsGenerated())
+        && (Type.Is(typeof(IList<>)) || Type.Is(typeof(ICollection<>))) && Initial?.Kind is MutableCollectionShape;
 }
 
 /// <summary>A class or struct that is stored as its fields, those of its base classes first.</summary>
@@ -78,6 +80,8 @@ internal sealed class ObjectShape : Shape
 
         // A copy stays in the process, and can share with the original what an image leaves out.
         bool isCopy = catalog.Purpose == ImagePurpose.Copy;
+        // Three kinds of field are omitted: those without data or marked as ignored, those that cannot be stored and
+        // that an earlier release left out, and cached hash codes.
         FieldInfo[] ignored = [.. all.Where(IsIgnored)];
         FieldInfo[] omitted = isCopy ? []
             : [.. all.Where(one => IsLeftOut(one.FieldType) || IsProcessTool(one.FieldType))
@@ -175,10 +179,13 @@ internal sealed class ObjectShape : Shape
 
     /// <summary>The only slot with this name in another convention, as when Total gets the field _total.</summary>
     public Slot? FindRespelled(string name) =>
-        Array.FindAll(Slots, one => AreAlike(one.StoredName, name)) is [{ } only] ? only
-        : Slots.Where((one, i) => AreAlike(one.Field.SourceName(), name)
-            || (Accessors[i] is { } property && AreAlike(NameOf(property), name))).ToArray() is [{ } declared]
-            ? declared : null;
+        Array.FindAll(Slots, one => AreAlike(one.StoredName, name)) is [{ } only] ? only : FindByDeclaredName(name);
+
+    private Slot? FindByDeclaredName(string name) =>
+        Slots.Where((one, i) => IsDeclaredAs(one, i, name)).ToArray() is [{ } only] ? only : null;
+
+    private bool IsDeclaredAs(Slot slot, int index, string name) => AreAlike(slot.Field.SourceName(), name)
+        || (Accessors[index] is { } property && AreAlike(NameOf(property), name));
 
     /// <summary>The converter that wrote a stored name while the slot's hand-written property was automatic.</summary>
     public Shape? FindFormerConverter(Slot slot, string name) =>

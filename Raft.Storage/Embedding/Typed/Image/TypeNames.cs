@@ -44,6 +44,7 @@ internal sealed class TypeNames
         _json = json;
         Reach(root);
         Reached.UnionWith(owner.SelfAndBases());
+        // Those of the reached types, the owner's type arguments and the entry point, except this library.
         Assemblies = [.. Reached.Concat(owner.SelfAndBases().SelectMany(level => level.GenericTypeArguments))
             .Select(type => type.Assembly).Append(Assembly.GetEntryAssembly()).OfType<Assembly>()
             .Where(assembly => assembly != typeof(TypeNames).Assembly).Distinct()];
@@ -68,8 +69,7 @@ internal sealed class TypeNames
         (Type type, Type declared) = key;
         string name = self.DerivedTypes(declared).FirstOrDefault(derived => derived.DerivedType == type)
             .TypeDiscriminator?.ToString() ?? type.ToString();
-        return type.IsAssignableTo(declared) && self.Find(name, declared) is { } found
-            && (found == type || type.Name.StartsWith(CollectionExpressionPrefix, StringComparison.Ordinal)) ? name
+        return self.CanResolve(name, type, declared) ? name
             : throw new SerializationException(
                 $"{type.DisplayName()} is not in an assembly that the declared types reach. Declare the member with "
                 + $"its own type, or add [JsonDerivedType(typeof({type.DisplayName()}))] to a base type.");
@@ -119,12 +119,13 @@ internal sealed class TypeNames
         foreach (Range range in name.AsSpan().SplitAny("[],"))
         {
             string part = name[range];
+            bool isPartial = part != name; // as for a type argument, which need not fit the declared type
             Type[] candidates = part.Length == 0 || Find(part, declared) is not null ? []
-                : [.. Classes[part.Split('.', '+')[^1]].Where(type => part != name || type.IsAssignableTo(declared))];
+                : [.. Classes[part.Split('.', '+')[^1]].Where(type => isPartial || type.IsAssignableTo(declared))];
 
             // The declared type narrows nothing if it is object, or if this is only a part of the name. Among
             // several candidates, those that the program's declarations reach are then preferred.
-            candidates = candidates.Length > 1 && (declared == typeof(object) || part != name)
+            candidates = candidates.Length > 1 && (declared == typeof(object) || isPartial)
                 ? Array.FindAll(candidates, Reached.Contains) : candidates;
 
             int separatorLength = range.End.Value < name.Length ? 1 : 0;
@@ -134,6 +135,11 @@ internal sealed class TypeNames
 
         return moved.ToString();
     }
+
+    // Each assembly has its own classes for collection expressions, and any of them will do.
+    private bool CanResolve(string name, Type type, Type declared) =>
+        type.IsAssignableTo(declared) && Find(name, declared) is { } found
+        && (found == type || type.Name.StartsWith(CollectionExpressionPrefix, StringComparison.Ordinal));
 
     private Type? Find(string name, Type declared)
     {

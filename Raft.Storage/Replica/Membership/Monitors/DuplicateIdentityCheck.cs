@@ -42,7 +42,9 @@ internal static class DuplicateIdentityCheck
         return atNewAddress != original;
     }
 
-    /// <summary>The instance of a member at an address; null if it does not answer there, or hides it.</summary>
+    /// <summary>
+    /// The instance, a random id of one run, of the member at an address. Null if the member does not report one there.
+    /// </summary>
     private static async Task<string?> FindInstanceAsync(
         MembershipContext context, int nodeId, string address, CancellationToken stopping)
     {
