@@ -114,6 +114,7 @@ internal sealed class RequestParser
             _inlineLength = 0;
 
             // Shrink the array after a request with many arguments, so that a long-lived parser does not retain it.
+            // Input with fewer bytes than the array has slots cannot fill it.
             if (_ranges.Length > MaxKeptArguments && input.Length < _ranges.Length)
                 _ranges = new ArgRange[InitialArguments];
             if (input.IsEmpty)
@@ -181,7 +182,8 @@ internal sealed class RequestParser
             if (input[position + 2] != '\r')
             {
                 uint ones = (uint)(input[position + 2] - '0');
-                if (length == 0 || ones > 9 || input[position + 3] != '\r')
+                bool hasLeadingZero = length == 0;
+                if (hasLeadingZero || ones > 9 || input[position + 3] != '\r')
                     break;
 
                 length = length * 10 + ones;

@@ -115,13 +115,17 @@ internal sealed class GroupOptions
 
         void OnResolved(bool isCommitted)
         {
-            // After CONFIG REWRITE, a second entry may be needed to announce the rewritten file.
-            if (isCommitted && values.IsEmpty && !_next.IsRecorded && Propose(_ => done()))
-                return; // the first entry announced the configuration from startup
+            // After CONFIG REWRITE, the first entry may have announced only the configuration from startup. A second
+            // one then announces the rewritten file.
+            bool needsSecondEntry = isCommitted && values.IsEmpty && !_next.IsRecorded;
+            if (needsSecondEntry && Propose(_ => done()))
+                return;
 
             // Propose the options that affect data before replying. The leader would propose them too, but the client's
             // next write could overtake the leader's entry.
-            if (!isCommitted || values.IsEmpty || !_dataOptions.ProposeViaLeader(done))
+            bool hasSetValues = isCommitted && !values.IsEmpty;
+            bool awaitsDataOptions = hasSetValues && _dataOptions.ProposeViaLeader(done);
+            if (!awaitsDataOptions)
                 done();
         }
     }
@@ -130,7 +134,7 @@ internal sealed class GroupOptions
     public void ProposeIfDue()
     {
         Affinity.Require(ThreadRole.Apply);
-        Update(_own);
+        RefreshAnnouncement();
         if (IsDue && _proposalsInFlight == 0)
             Propose(static _ => { });
     }
@@ -155,10 +159,9 @@ internal sealed class GroupOptions
         new RecordedOptions(!_state.IsEmpty, _state.ConfigurationOf(GroupOptionState.Initial),
             _state.ConfigurationOf(_self.NodeId), GroupDatabases.Edited(_state, _table)), _context.Version);
 
-    /// <summary>
-    /// Stores this node's values, and recomputes the next announcement from them and the group's state. Passing the
-    /// unchanged values only recomputes it.
-    /// </summary>
+    private void RefreshAnnouncement() => Update(_own);
+
+    /// <summary>Stores this node's values, and recomputes the next announcement.</summary>
     private void Update(OwnOptions own)
     {
         _own = own;
@@ -215,6 +218,7 @@ internal sealed class GroupOptions
             _proposalsInFlight--;
             if (fate == ProposalFate.Committed)
             {
+                // An option that has got another value since the proposal stays pending.
                 IEnumerable<string> committed = proposed.Where(_own.Pending.Contains).Select(pair => pair.Key);
                 _own = _own with { Pending = _own.Pending.RemoveRange(committed), Start = StartAnnouncement.Committed };
                 Reconcile();
@@ -233,9 +237,9 @@ internal sealed class GroupOptions
         if (!_state.IsEmpty)
             AdoptGroupValues();
 
-        // Update last. After this call, Raft's timer thread may propose the table's values, so they must already be the
+        // This comes last. Afterwards, Raft's timer thread may propose the table's values, so they must already be the
         // group's.
-        Update(_own);
+        RefreshAnnouncement();
     }
 
     private void AdoptGroupValues()
@@ -249,6 +253,7 @@ internal sealed class GroupOptions
             if (configured != value)
             {
                 differences.Add($"{option.Name} '{configured}' (the group has '{value}')");
+                // The option databases is the only one here that CONFIG SET cannot change.
                 canSetAll &= option.Name != GroupDatabases.Name;
             }
 

@@ -116,10 +116,10 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public byte[]? RefusalFor(Need need)
     {
-        bool forwards = ForwardsRequests && nodeStatus.Held is null;
+        bool forwardsNow = ForwardsRequests && nodeStatus.Held is null;
         if (need == Need.Member && IsStarted)
             return null;
-        if (need == Need.LeaderOrProxy && forwards)
+        if (need == Need.LeaderOrProxy && forwardsNow)
             return null;
 
         bool willForward = need == Need.LeaderOrProxy && options.FollowerProxy;
@@ -158,6 +158,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         Affinity.Require(ThreadRole.Consensus);
         long applied = AppliedIndex;
         RaftLog log = Replica.Files!.Log!;
+        // A leader has caught up once it has applied an entry of its own term. The log has no terms below its base.
         return server.Role == RaftRole.Leader
             ? applied >= log.Base.Index && log.TermAt(applied) == server.Term
             : applied >= Math.Min(RecoveredIndex, log.Last.Index);

@@ -34,7 +34,9 @@ internal sealed class MemoryAnnouncer(
         if (context.Version < GroupVersion.MemoryBudget)
             return;
 
-        if (countsEarlierHeap || Platform.TickCount >= _quietUntil)
+        // The quiet time begins only when the upgrade is complete.
+        bool isQuiet = !countsEarlierHeap && Platform.TickCount < _quietUntil;
+        if (!isQuiet)
             UpdateWarnings();
         if (_isProposing || !Members.Differs(self.NodeId, OwnMemory))
             return;
@@ -52,7 +54,8 @@ internal sealed class MemoryAnnouncer(
     public void UpdateWarnings()
     {
         IReadOnlyDictionary<int, long> records = Members.ByNode;
-        long wanted = options.Data.MaxMemoryIn(context.Version), limit = context.Budget.Lower(wanted);
+        long wanted = options.Data.MaxMemoryIn(context.Version);
+        long limit = context.Budget.Lower(wanted); // at most what the group can hold
         if (_examined == (records, wanted, limit))
             return;
 

@@ -83,6 +83,7 @@ internal static class SkipCommand
         RaftLogOptions options = new() { ClusterId = clusterId, NodeId = nodeId, FileName = logName };
         LossCheck check = new(directory.Disk, path, logName);
         LogRecovery records = LogRecovery.Inspect(directory.Disk, path, logName);
+        // hasSnapshot matters only if there is no log.
         if (check.Find(metadata.Current, records, hasSnapshot: false) is not { } loss)
             return ReadEntry(directory, options, index);
 
@@ -103,12 +104,13 @@ internal static class SkipCommand
 
     private static string? ReadEntry(DataDirectory directory, RaftLogOptions options, long index)
     {
+        // The log notes the entries that raise the group version, so that a newer release's log can be refused.
         using RaftLog log = RaftLog.Open(directory, options with { NotedKind = EntryPayload.Version });
         NewerEntries.Check(log);
         if (log.Slice(index, 1, long.MaxValue).Span is not [var entry])
             return null;
         if (entry.Type == EntryType.Application)
-            return new EntryText("", []).Describe(entry.Payload.Span);
+            return new EntryText(command: "", text: []).Describe(entry.Payload.Span);
         return $"({entry.Type})";
     }
 }

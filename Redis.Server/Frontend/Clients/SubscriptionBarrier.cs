@@ -92,6 +92,7 @@ internal sealed class SubscriptionBarrier
     private bool HasOrAwaitsLeader => HasLeader || _pause.IsActive;
 
     /// <summary>Whether the end of a client's subscriptions must be in the log before it is confirmed.</summary>
+    /// <remarks>A client of a module's port, such as Sentinel's, never waits.</remarks>
     public bool DelaysUnsubscribing(ClientConnection client) =>
         client.ApplySide.Subscriptions.Total > 0 && client.Session.ModulePort is null && Reporter.IsSupported
             && HasLeader;
@@ -139,10 +140,11 @@ internal sealed class SubscriptionBarrier
             bool isOverdue = elapsedTimeouts >= 1 || !HasOrAwaitsLeader;
 
             ConnectionLifecycle connection = change.Client.Lifecycle;
-            if (connection.HasInputEnded && !connection.SendsReplies)
+            bool isClosedBothWays = connection.HasInputEnded && !connection.SendsReplies;
+            if (isClosedBothWays)
                 Finish(change, isAbandoned: true);
             else if (change.Subscribes && HasWaitedTooLong(connection, isOverdue, elapsedTimeouts))
-                Dismiss(change);
+                AbandonAndClose(change);
             else if (!change.Subscribes && isOverdue)
                 Finish(change, isAbandoned: false);
         }
@@ -210,7 +212,7 @@ internal sealed class SubscriptionBarrier
             foreach (SubscriptionChange change in batch)
             {
                 if (change.Subscribes && _pending.Contains(change))
-                    Dismiss(change);
+                    AbandonAndClose(change);
             }
         }
 
@@ -232,7 +234,7 @@ internal sealed class SubscriptionBarrier
         SubmitSoon();
     }
 
-    private void Dismiss(SubscriptionChange change)
+    private void AbandonAndClose(SubscriptionChange change)
     {
         change.Client.ApplySide.CloseAfterPending();
         Finish(change, isAbandoned: true);

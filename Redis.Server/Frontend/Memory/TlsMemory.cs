@@ -12,7 +12,10 @@ namespace Redis.Server.Frontend.Memory;
 /// the measured size of the process decides when to act. The number of connections only bounds how much of the shortage
 /// is attributed to them.
 /// </remarks>
-/// <param name="resident">The limit of the process.</param>
+/// <param name="resident">
+/// The limit of the process. Its FreeBytes count garbage as free, and its UnusedBytes do not. IsOutgrown means that the
+/// process has survived above the assumed limit, which is then ignored.
+/// </param>
 /// <param name="countClients">Returns the number of TLS clients.</param>
 /// <param name="closeClients">Closes up to this many of them, and returns how many it could.</param>
 /// <param name="logger">Gets a warning when a limit begins to apply.</param>
@@ -52,7 +55,7 @@ internal sealed class TlsMemory(
     private readonly long _wantedFree = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
 
     private long _dataLimit = MemoryBudget.Unlimited;
-    private int _checks = MinChecks; // the calls of Check since the last measurement
+    private int _checksSinceMeasuring = MinChecks;
     private bool _hasWarned;
     private bool _areClientsExempt; // the last attempt closed fewer clients than it asked for
 
@@ -92,7 +95,7 @@ internal sealed class TlsMemory(
     {
         int clients = countClients();
         int excess = clients - _allowance;
-        _checks = Math.Min(_checks + 1, MaxChecks);
+        _checksSinceMeasuring = Math.Min(_checksSinceMeasuring + 1, MaxChecks);
         if (excess < 0 || resident.IsOutgrown)
         {
             _measuredClients = clients;
@@ -102,14 +105,14 @@ internal sealed class TlsMemory(
         }
 
         long leastData = LeastDataFor(maxData, excess);
-        bool wasLimited = IsExhausted || DataLimit < maxData;
-        bool mayClose = !_areClientsExempt || _checks >= ExemptChecks;
+        bool wasLimited = IsExhausted || DataLimit < maxData; // the comparison is false without maxData
+        bool mayClose = !_areClientsExempt || _checksSinceMeasuring >= ExemptChecks;
         if ((mayClose && MustClose(clients)) || IsWorthMeasuring(clients, wasLimited, data, leastData))
         {
             // Measuring releases all garbage and updates FreeBytes, so MustClose is evaluated again below.
-            resident.ReleaseFor(0);
+            resident.ReleaseFor(bytes: 0);
             long free = resident.FreeBytes;
-            _checks = 0;
+            _checksSinceMeasuring = 0;
             _measuredClients = clients;
             _fittingData = data + free - _wantedFree;
 
@@ -158,13 +161,13 @@ internal sealed class TlsMemory(
 
         // A lower limit is of no use until the data has come down to the last one. Keys may be exempt from eviction.
         bool mayEvictMore = _fittingData > leastData && data - stepBytes <= _fittingData;
-        if (_checks < MinChecks)
+        if (_checksSinceMeasuring < MinChecks)
             return false;
         if (added >= step && resident.UnusedBytes < _wantedFree)
             return true;
         if (mayEvictMore && resident.FreeBytes < _wantedFree - stepBytes)
             return true;
-        return isLimited && (added <= -step || _checks >= MaxChecks);
+        return isLimited && (added <= -step || _checksSinceMeasuring >= MaxChecks);
     }
 
     private void WarnOnce(int clients, bool refusesOrEvicts, bool wasLimited)

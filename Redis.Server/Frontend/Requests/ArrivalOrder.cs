@@ -19,8 +19,11 @@ internal enum Ordering : byte
 /// a request that changes what its client observes, such as SUBSCRIBE, runs on the apply thread, where a later PUBLISH
 /// could overtake it. Writes therefore wait until such a change has run or is proposed, which takes no round trip.
 /// Second, connections that have waited would resume in any order. They therefore queue here, and later ones queue
-/// after them. A ticket in that queue covers the input that its connection had received when it was queued. Positions
-/// in the input are counted in bytes from the connection's start. A place is the state of one connection.
+/// after them.
+/// <para>
+/// A <i>place</i> is the state of one connection. The queue holds <i>tickets</i>, each of which covers a connection's
+/// input up to a position, in bytes from the connection's start. Later input gets a later ticket.
+/// </para>
 /// </remarks>
 internal sealed class ArrivalOrder
 {
@@ -108,6 +111,7 @@ internal sealed class ArrivalOrder
     {
         lock (_lock)
         {
+            // The last ticket stays until the connection leaves the queue.
             while (place.Tickets.Count > 1 && place.Tickets.Peek().Value.Through < end)
                 _queue.Remove(place.Tickets.Dequeue());
 
@@ -206,6 +210,7 @@ internal sealed class ArrivalOrder
     /// <summary>Extends the connection's last ticket to the received input, or queues a new ticket for it.</summary>
     private void CoverInput(Place place, long received)
     {
+        // Extending the ticket at the end of the queue overtakes no other connection.
         if (place.Last is { } last && (last.Next is null || place.Tickets.Count == MaxTicketsOfPlace))
         {
             last.Value.Through = received;

@@ -120,7 +120,10 @@ internal sealed class ClientRequest
     public OutagePolicy Policy { get; private set; }
 
     /// <summary>Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>).</summary>
-    public bool ReplyHoldsRemovedData => Policy >= OutagePolicy.Script && !HasToken;
+    public bool ReplyHoldsRemovedData => MayPop && !HasToken;
+
+    // The policies from Script on are Script and Pop.
+    private bool MayPop => Policy >= OutagePolicy.Script;
 
     /// <summary>
     /// What the client gets if the request fails in an outage. Once this is no longer Wait, the request is not sent to
@@ -186,7 +189,9 @@ internal sealed class ClientRequest
     /// <param name="getsNoError">True for a transaction, a subscription and WAIT.</param>
     public void Classify(OutagePolicy ofCommands, bool getsNoError = false)
     {
-        OutagePolicy policy = Kind == RequestKind.Write || State == RequestState.Proposed ? ofCommands : default;
+        // A read is Proposed if it is a function call that has turned out to write.
+        bool writes = Kind == RequestKind.Write || State == RequestState.Proposed;
+        OutagePolicy policy = writes ? ofCommands : OutagePolicy.Plain;
         Policy = HasToken && !MayBlock ? OutagePolicy.Plain : ForbidErrorIfNeeded(policy, getsNoError);
     }
 

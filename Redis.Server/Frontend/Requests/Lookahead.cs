@@ -21,7 +21,8 @@ internal sealed class Lookahead(ClientConnection client)
         if (command.IsForAllGroups)
             return false;
         if (command is not LocalCommand local)
-            return !command.Accepts(args.Count) || !command.MayWait(args);
+            return !command.Accepts(args.Count) || !command.MayWait(args); // a wrong arity fails at once
+        // Subscriptions, MONITOR, RESET and CLIENT TRACKING are prompt, except for tracking with REDIRECT.
         if (local.ChangesObserver)
             return local.Subscription is not null || !Redirects(args);
 
@@ -69,7 +70,8 @@ internal sealed class Lookahead(ClientConnection client)
     private static bool Redirects(CommandArgs args)
     {
         bool redirects = false;
-        for (int i = 3; i < args.Count; i++)
+        const int firstOption = 3; // CLIENT TRACKING ON|OFF option ...
+        for (int i = firstOption; i < args.Count; i++)
             redirects |= args.Is(i, "redirect"u8);
 
         return redirects;

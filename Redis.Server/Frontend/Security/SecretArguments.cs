@@ -8,11 +8,12 @@ namespace Redis.Server.Frontend.Security;
 /// </summary>
 internal sealed class SecretArguments(OptionTable options)
 {
-    private static readonly Clause[] HelloClauses = [new("auth", 2, true), new("setname", 1, false)];
+    private static readonly Clause[] HelloClauses =
+        [new("auth", 2, IsSecret: true), new("setname", 1, IsSecret: false)];
 
     private static readonly Clause[] MigrateClauses =
-        [new("copy", 0, false), new("replace", 0, false), new("auth", 1, true), new("auth2", 2, true),
-            new("keys", int.MaxValue, false)];
+        [new("copy", 0, IsSecret: false), new("replace", 0, IsSecret: false), new("auth", 1, IsSecret: true),
+            new("auth2", 2, IsSecret: true), new("keys", int.MaxValue, IsSecret: false)];
 
     /// <summary>The placeholder that replaces a secret.</summary>
     public static byte[] Placeholder { get; } = "(redacted)"u8.ToArray();
@@ -22,8 +23,8 @@ internal sealed class SecretArguments(OptionTable options)
         {
             "auth" => index > 0,
             "acl|setuser" => index > 1,
-            "hello" => IsSecretInClauses(HelloClauses, args, 2, index),
-            "migrate" => IsSecretInClauses(MigrateClauses, args, 6, index),
+            "hello" => IsSecretInClauses(HelloClauses, args, start: 2, index),
+            "migrate" => IsSecretInClauses(MigrateClauses, args, start: 6, index),
 
             // Even indexes are option names, odd ones are values. An unknown name may be a misplaced password.
             "config|set" =>
@@ -61,6 +62,7 @@ internal sealed class SecretArguments(OptionTable options)
     /// </summary>
     private static bool IsSecretValue(Option? option) => option is null || option.Has(OptionFlags.Sensitive);
 
+    // The name, at index 2, is secret only if it is unknown. The later arguments are its value.
     private static bool IsSecretInRaftConfig(Option? option, int index) =>
         option is null || (index > 2 && IsSecretValue(option));
 

@@ -17,7 +17,7 @@ internal sealed record DownloadOptions(TimeSpan Timeout, int Retries)
     /// How many storage programs may run beside a process with this default heap. Each takes up to 64 MB, and together
     /// they get a third of the container. The container is 4/3 of the heap, which gives one program per 144 MB of heap.
     /// </summary>
-    public static int ConcurrentFor(long memory) => (int)Math.Clamp(memory / (144L << 20), 1, MaxConcurrent);
+    public static int ConcurrentFor(long heap) => (int)Math.Clamp(heap / (144L << 20), 1, MaxConcurrent);
 
     /// <summary>Opens a store, and adds the retries.</summary>
     public IBackupStore Open(string path, TextWriter error, CancellationToken stop) =>
@@ -83,7 +83,8 @@ internal sealed class RetryingStore(
             }
             catch (InvalidDataException) when (!wasDamaged && retries > 0 && !store.IsAtomic)
             {
-                // A program may exit with 0 after a broken transfer, so damage counts only when it is seen twice.
+                // A store that is not atomic is a storage program. It may exit with 0 after a broken transfer, so
+                // damage counts only when it is seen twice.
                 wasDamaged = true;
             }
             catch (TransferException exception)

@@ -42,9 +42,9 @@ internal sealed class CommandCost(CommandContext context)
             "delex" when args.Count > 3 && IsDigestCondition(args, 2) => OfStrings(command, args),
             "set" when args.Count > 4 && IsDigestCondition(args, 3) => OfStrings(command, args),
             "keys" => context.Keyspace.Count * (4L + args[1].Length / 4),
-            "scan" => Scan(args, firstOption: 2, context.Keyspace.Count),
-            "hscan" or "sscan" or "zscan" => Scan(args, firstOption: 3, CountOf(context.Keyspace.Peek(args[1]))),
-            "lindex" or "lset" or "lrange" => Seek(args),
+            "scan" => OfScan(args, firstOption: 2, context.Keyspace.Count),
+            "hscan" or "sscan" or "zscan" => OfScan(args, firstOption: 3, CountOf(context.Keyspace.Peek(args[1]))),
+            "lindex" or "lset" or "lrange" => OfSeek(args),
             "pfadd" or "incrbyfloat" or "hincrbyfloat" => 200,
             "pfdebug" => (args.Count - 1L) * Registers,
             "pfselftest" => 100_000_000,
@@ -78,11 +78,11 @@ internal sealed class CommandCost(CommandContext context)
     {
         "sunion" or "sunionstore" => OfSources(command, args, SetElement),
         "zunion" or "zunionstore" => OfSources(command, args, SortedElement),
-        "sinter" or "sinterstore" or "sintercard" => Filter(command, args, SetElement, isDifference: false),
-        "zinter" or "zinterstore" or "zintercard" => Filter(command, args, SortedElement, isDifference: false),
-        "sdiff" or "sdiffstore" => Filter(command, args, SetElement, isDifference: true),
-        "zdiff" or "zdiffstore" => Filter(command, args, SortedElement, isDifference: true),
-        "sort" or "sort_ro" => Sort(args),
+        "sinter" or "sinterstore" or "sintercard" => OfFilter(command, args, SetElement, isDifference: false),
+        "zinter" or "zinterstore" or "zintercard" => OfFilter(command, args, SortedElement, isDifference: false),
+        "sdiff" or "sdiffstore" => OfFilter(command, args, SetElement, isDifference: true),
+        "zdiff" or "zdiffstore" => OfFilter(command, args, SortedElement, isDifference: true),
+        "sort" or "sort_ro" => OfSort(args),
         "copy" or "dump" => OfValue(context.Keyspace.Peek(args[1]), SetElement) * 2,
         "restore" or "restore-asking" => args[3].Length * 4L,
         "lcs" => Math.Min(BytesOf(context.Keyspace.Peek(args[1])) * BytesOf(context.Keyspace.Peek(args[2])),
@@ -134,7 +134,7 @@ internal sealed class CommandCost(CommandContext context)
     /// The cost of a difference or an intersection, which looks up the elements of its first or smallest source in the
     /// other sources.
     /// </summary>
-    private long Filter(Command command, CommandArgs args, int perElement, bool isDifference)
+    private long OfFilter(Command command, CommandArgs args, int perElement, bool isDifference)
     {
         FindSources(command, args);
         RedisValue walked = default;
@@ -152,7 +152,7 @@ internal sealed class CommandCost(CommandContext context)
     }
 
     /// <summary>The cost of SORT, in which each BY or GET pattern looks up a key for each element.</summary>
-    private long Sort(CommandArgs args)
+    private long OfSort(CommandArgs args)
     {
         RedisValue value = context.Keyspace.Peek(args[1]);
         int comparisonsPerElement = BitOperations.Log2((ulong)CountOf(value));
@@ -160,7 +160,7 @@ internal sealed class CommandCost(CommandContext context)
         return OfValue(value, SetElement + 3 * comparisonsPerElement) + CountOf(value) * optionArguments * Lookup;
     }
 
-    private static long Scan(CommandArgs args, int firstOption, long size)
+    private static long OfScan(CommandArgs args, int firstOption, long size)
     {
         long count = 10, perElement = SetElement;
         for (int i = firstOption; i + 1 < args.Count; i++)
@@ -175,7 +175,7 @@ internal sealed class CommandCost(CommandContext context)
     }
 
     /// <summary>The cost of reaching an index of a list, which is walked node by node from its nearer end.</summary>
-    private long Seek(CommandArgs args)
+    private long OfSeek(CommandArgs args)
     {
         if (!Numbers.TryParseInteger(args[2], out long index) || index is > -1000 and < 1000)
             return 0;

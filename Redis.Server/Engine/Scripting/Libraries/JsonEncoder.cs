@@ -34,6 +34,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
     /// <summary>Encodes the value on top of the stack.</summary>
     private void Append(LuaThread lua, int depth)
     {
+        // Spend is like Charge, but counts only from GroupVersion.ScriptCosts on.
         machine.Spend(LuaArguments.ValueCost);
         switch (lua.TypeOf(-1))
         {
@@ -99,6 +100,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
             }
 
             machine.Spend(LuaArguments.ValueCost * 2);
+            // The nil from GetField is still on the stack, so the table is at -2.
             hasTable = lua.TryPushMetatable(-2) && lua.GetField(-1, "__index"u8) == LuaType.Table;
         }
 

@@ -10,6 +10,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// string library from these functions. As in Lua's C API, each function returns the number of results that it pushed.
 /// <c>machine.Charge</c> counts work towards the script's instruction limit, and <c>machine.Spend</c> does so only from
 /// GroupVersion.ScriptCosts on. The divisor in such a call is the number of bytes that count as one instruction.
+/// <c>machine.Reserve</c> checks the memory for a string, whereas <c>lua.TryReserve</c> grows the Lua stack.
 /// </remarks>
 internal sealed class StringLibrary(LuaMachine machine)
 {
@@ -53,7 +54,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         bool isAnchored = pattern is [(byte)'^', ..];
         for (int start = (int)init; start <= text.Length; start++)
         {
-            int end = match.MatchAt(start, isAnchored ? 1 : 0);
+            int end = match.MatchAt(start, patternStart: isAnchored ? 1 : 0);
             if (end >= 0)
             {
                 int results = 0;
@@ -119,7 +120,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         PatternMatch match = new(machine, lua, text, pattern);
         for (int start = (int)lua.Number(3) - 1; start <= text.Length; start++)
         {
-            int end = match.MatchAt(start, isAnchored ? 1 : 0);
+            int end = match.MatchAt(start, patternStart: isAnchored ? 1 : 0);
             if (end >= 0)
             {
                 lua.Push((double)(start + 1));
@@ -152,7 +153,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         long count = 0;
         while (count < limit)
         {
-            int end = match.MatchAt(start, isAnchored ? 1 : 0);
+            int end = match.MatchAt(start, patternStart: isAnchored ? 1 : 0);
             if (end >= 0)
             {
                 count++;
@@ -232,6 +233,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         machine.Reserve(length);
         byte[] result = BufferPool.Rent(length);
         text.CopyTo(result);
+        // Each copy doubles the filled part.
         for (int at = text.Length; at < length; at *= 2)
             result.AsSpan(0, Math.Min(at, length - at)).CopyTo(result.AsSpan(at));
         lua.Push(result.AsSpan(0, length));

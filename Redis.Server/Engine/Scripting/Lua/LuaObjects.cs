@@ -36,10 +36,12 @@ internal static unsafe class LuaObjects
         if (!hasContent)
             return false;
 
+        // Lua hashes a long string only when it becomes a key, as this one has in the metatable.
         bool hasHash = text->HasHash == 1 && text->Hash == HashSeed.Hash(values[2].Text, 0);
         if (!hasHash)
             return false;
 
+        // The function needs registers for its three parameters and its two results.
         bool isClosure = closure->Prototype->Registers == 5
             && closure->Prototype->Constants->Float == 0.5
             && LuaClosure.Upvalue(closure, 0).Table == table;
@@ -132,6 +134,7 @@ internal readonly unsafe struct LuaClosure
     public static LuaSlot Upvalue(LuaClosure* closure, int index)
     {
         const int ValuePointerOffset = 16;
+        // These pointers begin at the offset where a C function has its first upvalue.
         byte** upvalues = (byte**)&closure->NativeUpvalue;
         return **(LuaSlot**)(upvalues[index] + ValuePointerOffset);
     }

@@ -19,6 +19,7 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// CallInfo needs a block depends on earlier scripts, so these count only when the script pauses and the leader
 /// decides whether it may continue (<see cref="IsOverMemory"/>).
 /// </para>
+/// <para>For each script, call Begin, Start, Finish and Reset, in that order.</para>
 /// </remarks>
 internal sealed unsafe class WorkMeter : IDisposable
 {
@@ -56,6 +57,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     // script. A block that belongs to the Lua state keeps that owner when it is resized.
     private const long OfState = 0;
     private const long Uncounted = -1;
+    private const int OwnerSize = sizeof(long);
 
     // Every script begins with a stack of this many slots, so that it grows at the same points on all nodes.
     private const int InitialSlots = 250;
@@ -104,7 +106,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     // scripts.
     private long _heapAtStart;
     private long _heapAfterCollection;
-    private long _heapAfterStep;
+    private long _heapBetweenScripts;
 
     // An estimate of the bytes that outlive scripts, from the last full collection between them.
     private long _permanentHeap;
@@ -222,7 +224,8 @@ internal sealed unsafe class WorkMeter : IDisposable
     private void CollectBetweenScripts()
     {
         const long MinGarbage = 64 << 10;
-        if (_heap.Used - _heapAfterStep < Math.Max(MinGarbage, _permanentHeap / 5) && _heap.Used < 2 * _permanentHeap)
+        bool hasLittleGarbage = _heap.Used - _heapBetweenScripts < Math.Max(MinGarbage, _permanentHeap / 5);
+        if (hasLittleGarbage && _heap.Used < 2 * _permanentHeap)
             return;
 
         // The collector is generational only on Linux (LuaMachine.CompleteSetup).
@@ -235,7 +238,7 @@ internal sealed unsafe class WorkMeter : IDisposable
             _permanentHeap = Math.Min(_heap.Used, Math.Max(2 * _permanentHeap, LargeBlock));
         }
 
-        _heapAfterStep = _heap.Used;
+        _heapBetweenScripts = _heap.Used;
     }
 
     /// <summary>Charges work, and collects or pauses if that is due. Returns false if the script must stop.</summary>
@@ -270,6 +273,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     {
         _internals.HideCallHandlers(false);
         int executed = thread->HookInterval;
+        // The next instruction is the sample: the cost of its operands stands for that of all the executed ones.
         long cost = IsStopping ? 0 : _costs.OfNext(thread);
         long function = thread->Call->Function->Bits;
         int charged = function == Operators.Modulo || function == Operators.Power ? executed / 3 : executed;
@@ -396,6 +400,9 @@ internal sealed unsafe class WorkMeter : IDisposable
         return OwnerOf((nint)text.Bits, (nuint)blockSize) == _scriptNumber;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static bool IsScript(long owner) => owner > 0;
+
     private static ref long OwnerOf(nint block, nuint size) => ref *(long*)(block + (nint)size);
 
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
@@ -408,9 +415,9 @@ internal sealed unsafe class WorkMeter : IDisposable
             return block == 0 ? meter.New(kind: oldSize, newSize) : meter.Resize(block, oldSize, newSize);
         if (block != 0)
         {
-            if (meter._owner > 0)
+            if (IsScript(meter._owner))
                 meter.Release(OwnerOf(block, oldSize), oldSize);
-            meter._heap.Free(block, oldSize + sizeof(long));
+            meter._heap.Free(block, oldSize + OwnerSize);
         }
 
         return 0;
@@ -429,11 +436,12 @@ internal sealed unsafe class WorkMeter : IDisposable
         bool isShortString = kind == LuaHeap.String && size <= LuaHeap.MaxShortStringSize;
         bool isCallInfo = kind == 0 && size == (nuint)sizeof(LuaCall);
         long owner = isShortString || isCallInfo || IsCompiling ? Uncounted : _owner;
-        if (owner > 0 && !TryCount(0, size, (long)size))
+        if (IsScript(owner) && !TryCount(0, size, (long)size))
             return 0;
-        if (owner > 0 && kind == LuaHeap.String && (long)size > BytesPerSample / SampleInterval)
+        // Comparing a long string is expensive, so sample more often from now on.
+        if (IsScript(owner) && kind == LuaHeap.String && (long)size > BytesPerSample / SampleInterval)
             _interval = (int)Math.Clamp(BytesPerSample / (long)size, MinSampleInterval, _interval);
-        nint block = _heap.Allocate(kind, size + sizeof(long));
+        nint block = _heap.Allocate(kind, size + OwnerSize);
         if (block != 0)
             OwnerOf(block, size) = owner;
         return block;
@@ -444,13 +452,13 @@ internal sealed unsafe class WorkMeter : IDisposable
         long before = OwnerOf(block, oldSize);
         long ownerOfNewBlocks = IsCompiling ? Uncounted : _owner;
         long owner = before == OfState ? OfState : ownerOfNewBlocks;
-        if (_owner > 0 && newSize > oldSize)
+        if (IsScript(_owner) && newSize > oldSize)
             OnGrowing(block, newSize);
         long alreadyCounted = before == owner ? (long)oldSize : 0;
-        if (owner > 0 && !TryCount(block, newSize, growth: (long)newSize - alreadyCounted))
+        if (IsScript(owner) && !TryCount(block, newSize, growth: (long)newSize - alreadyCounted))
             return 0;
         Release(before, oldSize);
-        block = _heap.Resize(block, oldSize + sizeof(long), newSize + sizeof(long));
+        block = _heap.Resize(block, oldSize + OwnerSize, newSize + OwnerSize);
         OwnerOf(block, newSize) = owner;
         return block;
     }

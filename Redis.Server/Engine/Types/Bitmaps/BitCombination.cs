@@ -66,6 +66,7 @@ internal static class BitCombination
                 source.CopyTo(result);
             else
                 Bitmap.Combine(operation, result, source);
+            // Combine stops at the source's end. Only AND is affected by the zeros that pad it.
             if (operation == BitOperation.And)
                 result.AsSpan(source.Length).Clear();
         }
@@ -98,13 +99,13 @@ internal static class BitCombination
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         byte[] seen = context.Budget.NewArray<byte>(length, isTemporary: true);
         byte[] seenTwice = context.Budget.NewArray<byte>(length, isTemporary: true);
-        byte[] both = context.Budget.NewArray<byte>(length, isTemporary: true);
+        byte[] seenAgain = context.Budget.NewArray<byte>(length, isTemporary: true);
         for (int i = FirstSource; i < args.Count; i++)
         {
             ReadOnlySpan<byte> source = Source(context, args[i], scratch);
-            seen.AsSpan(0, source.Length).CopyTo(both);
-            Bitmap.Combine(BitOperation.And, both, source);
-            Bitmap.Combine(BitOperation.Or, seenTwice, both.AsSpan(0, source.Length));
+            seen.AsSpan(0, source.Length).CopyTo(seenAgain);
+            Bitmap.Combine(BitOperation.And, seenAgain, source);
+            Bitmap.Combine(BitOperation.Or, seenTwice, seenAgain.AsSpan(0, source.Length));
             Bitmap.Combine(BitOperation.Or, seen, source);
         }
 

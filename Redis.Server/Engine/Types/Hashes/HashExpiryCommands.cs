@@ -73,6 +73,7 @@ internal static class HashExpiryCommands
     private static void HPExpireAt(CommandContext context, CommandArgs args) =>
         Expire(context, args, from: 0, unit: Milliseconds);
 
+    // Reads count from the leader's clock, because cluster time does not advance while the log is idle.
     private static void HTtl(CommandContext context, CommandArgs args) =>
         ReplyTimes(context, args, from: context.Step.LeaderClockNow, unit: Seconds);
 
@@ -99,7 +100,7 @@ internal static class HashExpiryCommands
         for (int index = 4; index < args.Count; index++)
         {
             long outcome = hash == null ? NoField : PersistField(context, hash, args[index]);
-            context.Keyspace.AddChangedField(args[index], outcome == Updated);
+            context.Keyspace.AddChangedField(args[index], isChanged: outcome == Updated);
             isChanged |= outcome == Updated;
             context.Reply.Integer(outcome);
         }
@@ -128,7 +129,7 @@ internal static class HashExpiryCommands
         for (int index = fields + 2; index < args.Count; index++)
         {
             long outcome = hash == null ? NoField : ExpireField(context, hash, args[index], time, condition);
-            context.Keyspace.AddChangedField(args[index], outcome is Updated or Deleted);
+            context.Keyspace.AddChangedField(args[index], isChanged: outcome is Updated or Deleted);
             isSet |= outcome == Updated;
             isDeleted |= outcome == Deleted;
             context.Reply.Integer(outcome);

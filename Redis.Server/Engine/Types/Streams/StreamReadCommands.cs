@@ -11,14 +11,16 @@ internal static class StreamReadCommands
     [
         new("xread", -4, CommandFlags.ReadOnly | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.Stream,
             XRead,
-            Keys.RangeAfterKeyword("STREAMS", 1, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
+            Keys.RangeAfterKeyword("STREAMS", startFrom: 1, last: -1, KeyFlags.ReadOnly | KeyFlags.Access,
+                limit: 2))
         {
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
             QuickIf = StreamReadArguments.IsSmallRead, KeyParser = StreamReadArguments.ParseKeys,
         },
         new("xreadgroup", -7, CommandFlags.Write | CommandFlags.Blocking | CommandFlags.MovableKeys,
             AclCategories.Stream, XReadGroup,
-            Keys.RangeAfterKeyword("STREAMS", 4, -1, KeyFlags.ReadOnly | KeyFlags.Access, limit: 2))
+            Keys.RangeAfterKeyword("STREAMS", startFrom: 4, last: -1, KeyFlags.ReadOnly | KeyFlags.Access,
+                limit: 2))
         {
             Effect = EffectForm.None,
             Since = GroupVersion.Streams, WaitsIf = StreamReadArguments.HasBlock,
@@ -44,7 +46,7 @@ internal static class StreamReadCommands
         }
 
         RespWriter reply = context.Reply;
-        int headerOffset = reply.BeginDeferred();
+        int headerOffset = reply.BeginDeferred(); // writes nothing, so Wait can still reply instead
         int count = 0;
         for (int i = 0; i < read.KeyCount; i++)
         {
@@ -123,14 +125,16 @@ internal static class StreamReadCommands
                 return;
         }
 
+        ReadOnlySpan<byte> consumerName = args[read.Group + 1];
+
         // The consumer may have to be created in each stream.
-        context.Budget.Charge((long)read.KeyCount * (CountedSize.Table + args[read.Group + 1].Length));
+        context.Budget.Charge((long)read.KeyCount * (CountedSize.Table + consumerName.Length));
 
         // Each delivery adds a pending entry, so deliver only as many as the memory budget allows. The consumer reads
         // the rest later.
         long fitting = Math.Max(1, context.Budget.Available / CountedSize.PendingEntry / read.KeyCount);
         StreamReadArguments limited = read.IsNoAck ? read : read with { MaxCount = Math.Min(read.MaxCount, fitting) };
-        int headerOffset = context.Reply.BeginDeferred();
+        int headerOffset = context.Reply.BeginDeferred(); // writes nothing, so Wait can still reply instead
         int count = 0;
         for (int i = 0; i < read.KeyCount; i++)
         {
@@ -143,7 +147,7 @@ internal static class StreamReadCommands
             }
 
             TryParseGroupReadId(context, args[read.FirstId + i], out StreamId after, out bool isHistory);
-            StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, key, group!, args[read.Group + 1]);
+            StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, key, group!, consumerName);
             if (isHistory)
                 StreamDelivery.ReplyHistory(context, key, stream!, group!, consumer, after, read.MaxCount);
             else if (!StreamDelivery.TryDeliver(context, key, stream!, group!, consumer, limited))

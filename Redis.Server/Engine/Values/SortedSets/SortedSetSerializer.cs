@@ -5,7 +5,8 @@ namespace Redis.Server.Engine.Values;
 /// <summary>Serializes sorted sets as RDB, as ZADD commands, and into a digest of the data set.</summary>
 /// <remarks>
 /// A large set is written incrementally: the methods return an iterator that writes a part per step, and whose bool
-/// values mean nothing. They return null for a small set (a listpack), which needs no steps.
+/// values mean nothing. For a small set (a listpack) they return null: Write has then written all of it, whereas
+/// Rebuild has written nothing, and leaves the set to its caller.
 /// </remarks>
 internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
 {
@@ -39,7 +40,7 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
         {
             output.BulkDouble(members.ValueAt(next));
             output.BulkString(members.KeyAt(next));
-            members.MarkRead(next + 1);
+            members.MarkRead(next + 1); // a frozen copy may free what has been read
         }, output);
     }
 
@@ -58,6 +59,7 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
             int length = double.IsFinite(cursor.Score) && cursor.Score != 0
                 ? ShortDouble.Format(cursor.Score, text) : Numbers.FormatDouble17Digits(cursor.Score, text);
             member.Append(text[..length]);
+            // Unlike Append, Add is independent of the order of the calls.
             digest.Add(member);
         }
     }
@@ -68,7 +70,7 @@ internal sealed class SortedSetSerializer : ValueSerializer<SortedSetValue>
         {
             output.String(members.KeyAt(next));
             output.Double(members.ValueAt(next));
-            members.MarkRead(next + 1);
+            members.MarkRead(next + 1); // a frozen copy may free what has been read
             yield return true;
         }
     }

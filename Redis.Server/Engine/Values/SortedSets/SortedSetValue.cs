@@ -143,6 +143,7 @@ internal sealed class SortedSetValue : RedisObject
     {
         if (range.IsEmpty)
             return RankRange.Empty;
+        // With unequal scores, the usual search would depend on the tree's shape, which differs between nodes.
         if (range.SearchesByRank && _table is { Count: > 0 } && Seek(0).Score != Seek(Count - 1).Score)
             return RankRange.Between(_table.Order.SearchByRank(range.Start), _table.Order.SearchByRank(range.End));
         return Within(range.Start, range.End);
@@ -219,6 +220,7 @@ internal sealed class SortedSetValue : RedisObject
         {
             yield return AddMember(
                 ref digest.Value, PackedElement.FromBytes(_table.Members.KeyAt(index)), _table.Members.ValueAt(index));
+            // A frozen copy may now free the members that have been read.
             _table.Members.MarkRead(index + 1);
         }
     }

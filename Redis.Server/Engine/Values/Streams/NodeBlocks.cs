@@ -63,15 +63,16 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         }
 
         int factor = SavesMemory ? SavingFactor : 1;
-        long share = streamBytes / MinBlockCount / factor; // the largest block that this stream may have
+        long allowedBlockSize = streamBytes / MinBlockCount / factor;
+        int smallestUsefulBlock = factor * MinBlockSize;
         // A large entry or a small stream uses no block. Its node gets an array that grows, or one of the default size.
         if (entryBytes > DefaultNodeSize || (SavesMemory && streamBytes < MinBlockCount * DefaultNodeSize))
             return ListPack.Create();
-        if (share < factor * MinBlockSize)
+        if (allowedBlockSize < smallestUsefulBlock)
             return ListPack.Create(DefaultNodeSize);
         if (_block is null || _next + NodeCapacity > _block.Length)
         {
-            int size = (int)Math.Min(share, MaxBlockSize);
+            int size = (int)Math.Min(allowedBlockSize, MaxBlockSize);
             _block = _spareBlock?.Length >= size ? _spareBlock : GC.AllocateUninitializedArray<byte>(size);
             _spareBlock = null;
             _next = FirstNodeOffset;
@@ -146,19 +147,20 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (streamBytes < MaxBlockSize)
             _spareBlock = null;
         OnLeaving(removed);
-        byte[] block = removed.Pack.BackingArray;
         if (!removed.Pack.IsSlice)
         {
-            if (ReusesNodes && block.Length == DefaultNodeSize && removed.IsUnshared(nodes.Generation))
-                _spareNode = block;
+            byte[] ownArray = removed.Pack.BackingArray;
+            if (ReusesNodes && ownArray.Length == DefaultNodeSize && removed.IsUnshared(nodes.Generation))
+                _spareNode = ownArray;
             return 0;
         }
 
         // Find the block's remaining nodes, from first up to end. They are the removed node's neighbors in the table.
+        byte[] block = removed.Pack.BackingArray;
         IdPosition first = nodes.Seek(id);
+        while (IsIn(block, nodes.Previous(first)))
+            first = nodes.Previous(first);
         IdPosition before = nodes.Previous(first);
-        for (; IsIn(block, before); before = nodes.Previous(before))
-            first = before;
         IdPosition end = first;
         int liveBytes = 0;
         for (; IsIn(block, end); end = nodes.Next(end))

@@ -107,26 +107,32 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (_heldReplies.Count > 0)
             Reconciler.ClaimSoon(); // releases the reservation of a client that has left
 
-        EntryPosition? known = reason == UnblockReason.Disconnected ? queue.Blocking.Entry : queue.UnblockableEntry;
-        if (known is not { } entry)
-        {
-            // The command is on its way to a leader. Add removes its waiter if it blocks.
-            if (reason == UnblockReason.Disconnected
-                || queue.Newest is not { MayBlock: true, State: RequestState.Proposed } proposed)
-            {
-                return false;
-            }
+        return reason == UnblockReason.Disconnected ? UnblockDisconnected(queue) : UnblockOnRequest(queue, reason);
+    }
 
-            queue.Blocking.RequestedUnblock = (proposed.Number, reason);
+    private bool UnblockDisconnected(RequestQueue queue)
+    {
+        if (queue.Blocking.Entry is not { } entry)
+            return false;
+        queue.Lifecycle.CloseIfGone();
+        Reconciler.Remove(entry, UnblockReason.Disconnected);
+        return true;
+    }
+
+    private bool UnblockOnRequest(RequestQueue queue, UnblockReason reason)
+    {
+        if (queue.UnblockableEntry is { } entry)
+        {
+            queue.Blocking.RequestedUnblock = (queue.LastPublished, reason);
+            Reconciler.Remove(entry, reason);
             return true;
         }
 
-        if (reason == UnblockReason.Disconnected)
-            queue.Lifecycle.CloseIfGone();
-        else
-            queue.Blocking.RequestedUnblock = (queue.LastPublished, reason);
+        if (queue.Newest is not { MayBlock: true, State: RequestState.Proposed } proposed)
+            return false;
 
-        Reconciler.Remove(entry, reason);
+        // The command is on its way to a leader. Add removes its waiter if it blocks.
+        queue.Blocking.RequestedUnblock = (proposed.Number, reason);
         return true;
     }
 
@@ -177,8 +183,9 @@ internal sealed class BlockedRequests : IWaiterReplies
             return;
         }
 
-        // For CLIENT LIST and CLIENT UNBLOCK, the command has been served.
         _heldReplies[waiter.Id] = _reply.Written.ToArray();
+
+        // For CLIENT LIST and CLIENT UNBLOCK, the command has been served.
         queue.Blocking.Entry = null;
         queue.Blocking.ForgetEntry(queue.Head!.Number);
         _responder.Invalidations.FlushOwnChanges();
@@ -188,6 +195,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void OnClaimed(Reservation reservation)
     {
         Affinity.Require(ThreadRole.Apply);
+        // Other nodes record the claim, in case the client's node gets a snapshot in place of this entry.
         if (!TrySendHeldReply(reservation.Waiter.Id))
             PopReplies.Of(_context).AddClaim(reservation.Waiter);
     }

@@ -18,11 +18,12 @@ internal static class UnblockEntry
 
     // The arguments are the term and index of the blocked command's log entry, and then those of CLIENT UNBLOCK.
     private const int FirstClientArgument = 3;
+    private const int MinArguments = FirstClientArgument + 1;
 
     /// <summary>
     /// The command table's row. Its Form makes the statistics and the slow log show the command as CLIENT UNBLOCK.
     /// </summary>
-    public static Command CreateRow(Command clientUnblock) => new("raft.unblock", -FirstClientArgument - 1,
+    public static Command CreateRow(Command clientUnblock) => new("raft.unblock", -MinArguments,
         CommandFlags.Write | CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.Fast, AclCategories.None, Run)
     {
         Form = new EntryForm(clientUnblock, static args => args.From(FirstClientArgument).ToList()),
@@ -36,6 +37,7 @@ internal static class UnblockEntry
     /// </summary>
     public static byte[]? Rewrite(ClientRegistry clients, IGroupView group, CommandArgs args)
     {
+        // The id is argument 2, and the optional reason is argument 3.
         if (args.Count > 4 || ReasonOf(args, 3) is null || !Numbers.TryParseInteger(args[2], out long id))
             return null;
         if (clients.Find(id)?.Requests.UnblockableEntry is not { } entry)
@@ -76,11 +78,10 @@ internal static class UnblockEntry
 
     private static void Run(CommandContext context, CommandArgs args)
     {
-        // The reply is 1 if the arguments are valid and Unblock has ended the command.
-        context.Reply.Integer(
-            Numbers.TryParseInteger(args[1], out long term)
+        bool wasUnblocked = Numbers.TryParseInteger(args[1], out long term)
             && Numbers.TryParseInteger(args[2], out long index)
             && ReasonOf(args, FirstClientArgument + 1) is { } reason
-            && context.State.Waiting.Unblock(new EntryPosition(term, index), reason));
+            && context.State.Waiting.Unblock(new EntryPosition(term, index), reason);
+        context.Reply.Integer(wasUnblocked);
     }
 }

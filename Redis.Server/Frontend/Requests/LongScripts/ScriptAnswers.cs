@@ -94,7 +94,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         {
             long now = Platform.TickCount;
 
-            // The term in which this node leads, or 0. A new leader proposes at once.
+            // ledTerm is 0 unless this node leads. A new leader proposes at once.
             long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
             int retryInterval = wasRefused ? WaitInterval : ProposeInterval;
             if (now - proposedAt >= retryInterval || ledTerm > proposedInTerm)
@@ -112,7 +112,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
                 Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
 
             // Raft delivers only a limited amount of committed entries ahead of the apply thread. An overdue answer
-            // may lie beyond that limit, so lift the limit. A change of options restores it, so do that each time.
+            // may lie beyond that limit, so lift it. Repeat that after each wait, because a change of options
+            // restores the limit.
             if (Find(entry, number) is null)
             {
                 _isLimitLifted = true;

@@ -50,7 +50,7 @@ internal sealed class GroupReplay(
     {
         string path = Path.Combine(directory, ReplayNode.SnapshotName);
         (string name, string groupId, LogPoint start) = FetchBase(path);
-        if (start.Index == 0 && ArchiveSegment.MayLackImport(history.Read(group, 0, start, [])))
+        if (start.Index == 0 && ArchiveSegment.MayLackImport(history.Read(group, 0, start, problems: [])))
         {
             context.Report($"warning: group {group} was formed by 0.3.0 or earlier, and has no snapshot that is as old "
                 + "as the target. If it began with an RDB or append-only file, the result lacks the keys of that file");
@@ -76,7 +76,8 @@ internal sealed class GroupReplay(
             hasMore = entries.MoveNext();
         }
 
-        // If the target is an index, the state lasted until just before the next entry, if there is one.
+        // The state lasted until a target time. For another target, it lasted until just before the next entry, or is
+        // known only as of the last one.
         long time;
         if (!target.IsIndex && !target.IsLatest)
             time = target.MaxTime;

@@ -65,6 +65,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
             // Check the manifest first, which is cheap to read. Its start time is compared with a minute's tolerance.
             // The exact log position comes last, because reading it may mean downloading the data of all groups that
             // precede this group in the backup.
+            // Summary and Positions read from the store, and set Failure if they cannot.
             bool mayPrecedeTarget = backup.Summary?.Contents is { } contents
                 && backup.Contains(group)
                 && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime;

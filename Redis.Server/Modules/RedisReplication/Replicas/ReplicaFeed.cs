@@ -38,6 +38,7 @@ internal sealed class ReplicaFeed(CommandContext context) : ISnapshotPart
 
     private bool IsRunning { get => context.State.FeedsReplicas; set => context.State.FeedsReplicas = value; }
 
+    // Whether a full sync may send extra commands (see FirstOffset). They came with the replication of field expiries.
     private bool HasSupplements => context.Version >= GroupVersion.ReplicatedFieldExpiries;
 
     public static ReplicaFeed Of(CommandContext context) =>

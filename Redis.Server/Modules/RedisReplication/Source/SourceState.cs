@@ -107,9 +107,9 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
                 break;
 
             // A leader of an earlier release may complete a copy that does not fit here: see AwaitsWithdrawal.
-            // TryFinish loads the rest of the copy. If it fits, the next case adopts it.
+            // If it fits, the next case adopts it.
             case SourceStep.FullSyncCompleted
-                when context.Version < GroupVersion.CheckedFullSyncs && _replacement.Copy?.TryFinish() == false:
+                when context.Version < GroupVersion.CheckedFullSyncs && !TryLoadRestOfCopy():
                 _unloadedCopy = _replacement.Copy;
                 break;
             case SourceStep.FullSyncCompleted when _replacement.Copy is { } copy:
@@ -158,6 +158,9 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
         _replacement.DropCopy();
         Source = extras.Find(Field) is { } bytes ? Read(ByteText.Decode(bytes)) : null;
     }
+
+    /// <summary>Returns false only if there is a copy, and it does not fit in memory.</summary>
+    private bool TryLoadRestOfCopy() => _replacement.Copy?.TryFinish() ?? true;
 
     private void ThrowIfCopyIsMissing()
     {

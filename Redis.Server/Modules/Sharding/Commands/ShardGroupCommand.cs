@@ -40,7 +40,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         "raft.shardgroup", -2, CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti, AclCategories.None,
         self => self.Run)
     {
-        // The follower that sends AWAIT may have applied its change before this leader has applied it.
+        // AWAIT needs a read barrier, because the follower that sends it may have applied more than this leader.
         NeedsAllWritesIf = static args => args.Is(1, "await"u8),
     };
 
@@ -209,14 +209,16 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         ShardGroupParser parser = new(words, position: 3, numberedFrom: 2);
         List<ShardGroup> groups = [];
         string error = "";
-        while (groups.Count < count && parser.Read(out error) is { } group)
-            groups.Add(group);
+        while (groups.Count < count && parser.Read(out error) is { } parsed)
+            groups.Add(parsed);
 
-        if (error.Length == 0 && (count == 0 || !parser.IsAtEnd))
-            error = "ERR invalid shard group message (extra arguments)";
+        if (error.Length > 0)
+            return reply.Fail(error);
+        if (count == 0 || !parser.IsAtEnd)
+            return reply.Fail("ERR invalid shard group message (extra arguments)");
 
         string ownId = group.Self.ClusterId;
-        if (error.Length > 0 || ShardTable.TryCreate(ownId, groups, out error) is null)
+        if (ShardTable.TryCreate(ownId, groups, out error) is null)
             return reply.Fail(error);
         if (revision is { } expected)
             return ShardCommands.Defer(client, ReplaceIfAsync(expected));

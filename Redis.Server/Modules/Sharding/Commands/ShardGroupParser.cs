@@ -45,6 +45,7 @@ internal sealed class ShardGroupParser(IReadOnlyList<string> words, int position
             error = "";
 
         position += HeaderLength;
+        // The first error ends both loops, and the lists are then discarded.
         List<SlotRange> slots = [];
         for (; ranges > 0 && error.Length == 0; ranges--, position += RangeLength)
         {

@@ -88,8 +88,9 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         {
             try
             {
+                // HEARD returns how many of this group's pub/sub messages the other group has delivered.
                 (RespClient client, RespReply deliveredReply) = await finder.AskLeaderAsync(
-                    _state.Table?.Find(group)?.Nodes.Select(node => node.Address) ?? [],
+                    _state.Table?.Find(group)?.Nodes.Select(member => member.Address) ?? [],
                     RespClient.Request("RAFT.SHARDGROUP", "HEARD", node.Group.Self.ClusterId), _stop.Token)
                     .ConfigureAwait(false);
                 using RespClient connection = client;
@@ -164,7 +165,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
             return sending;
 
         _sentChanges = _state.Changes;
-        long after = _sentMessages;
+        long after = _sentMessages; // After advances it past messages that are no longer buffered
         if (_state.Messages.After(ref after, MaxBatchBytes) is not { Count: > 0 } batch)
         {
             _idle = new Completion();
@@ -282,10 +283,12 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         // member's items could bring back deleted users.
         if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
         {
-            if (!table.Own.ServesSlots && table.AssignedSlotCount > 0)
+            bool onlyOthersServeSlots = !table.Own.ServesSlots && table.AssignedSlotCount > 0;
+            if (onlyOthersServeSlots)
                 return null;
 
-            if (_mergedPosition != theirs && (Digest.ServesSlots || !Digest.IsGossiping))
+            bool isFormerMember = !Digest.ServesSlots && Digest.IsGossiping;
+            if (_mergedPosition != theirs && !isFormerMember)
                 return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
         }
 

@@ -65,17 +65,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         if (kind != SharedItemKind.Script)
             Coordination.BranchIfSplit();
 
-        // After an operator has split this group off, the group must begin its own branch of the metadata history
-        // before it records changes. Only a change of a user or library begins that branch, so a script that is loaded
-        // before such a change is not recorded.
-        bool isKnownScript = kind == SharedItemKind.Script && _changes.ContainsKey(key);
-        bool shouldRecord;
-        if (Coordination.IsOrdered)
-            shouldRecord = Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch);
-        else
-            shouldRecord = state.HasOthers && Coordination.IsGossiping && !isKnownScript;
-
-        if (shouldRecord)
+        if (ShouldRecord(kind, key))
         {
             int repeats = 0;
             if (Coordination.IsOrdered)
@@ -87,6 +77,18 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         }
     }
 
+    private bool ShouldRecord(SharedItemKind kind, string key)
+    {
+        // A group that an operator has split off records nothing until it has its own branch of the metadata history.
+        // Only a change of a user or library begins that branch.
+        if (Coordination.IsOrdered)
+            return Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch);
+
+        bool isKnownScript = kind == SharedItemKind.Script && _changes.ContainsKey(key);
+        return state.HasOthers && Coordination.IsGossiping && !isKnownScript;
+    }
+
+    /// <summary>A request has confirmed an earlier change, which the other groups may still lack.</summary>
     public void OnChangeRepeated()
     {
         state.Guard.HasChangedMetadata = state.HasOthers;

@@ -33,7 +33,7 @@ internal sealed class CrossGroupRequests(
 
     /// <summary>
     /// Returns false if the request needs memory and this node is out of memory. Otherwise sets the payload's
-    /// out-of-memory flag, which scripts obey, to this node's state.
+    /// out-of-memory flag, which scripts and requests with a token obey, to this node's state.
     /// </summary>
     public bool TryAdmit(ref ReadOnlyMemory<byte> payload)
     {
@@ -53,7 +53,8 @@ internal sealed class CrossGroupRequests(
         if (limits.IsOutOfMemory == isFull)
             return true;
 
-        bool needsFlag = limits != ScriptLimits.Default || lacksMemory
+        bool hasLimitsHeader = limits != ScriptLimits.Default;
+        bool needsFlag = hasLimitsHeader || lacksMemory
             || _commands.Any(rest, static command => command is ScriptCommand);
         if (!needsFlag)
             return true;

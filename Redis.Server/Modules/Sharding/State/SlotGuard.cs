@@ -187,11 +187,13 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             if (Table.PlaceOf(slot) != SlotPlace.Migrating)
                 continue;
 
+            // An argument that only selects a slot, such as a shard channel, has nothing to migrate.
             bool isPresent = (position.Flags & KeyFlags.NotKey) != 0 || IsPresent(key);
             _hasPresentKey |= isPresent;
             _hasAbsentKey |= !isPresent;
             _writesLockedKey |= (command.IsWrite || command.MayWrite) && state.Moving.IsLocked(key);
-            if (command.Has(CommandFlags.NoMandatoryKeys))
+            bool runsScript = command.Has(CommandFlags.NoMandatoryKeys);
+            if (runsScript)
                 _declaredKeys.Add(key.ToArray()); // a script may delete a declared key and create it again
         }
     }
@@ -238,7 +240,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
         if ((_kinds & CommandKinds.Metadata) != 0 && !state.Coordination.AcceptsChanges)
         {
-            if ((_kinds & ~CommandKinds.Metadata) == 0)
+            bool hasOnlyMetadata = (_kinds & ~CommandKinds.Metadata) == 0;
+            if (hasOnlyMetadata)
                 return Refusal.NoCoordinator.Text; // the client's node then relays the request
 
             if (_kinds.HasFlag(CommandKinds.UserOrFunction))
