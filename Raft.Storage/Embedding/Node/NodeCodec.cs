@@ -138,45 +138,45 @@ internal static class NodeCodec
             PeerCodec.Begin(span, g.Kind).Put(Magic).Put(g.From).Put(g.To).Put(g.cluster).End());
     }
 
-    public static void Write(IFrameQueue queue, in MembershipFrame question)
+    public static void Write(IFrameQueue queue, in MembershipFrame request)
     {
-        byte[] text = Encoding.UTF8.GetBytes(question.Text);
-        byte[] name = Encoding.UTF8.GetBytes(question.ClusterName);
-        bool joins = question.Change == MembershipChange.Join;
+        byte[] text = Encoding.UTF8.GetBytes(request.Text);
+        byte[] name = Encoding.UTF8.GetBytes(request.ClusterName);
+        bool joins = request.Change == MembershipChange.Join;
 
         // There are four frame kinds, newest first: VersionedJoin, ChangeRequest (roles and leadership transfers),
         // NamedJoin (a join with a cluster name) and Question (any other join, or a removal). Use the oldest kind that
         // can express the request. An older release then understands what it can, and refuses the rest instead of
         // misreading it.
-        if (question.Offer > 0)
+        if (request.Offer > 0)
         {
-            queue.Append(PeerCodec.HeaderSize + 8 + 1 + 4 + 4 + 4 + name.Length + text.Length, (question, name, text),
+            queue.Append(PeerCodec.HeaderSize + 8 + 1 + 4 + 4 + 4 + name.Length + text.Length, (request, name, text),
                 static (span, in q) => PeerCodec.Begin(span, PeerFrame.VersionedJoin)
-                    .Put(Magic).Put((byte)q.question.Role).Put(q.question.Offer).Put(q.question.Number)
+                    .Put(Magic).Put((byte)q.request.Role).Put(q.request.Offer).Put(q.request.Number)
                     .Put(q.name.Length).Put(q.name).Put(q.text).End());
             return;
         }
 
-        bool joinsOrRemoves = joins || question.Change == MembershipChange.Remove;
-        if (question.Role != MemberRole.Voter || !joinsOrRemoves)
+        bool joinsOrRemoves = joins || request.Change == MembershipChange.Remove;
+        if (request.Role != MemberRole.Voter || !joinsOrRemoves)
         {
-            queue.Append(PeerCodec.HeaderSize + 8 + 2 + 4 + 4 + name.Length + text.Length, (question, name, text),
+            queue.Append(PeerCodec.HeaderSize + 8 + 2 + 4 + 4 + name.Length + text.Length, (request, name, text),
                 static (span, in q) => PeerCodec.Begin(span, PeerFrame.ChangeRequest)
-                    .Put(Magic).Put((byte)q.question.Change).Put((byte)q.question.Role).Put(q.question.Number)
+                    .Put(Magic).Put((byte)q.request.Change).Put((byte)q.request.Role).Put(q.request.Number)
                     .Put(q.name.Length).Put(q.name).Put(q.text).End());
             return;
         }
 
         if (name.Length > 0)
         {
-            queue.Append(PeerCodec.HeaderSize + 8 + 4 + 4 + name.Length + text.Length, (question.Number, name, text),
+            queue.Append(PeerCodec.HeaderSize + 8 + 4 + 4 + name.Length + text.Length, (request.Number, name, text),
                 static (span, in q) => PeerCodec.Begin(span, PeerFrame.NamedJoin)
                     .Put(Magic).Put(q.Number).Put(q.name.Length).Put(q.name).Put(q.text).End());
             return;
         }
 
         int length = PeerCodec.HeaderSize + 8 + 1 + 4 + text.Length;
-        queue.Append(length, (Joins: (byte)(joins ? 1 : 0), question.Number, text), static (span, in q) =>
+        queue.Append(length, (Joins: (byte)(joins ? 1 : 0), request.Number, text), static (span, in q) =>
             PeerCodec.Begin(span, PeerFrame.Question).Put(Magic).Put(q.Joins).Put(q.Number).Put(q.text).End());
     }
 
@@ -256,7 +256,7 @@ internal static class NodeCodec
 
         int offer = kind == PeerFrame.VersionedJoin ? reader.Int() : 0;
         int number = reader.Int();
-        string name = kind == PeerFrame.Question ? "" : Encoding.UTF8.GetString(reader.Take(reader.Count(1)));
+        string name = kind == PeerFrame.Question ? "" : Encoding.UTF8.GetString(reader.Take(reader.Count(itemSize: 1)));
         return new MembershipFrame(change, Text(ref reader), number, name, role, offer);
     }
 

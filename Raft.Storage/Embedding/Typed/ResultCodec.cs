@@ -38,7 +38,7 @@ internal sealed class ResultCodec<TResult>(
         }
         catch (Exception exception)
         {
-            Report(result, "copied, so it must share nothing mutable with the state", exception);
+            WarnCannotBe(result, "copied, so it must share nothing mutable with the state", exception);
             return result;
         }
     }
@@ -53,7 +53,7 @@ internal sealed class ResultCodec<TResult>(
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            Report(result, "stored, so a retry with the same token does not get it", exception);
+            WarnCannotBe(result, "stored, so a retry with the same token does not get it", exception);
 
             // Release 0.3.0 does not know the marker, so it gets the serializer's output unchecked.
             return protocol >= NodeCodec.TypedVersion
@@ -77,7 +77,7 @@ internal sealed class ResultCodec<TResult>(
         }
     }
 
-    private void Report(TResult result, string consequence, Exception cause)
+    private void WarnCannotBe(TResult result, string consequence, Exception cause)
     {
         if (_reported.TryAdd((result?.GetType(), consequence), true))
             logger().LogWarning("A result cannot be {Consequence}. {Cause}", consequence, cause.Message);

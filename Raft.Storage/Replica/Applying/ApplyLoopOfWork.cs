@@ -72,6 +72,7 @@ public abstract class ApplyLoop<TWork> : ApplyLoop
         get
         {
             Affinity.Require(ThreadRole.Apply);
+            // TakeBatch does not reset _begun, which may therefore lie beyond the new batch.
             return _batch.AsSpan(0, _batchLength)[Math.Min(_begun, _batchLength)..];
         }
     }

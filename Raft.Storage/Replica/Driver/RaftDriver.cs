@@ -46,9 +46,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly StallTimer _commitStall;
     private readonly PeerRoundTrips _roundTrips;
     private readonly FollowerSyncTimes _syncTimes;
-    private long _resolved; // how many waiters of _pending were resolved or have timed out
+    private long _resolved; // how many waiters of _pending were resolved, or failed at their timeout
     private int _overdue; // how many of the oldest waiters of _pending wait on beyond their timeout
-    private long _delivered; // the last entry that the host got; 0 after a snapshot, which may be older
+    private long _delivered; // the last entry that the host got; reset by a snapshot, which may end before it
     private long _timeouts;
     private ReplicaFiles? _files;
     private bool _isNewLeader;
@@ -432,6 +432,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (hasWaiter)
             Outage.OnCommitted();
 
+        // Copy the entry only if a header was stripped from its payload.
         if (id.Session == 0)
             _host.OnCommitted(entry, id, waiter);
         else

@@ -42,7 +42,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     private readonly DiskStallPolicy _diskStalls = new();
     private TimeSpan _lastTickAt;
     private long _reportedApplied;
-    private long _syncStartedThrough;
+    private long _syncRequestedThrough;
     private bool _isClockAsleep;
     private volatile bool _isSyncDue;
 
@@ -190,8 +190,11 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
         host.OnStepCompleted(server);
 
         // Wake the clock if this step has ended the quiescence.
-        if (_isClockAsleep && !TrySleep(server))
+        if (_isClockAsleep && !IsQuiescent(server))
+        {
+            _isClockAsleep = false;
             WakeClock!();
+        }
 
         RequestSync(server);
     }
@@ -237,7 +240,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     private void RequestSync(RaftServer server)
     {
         bool isLeader = server.Role == RaftRole.Leader;
-        if (isLeader && server.SyncTarget <= _syncStartedThrough)
+        if (isLeader && server.SyncTarget <= _syncRequestedThrough)
             return;
 
         if (isLeader)
@@ -245,7 +248,8 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
         else
             Log!.StartSync();
 
-        _syncStartedThrough = Log!.Last.Index;
+        // A sync covers the whole log, including the entries beyond SyncTarget.
+        _syncRequestedThrough = Log!.Last.Index;
     }
 
     private void Run<TState>(Action<RaftServer, TState> input, TState state)

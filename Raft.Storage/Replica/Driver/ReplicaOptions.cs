@@ -48,8 +48,9 @@ public sealed record ReplicaOptions
 
     /// <summary>
     /// Given the size of the latest snapshot, returns by how many bytes the log may grow before the next snapshot is
-    /// due. If this function is set, a member waits for its turn until <see cref="ISnapshotFormat.MaxLogBytes"/>. That
-    /// suits a state machine that cannot serve requests while it is being saved.
+    /// due. If it is set, a due snapshot waits for this member's turn, unless the log has reached
+    /// <see cref="ISnapshotFormat.MaxLogBytes"/>. Taking turns suits a state machine that cannot serve requests while
+    /// it is being saved.
     /// </summary>
     internal Func<long, long>? SnapshotInterval { get; init; }
 

@@ -48,7 +48,8 @@ public sealed class AppliedProposals
 
         int index = IndexOf(sessions, session);
 
-        // Remove the session's previous record. If the session is new and the list is full, evict the oldest.
+        // Remove the session's previous record. A new session has the index -1, and evicts the oldest record, at
+        // index 0, if the list is full.
         if (index >= 0 || sessions.Count == SessionsPerNode)
             sessions.RemoveAt(Math.Max(index, 0));
 

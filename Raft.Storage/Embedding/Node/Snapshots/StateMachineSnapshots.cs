@@ -35,23 +35,23 @@ internal sealed class StateMachineSnapshots<TResult>(
         watchdog.Enter(StateMachineActivity.Saving);
         byte[] proposals = Proposals.Encode();
         Action<Stream> writeResults = results.Capture();
-        // The view writes a frozen copy of the state, on any thread. It is null if the state machine cannot make one.
-        (Action<Stream>? view, StagingDirectory? files) =
+        // writeFrozen writes a frozen copy of the state, on any thread. It is null if the machine cannot make one.
+        (Action<Stream>? writeFrozen, StagingDirectory? staging) =
             durable is null ? (machine.Capture(), null) : durable.Capture();
         Action<Stream>? writeBackup = isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null;
-        Action<Stream> writeState = writeBackup ?? view ?? machine.Save;
+        Action<Stream> writeState = writeBackup ?? writeFrozen ?? machine.Save;
         int active = version.Active;
         if (!isBackup)
             version.InSnapshot = active;
 
         NodeSnapshotContent content = ChooseLayout(active, hasProposals: proposals.Length > 0);
 
-        // If the program has left Save empty, a snapshot would lose the state. So a snapshot that only shortens a
-        // restart fails if nothing is written, and the log is kept.
+        // If the program has left Save empty, a snapshot would lose the state. A snapshot that is taken only to shorten
+        // the replay at a restart is optional. It therefore fails if nothing is written, and the log is kept.
         bool rejectsEmptyState = !isBackup && replica().Snapshots.IsOnlyForReplay
             && machine is not (NoState or WitnessStateMachine<TResult>);
         return new SnapshotCapture(
-            WriteFile, IsConcurrent: view is not null, Release: files is null ? null : files.Dispose);
+            WriteFile, IsConcurrent: writeFrozen is not null, Release: staging is null ? null : staging.Dispose);
 
         ulong WriteFile(Stream file) => NodeSnapshot.Write(
             file,

@@ -49,7 +49,7 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
 
     /// <summary>
     /// Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to. From that version on,
-    /// typed commands can be written as images, the library's binary format.
+    /// typed commands can be written as images, the library's JSON form of an object graph.
     /// </summary>
     public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesVersion
         || member.Inspect(IsUpgradeImminent, otherwise: Protocol.Announced >= NodeCodec.ImagesVersion);
@@ -149,15 +149,15 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
         if (Protocol.Required >= NodeCodec.Version)
             return EntryFit.Allowed;
 
-        int header = entry.Length - TokenEntry.PayloadLength(entry.Span);
+        int payloadAt = entry.Length - TokenEntry.PayloadLength(entry.Span);
         if (!_protocol.AllowsEscapes && TokenEntry.IsEscaped(entry.Span))
             return EntryFit.AwaitsUpgrade;
 
         // If the entry is too new, try to upgrade the cluster now, and then check again.
-        if (Entries?.ProtocolOf(entry.Span[header..]) > Protocol.Required)
+        if (Entries?.ProtocolOf(entry.Span[payloadAt..]) > Protocol.Required)
             UpdateProtocol(server);
 
-        if (Entries is null || Entries.ProtocolOf(entry.Span[header..]) <= Protocol.Required)
+        if (Entries is null || Entries.ProtocolOf(entry.Span[payloadAt..]) <= Protocol.Required)
             return EntryFit.Allowed;
 
         if (IsUpgradeImminent(server))
@@ -166,7 +166,7 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
         try
         {
             request.Entry =
-                (byte[])[.. entry.Span[..header], .. Entries.Downgrade(entry[header..], Protocol.Required)];
+                (byte[])[.. entry.Span[..payloadAt], .. Entries.Downgrade(entry[payloadAt..], Protocol.Required)];
         }
         catch (SerializationException exception)
         {

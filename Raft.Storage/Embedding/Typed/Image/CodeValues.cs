@@ -39,6 +39,7 @@ internal static class CodeValues
             || (one is not null && one.GetType() == other?.GetType() && depth < MaxDepth
                 && HaveEquivalentContent(one, other, depth));
 
+        // Scalars are compared by value, and other objects by their fields. Two distinct arrays never match.
         bool HaveEquivalentContent(object one, object? other, int depth) =>
             one is Delegate first && other is Delegate second ? AreEquivalentDelegates(first, second, depth)
             : catalog.Of(one.GetType()) is ScalarShape ? one.Equals(other)
@@ -63,6 +64,7 @@ internal static class CodeValues
         // Appends a value and all that it captures to the key. Returns false if any of that is mutable or too deep.
         bool Add(object? value, int depth)
         {
+            // The key gets an immutable value itself, the method of a delegate, and the type of any other object.
             bool isLeaf = value is null || (value is not Delegate && catalog.Of(value.GetType()).IsDeeplyImmutable);
             key.Add(isLeaf ? value : (value as Delegate)?.Method ?? (MemberInfo)value!.GetType());
             return isLeaf || (depth < MaxDepth && AddCaptured(value!, depth));
@@ -79,6 +81,8 @@ internal static class CodeValues
 
     /// <summary>The comparer of a collection, or of an object that derives from one; null for the default.</summary>
     public static object? ComparerOf(object? collection, ShapeCatalog catalog) =>
-        collection is not null && catalog.Of(collection.GetType()) is var shape
-            ? ((shape as ObjectShape)?.Collection ?? shape as CollectionShape)?.ComparerOf(collection) : null;
+        collection is not null ? AsCollection(catalog.Of(collection.GetType()))?.ComparerOf(collection) : null;
+
+    private static CollectionShape? AsCollection(Shape shape) =>
+        (shape as ObjectShape)?.Collection ?? shape as CollectionShape;
 }

@@ -20,7 +20,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
     private static readonly SearchValues<byte> QuoteOrEscape =
         SearchValues.Create([(byte)'"', (byte)'\\', .. Enumerable.Range(0, ' ').Select(control => (byte)control)]);
 
-    // A race may lose an element, which is then learned again.
+    // A race may lose a template, which is then learned again.
     private volatile Template[] _templates = [];
 
     private static ReadOnlySpan<byte> Start => "[{"u8;
@@ -69,7 +69,8 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 
     private static ReadOnlySpan<byte> UntypedHeadOf(ReadOnlySpan<byte> image) => image.StartsWith(Start) ? Start : [];
 
-    // The head includes the two bytes after the type's name: its closing quote, and a comma.
+    // The head ends with the type's name, its closing quote and a comma. It is empty if the name has an escape, or if
+    // no comma follows.
     private static ReadOnlySpan<byte> TypedHeadOf(ReadOnlySpan<byte> image) =>
         image[TypedStart.Length..].IndexOfAny(QuoteOrEscape) is >= 0 and int nameLength
         && image[(TypedStart.Length + nameLength)..].StartsWith("\","u8)
@@ -115,7 +116,7 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
             [(byte)'"', .. var text, (byte)'"'] when slot.Type == typeof(string) =>
                 Utf8.IsValid(text) ? Encoding.UTF8.GetString(text) : null,
             [(byte)'"', .. var text, (byte)'"'] when slot.Type == typeof(byte[]) => TryDecode(text),
-            [(byte)'"', .., not (byte)'"'] or [(byte)'n', ..] => null,
+            [(byte)'"', .., not (byte)'"'] or [(byte)'n', ..] => null, // a string that was cut short, or null
             _ => TryReadScalar(token, slot.Shape as ScalarShape),
         };
         if (value is not null)

@@ -144,6 +144,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
             object? value = json.Token == JsonTokenType.StartObject && (IsAdapted || place.Shape is not ConvertedShape)
                 ? ReadWrapped(ref json, place) : ReadBare(ref json, place.Shape);
+            // Only a field or a comparer may be left to a constructor.
             return value != FromConstructor || mayBeCode ? value : throw new FormatException("No constructor sets it.");
         }
         catch (Exception) when (Path.Prepend(place.Name))
@@ -175,9 +176,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             // A stored image names the type. The adapter may give the index of a passed shape instead, and a copy
             // always gives the index of a passed type, as a string.
             shape = IsAdapted && json.Token == JsonTokenType.Number ? (Shape)passed![json.Reader.GetInt32()]
-                : format.Catalog.Of(passed is null || IsAdapted
-                    ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
-                    : (Type)passed[int.Parse(json.GetString(), CultureInfo.InvariantCulture)]);
+                : format.Catalog.Of(ReadType(ref json, place));
             if (!shape.Type.IsAssignableTo(place.Type))
                 throw new FormatException($"The data is a {shape.Type.DisplayName()}.");
 
@@ -230,6 +229,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         json.Expect(JsonTokenType.EndObject);
         return value;
     }
+
+    private Type ReadType(ref JsonCursor json, Place place) => passed is null || IsAdapted
+        ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
+        : (Type)passed[int.Parse(json.GetString(), CultureInfo.InvariantCulture)]; // the image is a copy
 
     // Records a collection of another kind than its member's initializer. A copy comes from this build, and is exempt.
     private void NoteKind(Place place, Shape shape)
@@ -289,6 +292,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             }
         }
 
+        // The reference is open unless its object is immutable and has been read already.
         _openReferences += shape.IsDeeplyImmutable && _awaited?.Contains(id) != true ? 0 : 1;
         return place.IsReference && place.Type.IsInstanceOfType(value) ? value
             : throw new FormatException($"The data is shared with a member of type {value.GetType().DisplayName()}.");
@@ -356,7 +360,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
             object? value = Read(ref json, slots[index], mayBeCode: true);
 
-            // A slot with code counts as not stored, so that Initialize fills it.
+            // A slot with code counts as not stored, so that Initialize fills it. Clear its flag, and count it.
             if (value == FromConstructor)
                 ((isStored ??= FlagFirst(slots.Length, next))[index], codeSlots) = (false, codeSlots + 1);
             else
@@ -406,6 +410,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         bool isKnown = shape.TryFind(name, out int index);
         if (isKnown && index != ObjectShape.Dropped)
         {
+            // Fail if two stored fields map to the same slot.
             isStored[index] = !isStored[index] ? true : throw ChangeCheck.Lacks(shape, name);
             return index;
         }

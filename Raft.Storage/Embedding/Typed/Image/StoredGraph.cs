@@ -39,7 +39,8 @@ internal sealed class StoredGraph
     {
         value = Follow(value);
 
-        // A wrapper has exactly one field besides its helpers. The depth limit ends a cycle of references.
+        // Step into one wrapper at a time. A wrapper has exactly one field besides its helpers, and that field has a
+        // known name. The depth limit ends a cycle of references.
         for (int depth = 0; depth < JsonCursor.MaxDepth
             && Array.FindAll(FieldsOf(value), field => !HelperFields.Contains(field.Name)) is [var only]
             && WrappedFields.Contains(only.Name); depth++)
@@ -85,6 +86,7 @@ internal sealed class StoredGraph
     /// <summary>Whether a stored value has the JSON structure that this build writes for the given shape.</summary>
     public bool HasFormOf(JsonElement value, Shape shape)
     {
+        // Null, a converter's JSON, and a value that names its type or a static instance pass without a comparison.
         if (value.ValueKind == JsonValueKind.Null || shape is ConvertedShape
             || (Member(value, ImageFormat.Type) ?? Member(Follow(value), ImageFormat.Static)) is not null)
         {
@@ -116,7 +118,7 @@ internal sealed class StoredGraph
         && array[0].ValueKind == JsonValueKind.String && array[0].ValueEquals("utf-16"u8)
         && array[1].ValueKind == JsonValueKind.String && array[1].TryGetBytesFromBase64(out _);
 
-    /// <summary>The part of an array that a Memory or an ArraySegment refers to.</summary>
+    /// <summary>The part of an array that a Memory or an ArraySegment refers to. Bytes are a Base64 string.</summary>
     private static JsonElement Slice(JsonElement array, int start, int length) => JsonElement.Parse(
         length == 0 ? "[]" : array.ValueKind == JsonValueKind.String
             ? $"\"{Convert.ToBase64String(array.GetBytesFromBase64(), start, length)}\""
@@ -137,7 +139,7 @@ internal sealed class StoredGraph
         }
         else if (value.ValueKind == JsonValueKind.Object && Member(value, ImageFormat.Static) is null)
         {
-            // The content of a static instance has ids of its own.
+            // Static instances are left out, because their content has ids of its own.
             foreach (JsonProperty member in value.EnumerateObject())
                 Index(member.Value);
         }
