@@ -69,6 +69,7 @@ internal static class ClusterMap
             known.Select(nodes => new MappedGroup("", [.. nodes.Select(address => ("", address))], [])));
         while (pending.TryDequeue(out MappedGroup? group))
         {
+            // A starting group does not count, because its slots are still unknown.
             bool hasNoSlots = group is { Id.Length: > 0, Slots: [] };
             if (found.ContainsKey(group.Id) || (hasNoSlots && unreachable.Contains(group.Id)))
                 continue;
@@ -116,12 +117,12 @@ internal static class ClusterMap
             if (reply.IsError)
                 throw new NodeRefusalException(link.Address, reply.Text);
 
-            // Try the other nodes too: this one may be partitioned. One that has just joined knows no members yet.
+            // The list is empty if this node has just joined, and knows no members yet.
             IReadOnlyList<MappedGroup> all = MappedGroup.Parse(reply.Text, out bool isFromLeader);
             string? presumedLeader = null;
             if (all.Count > 0)
             {
-                link.Addresses = all[0].Addresses;
+                link.Addresses = all[0].Addresses; // try the others too, because this node may be partitioned
                 presumedLeader = link.Addresses[0];
             }
 

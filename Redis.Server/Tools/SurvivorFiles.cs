@@ -22,7 +22,7 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
 
         // If the log is lost, use the name that the node has recorded for it.
         string? lostLog = logs.Length == 0 ? OwnerNote.Read(directory)?.LogName : null;
-        string? log = Choose(LogOption, options.Raft.LogFileName, logs, usual: lostLog);
+        string? log = Choose(LogOption, options.Raft.LogFileName, logs, nameInUse: lostLog);
         Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);
         string? stamped = SnapshotStamp.SnapshotNameIn(directory);
         if (stamped is not null && !IsPlausible(stamped))
@@ -30,19 +30,19 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
 
         // Prefer the name that the node has recorded (SnapshotStamp). Without one, use the configured or default name
         // if no other snapshot is newer; the other snapshots are then copies.
-        string? usual = stamped;
-        if (usual is null && IsNewest(options.DbFileName))
-            usual = options.DbFileName;
+        string? nameInUse = stamped;
+        if (nameInUse is null && IsNewest(options.DbFileName))
+            nameInUse = options.DbFileName;
 
-        string? snapshot = Choose(SnapshotOption, options.DbFileName, [.. snapshots.Keys], usual);
+        string? snapshot = Choose(SnapshotOption, options.DbFileName, [.. snapshots.Keys], nameInUse);
         doubt = "";
         if (log is null || snapshot is null)
         {
             doubt = log is null ? Doubt("log", LogOption, logs) : Doubt("snapshot", SnapshotOption, snapshots.Keys);
             return null;
         }
-        bool isGuess = snapshots.Count == 0 && stamped is null && options.ConfigFile is null;
-        return new SurvivorFiles(snapshot, log, isGuess && !IsGiven(SnapshotOption));
+        bool hasNoHint = snapshots.Count == 0 && stamped is null && options.ConfigFile is null;
+        return new SurvivorFiles(snapshot, log, IsSnapshotNameGuessed: hasNoHint && !IsGiven(SnapshotOption));
 
         bool IsPlausible(string name) =>
             snapshots.Count == 0 || snapshots.ContainsKey(name) || File.Exists(Path.Combine(directory, name));
@@ -53,16 +53,17 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             || arguments.Any(argument => argument.Split(' ')[0] == $"--{option}");
 
         // Picks a file name; null if it is ambiguous. An explicit option comes first, then the name that the node is
-        // known to use ("usual"), then the configuration file, and last the only file that was found.
-        string? Choose(string option, string configured, string[] found, string? usual)
+        // known to use, then the configuration file, and last the only file that was found.
+        string? Choose(string option, string configured, string[] found, string? nameInUse)
         {
             // A damaged file may be missing from "found". Accept it anyway, so that loading it reports the damage.
             bool exists = found.Contains(configured) || File.Exists(Path.Combine(directory, configured));
+            bool isCredible = exists || found.Length == 0 || configured == nameInUse;
             if (IsGiven(option))
-                return exists || found.Length == 0 || configured == usual ? configured : null;
+                return isCredible ? configured : null;
 
-            if (usual is not null)
-                return usual;
+            if (nameInUse is not null)
+                return nameInUse;
             if (options.ConfigFile is not null && found.Contains(configured))
                 return configured;
             return found switch { [] => configured, [var only] => only, _ => null };

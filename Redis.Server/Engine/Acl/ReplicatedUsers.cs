@@ -16,7 +16,7 @@ namespace Redis.Server.Engine.Acl;
 /// <param name="changed">Called on the apply thread with the name of each changed user.</param>
 internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed) : ISnapshotPart
 {
-    private const string Field = "raft-users";
+    private const string UsersField = "raft-users";
     private const string RevisionField = "raft-users-revision";
     private const string LockedAtField = "raft-users-locked-at";
 
@@ -89,7 +89,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <summary>Whether the user exists, and the group knows of no local user of that name.</summary>
     public bool HidesNoLocalUser(string name) => _users.GetValueOrDefault(name) is { HidesLocal: false };
 
-    /// <summary>The error for a command that the user may not run, or empty. Null if there is no such user.</summary>
+    /// <summary>The error if the user may not run a command; empty if it may; null for an unknown user.</summary>
     public byte[]? DenialOf(string name, CommandArgs args, int version)
     {
         if (!TryFind(name, out AclRights? rights) || rights is null)
@@ -187,7 +187,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         }
 
         if (text.Length > 0)
-            extras.Add(Field, AclText.Bytes(text.ToString()));
+            extras.Add(UsersField, AclText.Bytes(text.ToString()));
     }
 
     public void Restore(RdbExtras extras)
@@ -211,6 +211,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         : '+';
 
     /// <summary>Increments the revision, and updates <see cref="LockedAt"/> from the default user's rights.</summary>
+    /// <remarks>Call it last, after the new rights have been published.</remarks>
     private void CountChange()
     {
         bool isLocked = TryFind(AclUser.DefaultName, out AclRights? rights)
@@ -227,7 +228,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         AclRules rules = new(table, allChannelsByDefault: false);
         HashSet<string> names = [.. _users.Keys];
         ImmutableSortedDictionary<string, ReplicatedUser>.Builder users = _users.Clear().ToBuilder();
-        foreach (string line in AclText.Decode(extras.Find(Field) ?? [])
+        foreach (string line in AclText.Decode(extras.Find(UsersField) ?? [])
             .Split('\n', StringSplitOptions.RemoveEmptyEntries))
         {
             string[] parts = line.Split(' ', 3); // the name, the marker and the rules (see Save)

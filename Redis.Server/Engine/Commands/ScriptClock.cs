@@ -10,8 +10,9 @@ namespace Redis.Server.Engine.Commands;
 /// each request must get a later value than the one before, as in Redis.
 /// </summary>
 /// <remarks>
-/// Scripts also rely on what a real clock does. An id generator counts within the millisecond, and loops once its few
-/// hundred numbers are used up, so values are spaced. Others sample by the last two digits, so those vary.
+/// Scripts rely on two more properties of a real clock. An id generator may have only a few hundred ids for each
+/// millisecond, and loop when they are used up, so consecutive values lie several microseconds apart. Other scripts
+/// use the last two digits as a random number, so the values get a pseudo-random offset.
 /// </remarks>
 internal sealed class ScriptClock : ISnapshotPart
 {
@@ -57,13 +58,14 @@ internal sealed class ScriptClock : ISnapshotPart
 
         // The step shrinks as the values run further ahead of the entry's timestamp (both in microseconds). So under a
         // lasting load, TIME stays near the clock that expires keys.
-        return _latest = latest + (latest - start) switch
+        long step = (latest - start) switch
         {
             < 400_000 => 5 + (random % 2),
             < 700_000 => 3,
             < 900_000 => 1,
             _ => 0,
         };
+        return _latest = latest + step;
     }
 
     public void Save(RdbExtras extras)

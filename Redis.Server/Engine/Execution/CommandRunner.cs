@@ -231,12 +231,12 @@ internal sealed class CommandRunner
         Databases databases = _context.Databases;
         _context.Step.BeginRead(at, clusterTime);
 
-        // Clock is the time that commands such as TTL see. LeaderClock only turns on the check for keys that have
-        // expired since cluster time, which a repeated read skips.
+        // The time that commands such as TTL see.
         databases.Clock = now;
         if (request.Command is null or ScriptCommand) // null for a transaction, which may contain a script
             UpdateIsFull(); // a script that does not declare its flags is refused even if it only reads
 
+        // This turns on the check for keys that have expired since cluster time, which a repeated read skips.
         databases.LeaderClock = isByClusterTime ? 0 : now;
         databases.SawExpiredKey = false;
         Observers.Channels.Notifications?.BeginRead();
@@ -276,6 +276,7 @@ internal sealed class CommandRunner
     }
 
     /// <summary>Runs one data command of the current request.</summary>
+    /// <remarks>A transaction passes the bytes that the memory budget has already admitted for it.</remarks>
     public void RunMeasured(Command command, in CommandArgs args, EngineClient? client, long admittedBytes = 0)
     {
         if (_context.State.Forbids(command))
@@ -468,7 +469,7 @@ internal sealed class CommandRunner
         WatchClause clause = WatchedPayload.Read(request.Watched);
         WatchVerdict verdict = _context.State.ReplicatedWatches.Decide(clause);
         if (verdict == WatchVerdict.Unchanged && EvictFor(request, clause.Keys.Span))
-            verdict = WatchVerdict.Changed;
+            verdict = WatchVerdict.Changed; // a watched key was evicted
 
         IsUndecided = verdict == WatchVerdict.Undecided;
         if (verdict == WatchVerdict.Changed)
@@ -512,7 +513,7 @@ internal sealed class CommandRunner
             }
             catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
             {
-                ReplyInternalError(exception, replyAt: 0);
+                ReplyInternalError(exception, replyAt: 0); // Begin has switched to a buffer for this reply alone
             }
 
             _once.End(once);

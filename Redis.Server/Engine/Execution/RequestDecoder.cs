@@ -38,17 +38,18 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
 
     /// <summary>
     /// Fills in a new <paramref name="request"/>, and returns whether it is cheap enough for a network thread.
+    /// A caller that has parsed the payload passes both its command and the ranges of its arguments.
     /// </summary>
     public bool Decode(
         ReadOnlyMemory<byte> payload, Command? known, scoped ReadOnlySpan<ArgRange> ranges, ref PreparedRequest request)
     {
         ReadOnlySpan<byte> bytes = payload.Span;
         // Skip a header that only names the default user.
-        int header = UserPayload.LengthIfDefault(bytes[0]);
-        if (header > 0 && _users.Revision == 0)
+        int headerLength = UserPayload.LengthIfDefault(bytes[0]);
+        if (headerLength > 0 && _users.Revision == 0)
         {
-            payload = payload[header..]; // the usual case: no user has ever changed, so there is nothing to check
-            bytes = bytes[header..];
+            payload = payload[headerLength..]; // usually no user has ever changed, so there is nothing to check
+            bytes = bytes[headerLength..];
             request.UserName = "default"u8;
         }
 

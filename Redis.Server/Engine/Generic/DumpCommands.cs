@@ -33,7 +33,7 @@ internal static class DumpCommands
             return;
         }
 
-        // The payload's buffer doubles as it grows.
+        // The payload and the reply take one copy each. A collection's payload grows by doubling, and may take two.
         int copies = value.IsString ? 2 : 3;
         context.Budget.Charge(copies * value.CountedBytes);
         context.Request.Work += WorkCost.OfCopy(value);

@@ -218,8 +218,9 @@ internal sealed class SnapshotView : IDisposable
         section.RecordOutOfOrder(index, output);
         long start = output.Count;
         WriteKey(section, index, _earlyWriter, output);
+        long keyBytes = output.Count - start;
         if (_earlyOutput.Written.Length > UnpacedEarlyBytes && !_sink.IsFull)
-            ContinueLarge(_output.Count + ((output.Count - start) * EarlyPace));
+            ContinueLarge(limit: _output.Count + (keyBytes * EarlyPace));
     }
 
     /// <summary>Selects a database in the file, unless it is already selected.</summary>
@@ -320,8 +321,8 @@ internal sealed class SnapshotView : IDisposable
             ConsumerActiveTimes.Write(stream, output);
         }
 
-        // A file for old nodes, which has no _fieldExpiries, omits this field too.
-        if (_fieldExpiries is not null && value.Object is SetValue set)
+        bool isForOldNodes = _fieldExpiries is null;
+        if (!isForOldNodes && value.Object is SetValue set)
             SetEncodingField.Write(set, output);
         if (value.Object is QuickList list && list.Fill != _defaultListFill)
             RdbFile.WriteField(output, RdbFile.ListFillField, list.Fill);

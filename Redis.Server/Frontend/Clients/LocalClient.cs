@@ -145,6 +145,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// </summary>
     public void OnOutageExpired()
     {
+        // Whether the client is waiting for a reply, and OutageRules lets none of its requests wait any longer.
         bool waits = Requests.Head is { State: RequestState.Blocked or RequestState.Deferred } head
             && head.Policy != OutagePolicy.Plain && !OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
 
@@ -172,6 +173,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (Requests.Tracking is { } tracking)
             node.ApplyLoop.Observers.Invalidations.InvalidateAllNow(tracking);
 
+        // A request that has been proposed or relayed may still take effect.
         bool isTooLateForBusy = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
         if (!Requests.Lifecycle.SendsReplies || OutageRules.AnyWaits(what, Requests))

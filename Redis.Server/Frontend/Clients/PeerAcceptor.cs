@@ -277,7 +277,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         {
             RequestParser parser = new();
             parser.Parse(frame, out _);
-            meter.RecordExecuted(command, parser.Args(frame), meter.Start(), false, client.Requests);
+            meter.RecordExecuted(command, parser.Args(frame), meter.Start(), failed: false, client.Requests);
         }));
     }
 }

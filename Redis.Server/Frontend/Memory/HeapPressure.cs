@@ -129,20 +129,20 @@ internal sealed class HeapPressure
     public void Measure(long data, long groupMemory)
     {
         long memory = Math.Max(HeapBytes, groupMemory);
-        long full = FullAt(memory);
-        long nearlyFull = full - (memory / MarginDivisor);
+        long fullAt = FullAt(memory);
+        long nearlyFullAt = fullAt - (memory / MarginDivisor);
         long start = Platform.TickCount;
-        _measuredData = Math.Min(_measuredData, data);
+        _measuredData = Math.Min(_measuredData, data); // growth counts from the lowest size since the last measurement
         if (data - _measuredData < memory / MeasuredGrowthDivisor && start < _nextMeasurement)
             return;
 
         long minData = memory / LeastDataDivisor;
-        long live = data < minData ? 0 : FreeAndMeasureLiveBytes(memory, full, nearlyFull);
+        long live = data < minData ? 0 : FreeAndMeasureLiveBytes(memory, fullAt, nearlyFullAt);
 
         // Scale the data down by the factor by which the live objects must shrink.
         long dataLimit = MemoryBudget.Unlimited;
-        if (live > full)
-            dataLimit = Math.Max(minData, (long)((double)data * nearlyFull / live));
+        if (live > fullAt)
+            dataLimit = Math.Max(minData, (long)((double)data * nearlyFullAt / live));
         Volatile.Write(ref _dataLimit, dataLimit);
         _measuredData = data;
         _nextMeasurement = start + Math.Max(MinMeasurementInterval, MeasurementSpacing * (Platform.TickCount - start));
@@ -179,19 +179,19 @@ internal sealed class HeapPressure
     /// Frees what it can of a full heap, and returns the bytes of the remaining objects. Returns 0 for a large heap
     /// that the last full collection did not leave nearly full, because a blocking collection would take too long.
     /// </summary>
-    private long FreeAndMeasureLiveBytes(long memory, long full, long nearlyFull)
+    private long FreeAndMeasureLiveBytes(long memory, long fullAt, long nearlyFullAt)
     {
         long live = ProcessUsage.ObjectBytes;
-        if (live <= full)
+        if (live <= fullAt)
             return live;
-        if (memory > MaxSmallHeap && MeasureSurvivors() < nearlyFull)
+        if (memory > MaxSmallHeap && MeasureSurvivors() < nearlyFullAt)
             return 0;
 
         GC.Collect();
         live = ProcessUsage.ObjectBytes;
 
         // Release the memory that only this node holds before limiting any write.
-        for (int i = 0; live > full && i < _holders.Count; i++)
+        for (int i = 0; live > fullAt && i < _holders.Count; i++)
         {
             if (!_holders[i].IsHolding())
                 continue;

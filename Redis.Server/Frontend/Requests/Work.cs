@@ -30,7 +30,9 @@ internal enum WorkKind : byte
 /// <param name="Entry">The entry to apply. When a request is resolved or fails, its payload is the reply.</param>
 /// <param name="Action">Runs after the entry, or alone.</param>
 /// <param name="Proposal">The entry's proposal id, if it has one.</param>
-/// <param name="MayBeMissed">Whether another node owes the replies, and may get the entry in a snapshot.</param>
+/// <param name="MayBeMissed">
+/// Whether the client is on another node that may get a snapshot instead of this entry, and then lacks the replies.
+/// </param>
 internal readonly record struct Work(
     WorkKind Kind, RequestQueue? Queue, long Number, LogEntry Entry = default, Action? Action = null,
     ProposalId Proposal = default, bool MayBeMissed = false)

@@ -253,7 +253,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     private void ParseTable()
     {
         int line = tokens.Current.Line;
-        Copy();
+        Copy(); // "{"
         while (!tokens.Current.Is("}"))
         {
             if (tokens.Current.Is("["))
@@ -264,7 +264,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
             else if (tokens.Current.Kind == TokenKind.Name && tokens.PeekNext().Is("="))
             {
                 CopyFieldKey();
-                Copy();
+                Copy(); // "="
             }
 
             Parse();
@@ -276,6 +276,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         TakeClosing("}", "{", line);
     }
 
+    // Lua 5.4 reserves "goto", so a field of that name is written as a string key, here and in ParseField.
     private void CopyFieldKey()
     {
         LuaToken name = tokens.Current;
@@ -407,6 +408,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return new LuaOperand(OperandKind.Other, left.Start);
     }
 
+    // Wraps the operand that was written last in the function that formats numbers.
     private void ConvertForConcat(in LuaOperand operand)
     {
         if (operand.Kind is OperandKind.String or OperandKind.Concat)

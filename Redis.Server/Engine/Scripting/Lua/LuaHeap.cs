@@ -83,8 +83,8 @@ internal sealed unsafe class LuaHeap : IDisposable
     private struct State
     {
         public long Charged;
-        public long Wanted;
-        public int MayRefuse;
+        public long PendingBytes;
+        public int CanRefuse;
         public Attempt Attempt;
         public nint Owner;
         public BlockCache Blocks;
@@ -107,7 +107,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     }
 
     /// <summary>The size of the large string allocation that is awaiting a verdict, or 0.</summary>
-    public long PendingBytes => _state->Wanted;
+    public long PendingBytes => _state->PendingBytes;
 
     /// <summary>
     /// Whether an allocation may be refused. True only while Lua code runs, because the resulting Lua error must not
@@ -115,8 +115,8 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// </summary>
     public bool CanRefuse
     {
-        get => _state->MayRefuse != 0;
-        set => _state->MayRefuse = value ? 1 : 0;
+        get => _state->CanRefuse != 0;
+        set => _state->CanRefuse = value ? 1 : 0;
     }
 
     /// <summary>
@@ -210,7 +210,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         bool isLongString = kind == String && size > MaxShortStringSize;
         if (state->Attempt == Attempt.First && (isLongString || kind is Table or Function or Thread))
             state->Charged += (long)size;
-        if (!isLongString || size < LargeString || state->MayRefuse == 0)
+        if (!isLongString || size < LargeString || state->CanRefuse == 0)
             return true;
         return MayAllocateLargeString(state, size);
     }
@@ -224,7 +224,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         LuaHeap heap = FromState(state);
         if (!heap.IsPauseDue())
             return true;
-        state->Wanted = (long)size;
+        state->PendingBytes = (long)size;
 
         // A script that seems to be over its limit may only hold garbage, so Lua must collect before the verdict.
         bool isGranted = false;
@@ -233,8 +233,8 @@ internal sealed unsafe class LuaHeap : IDisposable
         else if (heap.RequestAllocation())
             isGranted = true;
         else if (attempt == Attempt.First)
-            state->Attempt = Attempt.Refused;
-        state->Wanted = 0;
+            state->Attempt = Attempt.Refused; // Lua retries only a first attempt
+        state->PendingBytes = 0;
         return isGranted;
     }
 }

@@ -36,7 +36,7 @@ internal sealed unsafe class LuaInternals
 
         // Names are compared by address with the short strings among the keys, so a long one matches none.
         _noName = Push("no metatable has a field whose name is this long string"u8).Bits;
-        _ = lua.CreateReference();
+        _ = lua.CreateReference(); // keeps that string from being collected
         lua.Top = top;
 
         // Disable weak tables. A script could otherwise add __mode to a metatable that is already set.
@@ -93,6 +93,7 @@ internal sealed unsafe class LuaInternals
     /// <summary>The coroutine that a thread has resumed and is waiting for, or null.</summary>
     public LuaStack* ResumedBy(LuaStack* thread)
     {
+        // The thread is in coroutine.resume, whose first argument is the coroutine, or in a function from wrap.
         LuaSlot* function = thread->Call->Function;
         LuaStack* resumed = CoroutineOf(function->NativeCode == _resume ? function[1] : *function);
         bool isRunning = resumed != null && resumed->Status == LuaApi.Ok && resumed->Call != &resumed->FirstCall;

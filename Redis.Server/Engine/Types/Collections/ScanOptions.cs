@@ -56,15 +56,15 @@ internal readonly ref struct ScanOptions
         // Scripts in old log entries follow Redis 7.0, which accepts an empty or negative cursor, but no spaces.
         bool isRedis70 = context.Reply.UsesRedis70Format;
         ReadOnlySpan<byte> digits = isRedis70 ? text : text.TrimStart(" \t\n\v\f\r"u8);
-        bool isNegative = digits.Length > 0 && digits[0] == '-';
+        bool hasMinusSign = digits.Length > 0 && digits[0] == '-';
         if (digits.Length > 0 && digits[0] is (byte)'-' or (byte)'+')
             digits = digits[1..];
         // string2ull rejects a well-formed negative integer. Other texts with a minus sign, such as " -1", reach its
         // strtoull fallback, which negates them modulo 2^64.
-        bool isBelowZero = isInt64 && number < 0;
+        bool isNegativeInt64 = isInt64 && number < 0;
         bool isValid = isRedis70
             ? text.IsEmpty || digits.Length > 0
-            : digits.Length > 0 && !isBelowZero;
+            : digits.Length > 0 && !isNegativeInt64;
         foreach (byte b in digits)
         {
             ulong digit = (ulong)(b - '0');
@@ -74,7 +74,7 @@ internal readonly ref struct ScanOptions
 
         if (!isValid)
             context.Reply.Error("ERR invalid cursor"u8);
-        else if (isNegative)
+        else if (hasMinusSign)
             cursor = 0 - cursor;
         return isValid;
     }

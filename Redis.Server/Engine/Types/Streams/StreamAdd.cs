@@ -124,8 +124,8 @@ internal static class StreamAdd
 
     /// <summary>
     /// Returns whether the XADD is a duplicate, and replies with the original entry's id if that is known. An XADD from
-    /// an upstream Redis always counts as a duplicate here. When an XADD adds an entry, Redis propagates the command
-    /// with an explicit id, and such a command never reaches this method.
+    /// an upstream Redis has an explicit id if it added an entry there. This method sees only commands without an id,
+    /// so one from upstream was a duplicate there, and counts as one here.
     /// </summary>
     private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,
         ProducerArguments producer)

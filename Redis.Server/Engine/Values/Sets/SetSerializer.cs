@@ -41,7 +41,7 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
         return ValueCommands.WriteMembers(key, "SADD", set.Count, argumentsPerMember: 1, next =>
         {
             output.BulkString(set[next]);
-            set.MarkRead(next + 1);
+            set.MarkRead(next + 1); // a frozen copy need no longer keep the members up to this one
         }, output);
     }
 
@@ -51,7 +51,7 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
         // 2 is Redis's type number for a set (OBJ_SET).
         digest.Append(2);
         for (int i = 0; i < value.Count; i++)
-            digest.Add(value[i].AsText(scratch));
+            digest.Add(value[i].AsText(scratch)); // unlike Append, Add ignores the order
     }
 
     private static IEnumerable<bool> WriteMembers(SetValue set, RdbOutput output)
@@ -59,7 +59,7 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
         for (int next = 0; next < set.Count; next++)
         {
             output.Element(set[next]);
-            set.MarkRead(next + 1);
+            set.MarkRead(next + 1); // a frozen copy need no longer keep the members up to this one
             yield return true;
         }
     }

@@ -79,9 +79,8 @@ internal sealed class ArchiveSegment : IDisposable
     /// first snapshot, and yet kept the entries before it. The log does not show such an import, so this checks the
     /// log's first group version, which is the second byte of its first version entry.
     /// </summary>
-    public static bool MayLackImport(IEnumerable<LogEntry> entries) => entries
-        .FirstOrDefault(entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Version, ..] })
-        .Payload.Span is [_, < GroupVersion.ArchivedImports];
+    public static bool MayLackImport(IEnumerable<LogEntry> entries) =>
+        FirstVersionEntryOrDefault(entries).Payload.Span is [_, < GroupVersion.ArchivedImports];
 
     /// <summary>Appends a copy of the log's next entry.</summary>
     public void Add(in LogEntry entry)
@@ -116,6 +115,9 @@ internal sealed class ArchiveSegment : IDisposable
         _writer.Dispose();
         _bytes.Dispose();
     }
+
+    private static LogEntry FirstVersionEntryOrDefault(IEnumerable<LogEntry> entries) => entries
+        .FirstOrDefault(entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Version, ..] });
 
     private static bool IsFollowedByHash(byte[] bytes, int length) =>
         SHA256.HashData(bytes.AsSpan(0, length)).AsSpan().SequenceEqual(bytes.AsSpan(length, SHA256.HashSizeInBytes));

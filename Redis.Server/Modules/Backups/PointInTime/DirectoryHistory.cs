@@ -44,6 +44,7 @@ internal sealed class DirectoryHistory : IHistorySource
             _copy = DataDirectory.Open(scratch, new PosixDisk());
             using MetadataFile metadata = MetadataFile.Open(_copy);
             _groupId = metadata.Current.ClusterId;
+            // Open passes the records that it finds to the callback, which compares them with that evidence.
             _log = RaftLog.Open(_copy,
                 new RaftLogOptions { ClusterId = _groupId, NodeId = metadata.Current.NodeId, FileName = logName },
                 found => KnownLoss = check.Find(metadata.Current, found, _snapshot is not null)?.Text, observer: null);
@@ -66,11 +67,11 @@ internal sealed class DirectoryHistory : IHistorySource
         long last = _log.Last.Index;
 
         // An empty log is listed too: it shows that nothing happened after the snapshot.
-        long from = first <= last ? _log.TimeAt(first) : ReadSnapshotPosition()?.Time ?? 0;
-        long to = first <= last ? _log.TimeAt(last) : from;
+        long firstTime = first <= last ? _log.TimeAt(first) : ReadSnapshotPosition()?.Time ?? 0;
+        long lastTime = first <= last ? _log.TimeAt(last) : firstTime;
         return new RangeListing(
         [
-            new LogRange($"the log in {_path}", BackupName.ShortId(_groupId), first, last, from, to,
+            new LogRange($"the log in {_path}", BackupName.ShortId(_groupId), first, last, firstTime, lastTime,
                 () => new LogExcerpt(_groupId, _log.Base, null, ReadEntries())) { IsNodeLog = true },
         ]);
     }

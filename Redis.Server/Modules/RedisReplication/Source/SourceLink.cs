@@ -193,7 +193,7 @@ internal sealed class SourceLink : IDisposable
             && long.TryParse(announced.AsSpan(1), NumberStyles.None, CultureInfo.InvariantCulture, out long length))
         {
             CopySize = length;
-            await CopyAsync(length).ConfigureAwait(false);
+            await CopyKnownLengthAsync(length).ConfigureAwait(false);
         }
         else
         {
@@ -217,7 +217,7 @@ internal sealed class SourceLink : IDisposable
             _context.Databases.Count);
     }
 
-    private async Task CopyAsync(long length)
+    private async Task CopyKnownLengthAsync(long length)
     {
         while (length > 0)
         {
@@ -351,8 +351,8 @@ internal sealed class SourceLink : IDisposable
         switch (kind)
         {
             // A refusal would be final. An exception only closes the link, which is retried until the upgrade is done.
-            case SourceCommandKind.Run when _context.Table.Lookup(args) is { } newer && newer.Since > _context.Version:
-                throw new IOException($"it ran '{newer.FullName}', which requires all nodes to run this release");
+            case SourceCommandKind.Run when _context.Table.Lookup(args) is { } known && known.Since > _context.Version:
+                throw new IOException($"it ran '{known.FullName}', which requires all nodes to run this release");
             case SourceCommandKind.Run:
                 if (SourceCommandClassifier.Resolve(_context, args, database, out Command? command) is { } reason)
                     return reason;

@@ -40,6 +40,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     private const string Outdated = "TRYAGAIN the shard group's metadata has changed meanwhile";
 
     // This group's position, except that its Version is not kept current. Position supplies the version.
+    // Its Owner is the coordinator, or the group that is about to become it.
     private MetadataPosition _epoch = MetadataPosition.None;
 
     private Split _split;
@@ -106,7 +107,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 IsGossiping = true;
                 return "";
             case ShardAction.Sync:
-                return ApplySync(reader.Position(), reader.Position(), reader.Items(), isAwaited: reader.Flag(),
+                return ApplySync(
+                    basis: reader.Position(), next: reader.Position(), items: reader.Items(), isAwaited: reader.Flag(),
                     listsTombstones: !reader.IsAtEnd && reader.Flag());
             case ShardAction.Merge when _epoch.Owner == state.Table!.Own.Id:
                 return state.SharedItems.Merge(reader.Items(), isOrdered: true);
@@ -269,6 +271,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     {
         // If this group has stable slots, a coordinator on the old branch must wait for this group, and so cannot
         // acknowledge any change. The new branch may then overwrite even the changes that the old branch makes later.
+        // A group without a table is alone, and all its slots are stable.
         bool blocksOldBranch = _split != Split.WhileStale && !MayBeStale && state.Table?.Own.HasStableSlots != false;
         MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];
         BeginEpoch(_ownId, after: 0);

@@ -31,7 +31,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         // The state of this request's earlier attempts; null at its first refusal.
         RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;
-        bool isForCoordinator = earlier?.IsForCoordinator ?? refusal == Refusal.NoCoordinator;
+        bool isForCoordinator = earlier?.IsForCoordinator ?? (refusal == Refusal.NoCoordinator);
 
         // A transaction and all its watched keys must be in one group. So an EXEC with watched keys is not forwarded to
         // the coordinator, and only a transaction's first WATCH is redirected.
@@ -46,8 +46,10 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         routing.Redirect = state;
         string? address = refusal.Address;
         state.Hops = address is null ? 0 : state.Hops + 1;
+        // The first few redirects need no delay, and neither does the first attempt at the coordinator.
         bool isImmediate = state.Hops is > 0 and <= ImmediateHops || (isForCoordinator && earlier is null);
-        // After the deadline the client gets the refusal, or NoCoordinator if the request was for the coordinator.
+        // After the deadline, returning false gives the client this refusal. A request for the coordinator must end
+        // with NoCoordinator, so any other refusal of it is replaced below.
         bool hasExpired = !isImmediate
             && Platform.TickCount >= (queue.Lifecycle.IsGone ? state.DeadlineIfGone : state.Deadline);
         if (hasExpired && (!isForCoordinator || refusal == Refusal.NoCoordinator))

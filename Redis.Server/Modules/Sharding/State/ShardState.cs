@@ -194,7 +194,7 @@ internal sealed class ShardState : ISnapshotPart
         if (_table is not { } table || table.Own.Ranges.All(range => range.Role == SlotRole.Stable))
             return;
 
-        ReadSnapshotField(extras);
+        ReadSnapshotField(extras); // only to load the migrating keys
         // Forget each slot's latest import. Its id refers to the source group's log, which may no longer exist.
         _imports.Clear();
         Moving.Release(null, isInDoubt: true);
@@ -246,11 +246,10 @@ internal sealed class ShardState : ISnapshotPart
     /// </summary>
     private string Replace(ref ShardReader reader, bool isForced)
     {
-        if (ShardTable.TryCreate(reader.Text(), reader.Groups(), out string error)?.WithKnownNodes(_table)
-            is not { } given)
-        {
+        ShardTable? given = ShardTable.TryCreate(reader.Text(), reader.Groups(), out string error)
+            ?.WithKnownNodes(_table);
+        if (given is null)
             return error;
-        }
 
         if (!SupportsSlotVersions)
             return SetTable(given);
@@ -294,8 +293,8 @@ internal sealed class ShardState : ISnapshotPart
 
         return error;
 
-        // Whether this group begins to import slots other than those that it was giving away. Versions alone are not
-        // enough: a target that was left alone with all slots has no slot versions, so its table never looks newer.
+        // Whether this group begins to import slots other than those that it was giving away. This also shows that the
+        // migration may have ended. A target that is alone with all slots has no slot versions that could show it.
         // Taking back the migrating slots does not count, because that must work while their target is down.
         bool ImportsOtherSlots() => _context.Version >= GroupVersion.FencedReturns && Enumerable.Range(0, KeySlot.Count)
             .Any(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);

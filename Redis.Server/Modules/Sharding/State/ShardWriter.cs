@@ -94,6 +94,7 @@ internal sealed class ShardWriter
     public ShardWriter Table(ShardTable table) =>
         Text(table.Own.Id).Groups(table.Groups).Versions(table).Successors(table.Successors);
 
+    /// <summary>Writes the count, and then each item. The callback writes to this writer, and returns it.</summary>
     public ShardWriter List<T>(IReadOnlyCollection<T> items, Func<T, ShardWriter> write) =>
         items.Aggregate(Count(items.Count), (_, item) => write(item));
 
