@@ -224,7 +224,7 @@ internal sealed class NodeMember
         return Upgrades.Fit(server, payload, request) switch
         {
             EntryFit.Allowed => AppendOrForward(server, payload, request),
-            EntryFit.Converted => Propose(server, request.Entry, request),
+            EntryFit.Converted => Propose(server, request.Entry, request), // request.Entry now has an older form
             EntryFit.AwaitsUpgrade => RetryLater,
             _ => AlreadyAnswered,
         };
@@ -352,7 +352,7 @@ internal sealed class NodeMember
 
     ProposalRefusal IProposalAdmission<Request>.Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
-        Upgrades.DefersProposals ? ProposalRefusal.Deferred : Admit(payload.Length);
+        Upgrades.DefersProposals ? ProposalRefusal.Deferred : CheckAdmission(payload.Length);
 
     ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter)
     {
@@ -414,7 +414,7 @@ internal sealed class NodeMember
         if (server.Role != RaftRole.Leader)
             return ProposeResult.NotLeader;
 
-        return Admit(payload.Length) switch
+        return CheckAdmission(payload.Length) switch
         {
             ProposalRefusal.None => server.Propose(payload, out id),
             ProposalRefusal.DiskIsFull => ProposeResult.NoRoom,
@@ -520,7 +520,7 @@ internal sealed class NodeMember
     }
 
     /// <summary>The admission check for every proposal.</summary>
-    private ProposalRefusal Admit(int length)
+    private ProposalRefusal CheckAdmission(int length)
     {
         if (IsBootstrapping || Replica.Steps.Backlog.IsFull)
             return ProposalRefusal.Deferred;

@@ -38,7 +38,7 @@ internal sealed class LogSyncer : IDisposable
     private TimeSpan _markTimerAt; // when the job's timer fires, which may be earlier
     private WriteBatch _batch = new();
     private SegmentFile? _segment;
-    private LogPosition _written;
+    private LogPosition _written; // the end of the written records; Written counts their bytes
     private LogPosition _changed; // the end of the last batch that changed the log
     private LogPosition _synced; // the end of what was really fsynced
     private ulong _durable; // a packed LogPosition; with fsync off, it is ahead of _synced
@@ -194,8 +194,8 @@ internal sealed class LogSyncer : IDisposable
             while (TakeRequest())
                 SyncOnce();
 
-            bool isIdle = _isMarked || _failed;
-            if (!_wakeup!.Wait(_hasWork, isIdle ? Timeout.Infinite : (int)_options.IdleMark.TotalMilliseconds))
+            bool needsNoMark = _isMarked || _failed;
+            if (!_wakeup!.Wait(_hasWork, needsNoMark ? Timeout.Infinite : (int)_options.IdleMark.TotalMilliseconds))
                 MarkIdle();
         }
 

@@ -44,22 +44,22 @@ internal sealed class DiskStallPolicy
 
     private void JudgeLeader(RaftServer server, RaftLog log, LogBacklog backlog)
     {
-        TimeSpan running = log.Statistics.Running;
+        TimeSpan syncTime = log.Statistics.Running;
         TimeSpan backlogTime = MeasureBacklog(server, log, backlog);
-        bool isSuspect = running > server.Options.HeartbeatInterval || backlog.IsOverLimit;
+        bool isSuspect = syncTime > server.Options.HeartbeatInterval || backlog.IsOverLimit;
         if (!isSuspect && _measuredSince is null)
             return;
 
         LogCursors own = server.Cursors;
-        long others = SyncedByOthers(server);
-        TimeSpan othersTime = Measure(server, others);
+        long othersIndex = SyncedByOthers(server);
+        TimeSpan othersTime = MeasureOthers(server, othersIndex);
         TimeSpan clearlySlower = 2 * othersTime;
         bool isBacklogLasting = backlogTime > BacklogTimeouts * server.Options.ElectionTimeout;
-        if (isBacklogLasting && others >= own.Committed && backlogTime > clearlySlower)
+        if (isBacklogLasting && othersIndex >= own.Committed && backlogTime > clearlySlower)
         {
             server.DiskStalled($"the disk is slower than the writes, of which {log.UnwrittenBytes} bytes wait for it");
         }
-        else if (others > own.Synced && running > clearlySlower)
+        else if (othersIndex > own.Synced && syncTime > clearlySlower)
         {
             // A witness gets only what the leader has synced, and so the commit can lag.
             bool delaysCommits = own.Committed <= own.Synced;
@@ -70,11 +70,11 @@ internal sealed class DiskStallPolicy
 
     private static void ReportLongSync(RaftServer server, RaftLog log, bool isUrgent)
     {
-        TimeSpan running = log.Statistics.Running;
+        TimeSpan syncTime = log.Statistics.Running;
         TimeSpan timeout = server.Options.ElectionTimeout;
         TimeSpan tolerated = isUrgent ? timeout : HarmlessTimeouts * timeout;
-        if (running > tolerated && log.Load.IsOverdueBy(timeout))
-            server.DiskStalled($"a write to disk has taken {running.TotalMilliseconds:0} ms so far");
+        if (syncTime > tolerated && log.Load.IsOverdueBy(timeout))
+            server.DiskStalled($"a write to disk has taken {syncTime.TotalMilliseconds:0} ms so far");
     }
 
     /// <summary>
@@ -117,7 +117,7 @@ internal sealed class DiskStallPolicy
     /// is running and the log has grown. Returns the last measurement, or the duration of the present one if that is
     /// longer.
     /// </summary>
-    private TimeSpan Measure(RaftServer server, long others)
+    private TimeSpan MeasureOthers(RaftServer server, long othersIndex)
     {
         if (_measuredSince is null && _target != (server.Term, server.Cursors.Last))
         {
@@ -129,7 +129,7 @@ internal sealed class DiskStallPolicy
             return _othersTime;
 
         TimeSpan elapsed = Platform.ElapsedSince(since);
-        if (others >= _target.Index)
+        if (othersIndex >= _target.Index)
         {
             _othersTime = elapsed;
             _measuredSince = null;

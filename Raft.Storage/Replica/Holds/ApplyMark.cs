@@ -22,7 +22,7 @@ internal enum Evidence : long
 
 /// <summary>
 /// Records which command is being applied, so that the next run knows in which one the process has ended. Positions
-/// are those of <see cref="EntryPart.Position"/>.
+/// are those of <see cref="EntryPart.Position"/>. A command has "passed" once any run has applied it.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -212,7 +212,7 @@ internal sealed class ApplyMark
         if (IsHeld)
         {
             _page.Deaths = DeathsToHold - 1;
-            _page.Evidence = Evidence | Evidence.Retried;
+            _page.Evidence |= Evidence.Retried;
         }
     }
 
@@ -312,7 +312,7 @@ internal sealed class ApplyMark
 
         _page.Suspect = position;
         _page.Deaths++;
-        _page.Evidence = Evidence | evidence;
+        _page.Evidence |= evidence;
     }
 
     /// <summary>The layout of the file. The words after these are zero.</summary>

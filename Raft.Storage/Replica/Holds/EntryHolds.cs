@@ -23,6 +23,9 @@ namespace Raft.Storage.LowLevel;
 /// Before the leader proposes a skip, it polls the members, and each promises not to apply the entry until the skip is
 /// decided. The members communicate through frames of their own, which need neither a login nor the apply loop.
 /// </para>
+/// <para>
+/// An entry can hold several commands. A "position" packs the entry's index and a command's ordinal into one number.
+/// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
@@ -45,12 +48,12 @@ public sealed class EntryHolds
     private readonly IHoldHost _host;
     private readonly IPeerLinks _links;
     private readonly ReplicaOptions _options;
-    private readonly ApplyGate _gate;
+    private readonly ApplyGate _gate; // makes the apply loop obey skips and promises
     private readonly HoldCoordinator _coordinator;
     private readonly byte _skipKind;
     private HoldFile _file = null!;
     private HoldState _state;
-    private Call? _call;
+    private Call? _call; // this member's unanswered request to skip
     private volatile EntryPart? _held;
     private volatile EntryPart? _slow;
     private volatile LoggedSkip[] _skips = [];
@@ -279,6 +282,7 @@ public sealed class EntryHolds
 
         _polled = (poll.Term, poll.Round);
         _leaderApplied = poll.Applied;
+        // poll.Promise is the index of the entry that the leader asks this member not to apply, or 0.
         Promise promise = poll.Promise > Applied ? new Promise(poll.Promise, poll.Term, poll.Round) : default;
         if (promise != _file.Promise)
         {
@@ -288,6 +292,7 @@ public sealed class EntryHolds
         }
 
         Update(server);
+        // This test needs the held entry that Update has just found. A retry ends the hold, so Update runs again.
         if (HasLeaderAppliedHeldEntry && MayRetryDespite(Evidence.Slow))
         {
             RetryBecause("the leader has applied it");
@@ -537,7 +542,7 @@ public sealed class EntryHolds
             _coordinator.OnReport(server, server.NodeId, report);
         else if (server.Leader != 0 && _host.IsSupportedBy(server.Leader))
             HoldCodec.Write(_links.LinkTo(server.Leader)?.Queue, report);
-        else if (_links.LinkTo(server.Leader)?.Queue is not null)
+        else if (_links.LinkTo(server.Leader)?.Queue is not null) // the leader is connected, but too old
             OnAnswer(server, new SkipAnswer(report.Request.Id, SkipOutcome.MemberTooOld, server.Leader));
     }
 

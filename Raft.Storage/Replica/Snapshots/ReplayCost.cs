@@ -28,13 +28,14 @@ internal sealed class ReplayCost(ApplyLoop loop, TimeProvider time)
     public void OnCapturing() => _capture = (time.GetTimestamp(), loop.TimeInEntries, loop.SliceDelay);
 
     /// <summary>Called when that state is on disk. Waiting for slow entries is no part of a snapshot's cost.</summary>
-    public void OnWritten() =>
-        Restart(_capture.InEntries, time.GetElapsedTime(_capture.At) - (loop.SliceDelay - _capture.SliceDelay));
+    public void OnWritten() => SetNextDue(
+        covered: _capture.InEntries,
+        snapshotCost: time.GetElapsedTime(_capture.At) - (loop.SliceDelay - _capture.SliceDelay));
 
     /// <summary>Called on the apply loop when a snapshot of this size has replaced the state.</summary>
     public void OnLoaded(long bytes) =>
-        Restart(loop.TimeInEntries, TimeSpan.FromSeconds(bytes / AssumedBytesPerSecond));
+        SetNextDue(loop.TimeInEntries, TimeSpan.FromSeconds(bytes / AssumedBytesPerSecond));
 
-    private void Restart(TimeSpan covered, TimeSpan snapshotCost) => Volatile.Write(
+    private void SetNextDue(TimeSpan covered, TimeSpan snapshotCost) => Volatile.Write(
         ref _dueAtTicks, covered.Ticks + Math.Max(MinLimit.Ticks, SnapshotFactor * snapshotCost.Ticks));
 }

@@ -30,10 +30,10 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, IThreadPoolWorkItem
 {
     // The state machines to which an earlier node of this process has applied entries.
-    private static readonly ConditionalWeakTable<object, object?> Used = [];
+    private static readonly ConditionalWeakTable<object, object?> UsedMachines = [];
 
     private readonly IStateMachine<TResult> _machine;
-    private readonly INodeBound<TResult>? _typed;
+    private readonly INodeBound<TResult>? _typed; // null unless the machine has typed state
     // The results of entries that have an idempotency token, so that a retry gets the first result.
     private readonly TokenResults<TResult> _results;
     // Null unless the state machine keeps its state in a database of its own.
@@ -43,7 +43,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     private readonly Action<LogEntry>? _observer;
     private readonly bool _limitsReplayTime;
     private TimeSpan _stopTimeout;
-    private RefusalRecord? _refusals;
+    private RefusalRecord? _refusals; // a file that lists the entries that the machine has refused
 
     // The latest read that ran on the thread pool, until its caller is continued. That thread continues the caller
     // itself once it has left the loop. If another read comes first, the continuation is queued to the pool instead.
@@ -104,7 +104,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         _refusals = _durable is null ? new RefusalRecord(files, _logger) : null;
 
         // This is only a warning, because the program may have reset the instance, or its entries may be idempotent.
-        if (Used.TryGetValue(_machine, out _) && !files.Snapshots.Exists)
+        if (UsedMachines.TryGetValue(_machine, out _) && !files.Snapshots.Exists)
         {
             _logger.LogWarning(
                 "An earlier node has used this {Type}, and the log is applied to it again. Give each node a new one",
@@ -155,7 +155,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         Interlocked.Exchange(ref _areReadsScheduled, false);
         SignalInline();
 
-        // The loop is free again, so the caller may block.
+        // Execute continues the read's caller on this thread. The loop is free again, so the caller may block.
         Interlocked.Exchange(ref _answered, null)?.Execute();
     }
 
@@ -218,7 +218,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
         // Remember the instance, so that PrepareReplay can warn if a later node gets it.
         if (AppliedIndex > 0 && _durable is null && _typed is null && _machine is not NoState)
-            Used.AddOrUpdate(_machine, null);
+            UsedMachines.AddOrUpdate(_machine, null);
 
         if (!_isAbandoned && !IsDiverged)
             _refusals?.Save(AppliedIndex);
@@ -401,5 +401,6 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         waiter?.Complete(Detach(result));
     }
 
+    // Returns the result in a form that shares nothing mutable with a typed state.
     private TResult Detach(TResult result) => _typed is null ? result : _typed.Detach(result);
 }

@@ -30,6 +30,7 @@ internal sealed class VersionReports(RaftNodeOptions options, IPeerLinks links, 
     public void Send(RaftServer server)
     {
         Affinity.Require(ThreadRole.Consensus);
+        // options.Version is the protocol version of this node, and not a version of the application.
         if (options.ApplicationVersion == 0 || options.Role == MemberRole.Witness
             || options.Version < NodeCodec.ReportsVersion)
         {

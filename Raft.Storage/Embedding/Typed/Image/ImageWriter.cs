@@ -26,7 +26,8 @@ internal enum ImageDetail
 /// <remarks>
 /// Only shared objects get an id, and which those are is known after a first pass. If there are none, the output of
 /// that pass is the image. A shape says how a type is stored. A place is where a value is declared, and a slot is a
-/// place that is a field.
+/// place that is a field. In a collection's shape, Key is the place of an element, and Value is set only for a map.
+/// Notes follow the data, and help a build with changed types to read it.
 /// </remarks>
 internal sealed class ImageWriter(ImageFormat format)
 {
@@ -59,9 +60,9 @@ internal sealed class ImageWriter(ImageFormat format)
     private object? _root;
     private bool _isFirstPass;
     private bool _skipsScalars;
-    private bool _isInPackage;
+    private bool _isInPackage; // within an object of a package's class, whose fields an update may change
     private bool _takesNotes;
-    private bool _hasOlderReaders;
+    private bool _hasOlderReaders; // whether release 0.5.0 may have to read the image
     private int _depth;
 
     // Counts references to objects that a reader may not have completed when it meets them.
@@ -210,8 +211,7 @@ internal sealed class ImageWriter(ImageFormat format)
         if (TryWriteAsItems(value, shape, place) || (Passed is not null && TryPass(value, shape)))
             return;
 
-        string? typeName = shape == place.Shape && !IsAmbiguous(value, shape) ? null
-            : Passed is null ? _catalog.Names.NameOf(shape.Type, place.Type) : $"{Pass(shape.Type)}";
+        string? typeName = shape == place.Shape && !IsAmbiguous(value, shape) ? null : TypeNameOf(shape, place);
         if (typeName is not null && _takesNotes && HasNamesake(shape, place, typeName))
             _notes.AddClass(typeName);
 
@@ -260,6 +260,10 @@ internal sealed class ImageWriter(ImageFormat format)
         (shape.HasNamesake ??= _catalog.Names.Classes[shape.Type.Name].Count() > 1) && name == shape.Type.ToString()
         && (shape.Type.IsGenericType || _catalog.Names.Classes[shape.Type.Name].Count(place.Type.IsAssignableFrom) > 1);
 
+    // The image for a copy names a type by its position in Passed.
+    private string? TypeNameOf(Shape shape, Place place) =>
+        Passed is null ? _catalog.Names.NameOf(shape.Type, place.Type) : $"{Pass(shape.Type)}";
+
     private void WriteContent(object value, Shape shape, string? typeName, int id)
     {
         switch (shape)
@@ -273,6 +277,7 @@ internal sealed class ImageWriter(ImageFormat format)
                 return;
             case FSharpShape items when _hasOlderReaders:
                 Begin(typeName, id);
+                // The form of release 0.5.0 is a null field, which can stand only for an empty collection.
                 _json.WriteNull(!items.Entries(value).Any() ? FSharpShape.EarlierField
                     : throw new SerializationException("Release 0.5.0 would lose its elements. Upgrade all members."));
                 _json.WriteEndObject();
@@ -310,6 +315,7 @@ internal sealed class ImageWriter(ImageFormat format)
             _json.WriteEndObject();
     }
 
+    // Whether the image records that the value is shared. It does not for code, or for a type's one empty instance.
     private bool HasIdentity(object value, Shape shape) =>
         shape is ObjectShape or PartsShape or CollectionShape && value != (shape as CollectionShape)?.Empty
         && (shape as PartsShape)?.IsCode?.Invoke(value) != true
@@ -542,11 +548,13 @@ internal sealed class ImageWriter(ImageFormat format)
         (shape.Type.IsFramework() || shape.Type.IsArray || shape.Type.IsGenerated())
         && (usual.Value is null || value is IDictionary);
 
-    // A mutable state that is itself held by a static field is the live state, so it is written as ordinary data.
     private string? StaticNameOf(object value, Shape shape) =>
-        shape.Statics is null || value == Described || Detail == ImageDetail.Content
-            || (value == _root && _catalog.Purpose == ImagePurpose.State && !shape.IsDeeplyImmutable)
+        shape.Statics is null || value == Described || Detail == ImageDetail.Content || IsLiveState(value, shape)
             ? null : shape.Statics.NameOf(value);
+
+    // A mutable state that is itself held by a static field is the live state, so it is written as ordinary data.
+    private bool IsLiveState(object value, Shape shape) =>
+        value == _root && _catalog.Purpose == ImagePurpose.State && !shape.IsDeeplyImmutable;
 
     /// <summary>
     /// Writes an object that a static field holds. The field may hold other data in another process, or the object may
@@ -561,7 +569,7 @@ internal sealed class ImageWriter(ImageFormat format)
             WarnOfPackage(shape.Type);
 
         bool isData = !_skipsScalars && !shape.Statics!.IsSingleton(name) && shape is not (CodeShape or RefusedShape)
-            && (Described is null || (!_hasOlderReaders && (Nesting < MaxNesting || shape.IsDeeplyImmutable)));
+            && MayNestContent(shape);
         if (isData && format.Statics.TryDescribe(value, shape, _hasOlderReaders, Nesting) is { } content)
         {
             _json.WritePropertyName(ImageFormat.Value);
@@ -575,6 +583,10 @@ internal sealed class ImageWriter(ImageFormat format)
 
         _json.WriteEndObject();
     }
+
+    // Whether the content of a static instance may be written here, which may be within that of another.
+    private bool MayNestContent(Shape shape) =>
+        Described is null || (!_hasOlderReaders && (Nesting < MaxNesting || shape.IsDeeplyImmutable));
 
     /// <summary>Names where a reader gets a lambda: from its holder's constructor, or from the initial state.</summary>
     private string OriginOf(object code)
@@ -596,6 +608,7 @@ internal sealed class ImageWriter(ImageFormat format)
     private bool TryPass(object value, Shape shape)
     {
         bool isOpaque = shape is RefusedShape or CodeShape || (shape as PartsShape)?.IsCode?.Invoke(value) == true;
+        // A value is shared only if it is opaque, immutable, held by a static field, or the one empty instance.
         if (!isOpaque && !shape.IsDeeplyImmutable && shape.Statics?.NameOf(value) is null
             && value != (shape as CollectionShape)?.Empty)
         {

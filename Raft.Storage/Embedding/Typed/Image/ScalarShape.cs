@@ -80,6 +80,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
     private List<EnumMember>? Members { get; init; }
 
+    private bool HasFractions =>
+        Type == typeof(double) || Type == typeof(float) || Type == typeof(decimal) || Type == typeof(Half);
+
     /// <summary>Null if the type is not a scalar.</summary>
     public static ScalarShape? For(Type type) => type.IsEnum ? ForEnum(type)
         : BuiltIn.TryGetValue(type, out (Action<Utf8JsonWriter, object> Write, Reading Read) known)
@@ -97,9 +100,11 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     public string? FindOriginal(string name, JsonElement? notes) =>
         Array.Find(Aliases, one => one.Name == name) is { } alias
         && ImageNotes.FindNumber(notes, alias.Note)?.GetDecimal() is { } number && number != alias.Number
-            ? Members!.Find(
-                one => one.Number == number && ImageNotes.FindNumber(notes, one.Note)?.GetDecimal() == number)?.Name
-            : null;
+            ? FindUnchangedMember(number, notes) : null;
+
+    // The name of the member that has this number both in this build and in the writer's notes.
+    private string? FindUnchangedMember(decimal number, JsonElement? notes) => Members!.Find(
+        one => one.Number == number && ImageNotes.FindNumber(notes, one.Note)?.GetDecimal() == number)?.Name;
 
     /// <summary>
     /// Rewrites a value that was stored as another type in this type's form. If that would lose information, the value
@@ -112,8 +117,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             stored = ImageNotes.FindNumber(notes, stored) ?? stored;
 
         bool isFloatOrDouble = Type == typeof(double) || Type == typeof(float);
-        if (stored.ValueKind == JsonValueKind.Number && !isFloatOrDouble && Type != typeof(decimal)
-            && Type != typeof(Half) && double.IsFinite(stored.GetDouble())
+        if (stored.ValueKind == JsonValueKind.Number && !HasFractions && double.IsFinite(stored.GetDouble())
             && BigInteger.TryParse(stored.GetRawText(), NumberStyles.Float, Invariant, out BigInteger whole))
         {
             // A whole number such as 2.0 or 1E+3 gets the form of an integer.
@@ -158,8 +162,8 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     {
         Dictionary<string, string> stored = []; // the stored name for a name in the source
         Dictionary<string, string> declared = []; // the reverse
-        Dictionary<ulong, string> members = []; // the stored name for a value, or for a single flag
-        List<EnumMember> all = [];
+        Dictionary<ulong, string> byBits = []; // the stored name for a value, or for a single flag
+        List<EnumMember> all = []; // filled only for the program's enums without flags
         bool isFlags = type.IsDefined(typeof(FlagsAttribute));
         foreach (FieldInfo member in type.GetFields(BindingFlags.Public | BindingFlags.Static))
         {
@@ -168,7 +172,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
                 stored[member.Name] = name;
 
             if (BitsOf(member.GetValue(null)!) is var bits && (!isFlags || BitOperations.PopCount(bits) <= 1))
-                members.TryAdd(bits, Rename(member.Name, stored));
+                byBits.TryAdd(bits, Rename(member.Name, stored));
 
             if (!isFlags && !type.IsFramework() && Rename(member.Name, stored) is var text)
                 all.Add(new EnumMember(text, ImageNotes.NameOf(type, text), member.GetValue(null)!));
@@ -185,7 +189,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             Members = all,
         };
 
-        string TextOf(object value) => members.GetValueOrDefault(BitsOf(value)) ?? Combine(value);
+        string TextOf(object value) => byBits.GetValueOrDefault(BitsOf(value)) ?? Combine(value);
 
         object Parse(string text) => Enum.TryParse(type, Rename(text, declared), out object? value) ? value
             : throw new SerializationException(
@@ -196,7 +200,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         string Combine(object value)
         {
             (string? text, ulong rest) = (null, BitsOf(value));
-            for (; isFlags && rest != 0 && members.TryGetValue(LowestBit(rest), out string? flag); rest &= rest - 1)
+            for (; isFlags && rest != 0 && byBits.TryGetValue(LowestBit(rest), out string? flag); rest &= rest - 1)
                 text = text is null ? flag : $"{text}, {flag}";
 
             return rest == 0 && text is not null ? text
@@ -219,6 +223,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     /// <summary>JSON has no strings with half a surrogate pair. Those are written as arrays of code units.</summary>
     private static void WriteText(Utf8JsonWriter json, ReadOnlySpan<char> text)
     {
+        // Skip all valid characters. Anything that remains begins with half a pair.
         ReadOnlySpan<char> rest = text.ContainsAnyInRange('\uD800', '\uDFFF') ? text : [];
         while (Rune.DecodeFromUtf16(rest, out _, out int length) == OperationStatus.Done)
             rest = rest[length..];
@@ -262,6 +267,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             json.WriteStringValue(time);
     }
 
+    // Reads the two forms of WriteTime. A text with an offset would parse as a local time, and is refused.
     private static DateTime ReadTime(ref JsonCursor json) =>
         json.Reader.TryGetDateTime(out DateTime time) && time.Kind != DateTimeKind.Local ? time
         : json.GetString() is var text && text.StartsWith(LocalPrefix, StringComparison.Ordinal)
@@ -281,6 +287,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         where T : INumber<T> => (
             (json, value) => json.WriteRawValue(((T)value).ToString(null, Invariant), skipInputValidation: true),
             (ref json) => T.Parse(json.GetNumber(), NumberStyles.Integer, Invariant));
+
+    private static bool IsSameNumber(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other) =>
+        JsonElement.DeepEquals(JsonElement.Parse(one), JsonElement.Parse(other));
 
     /// <param name="hasDigits">Whether digits describe a value. Other values are written as their bits.</param>
     private static (Action<Utf8JsonWriter, object>, Reading) Fraction<T>(Func<T, bool> hasDigits)
@@ -314,8 +323,8 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
             // The type holds the number exactly if it formats it as the same number, perhaps in another spelling.
             return value.TryFormat(digits, out int length, default, Invariant)
-                && (stored.SequenceEqual(digits[..length]) || (T.IsFinite(value)
-                    && JsonElement.DeepEquals(JsonElement.Parse(stored), JsonElement.Parse(digits[..length]))))
+                && (stored.SequenceEqual(digits[..length])
+                    || (T.IsFinite(value) && IsSameNumber(stored, digits[..length])))
                 ? value : throw new FormatException($"{typeof(T).Name} cannot hold {Encoding.UTF8.GetString(stored)}.");
         }
     }

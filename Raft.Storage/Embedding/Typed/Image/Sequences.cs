@@ -42,7 +42,10 @@ internal static class Sequences
 
     public static bool IsFSharpList(Type type) => type is { Namespace: FSharpShape.Namespace, Name: "FSharpList`1" };
 
-    /// <summary>The shape for a value that names no type, or none that fits.</summary>
+    /// <summary>
+    /// The shape for a stored value without a usable type name. That is the declared shape, except that an interface
+    /// in Sources gets the class that implements it.
+    /// </summary>
     public static Shape ClassFor(Place place, ShapeCatalog catalog) =>
         place.Shape is RefusedShape && place.Type.IsInterface ? SourceOf(place.Type, catalog) ?? place.Shape
         : place.Shape;
@@ -57,7 +60,7 @@ internal static class Sequences
         _ => shape as CollectionShape,
     };
 
-    /// <summary>Makes a collection that is stored as fields from one of its <see cref="ContentOf"/>.</summary>
+    /// <summary>Creates a collection from its elements, which have the shape from <see cref="ContentOf"/>.</summary>
     [DynamicDependency(DynamicallyAccessedMemberTypes.PublicConstructors, typeof(LinkedList<>))]
     [DynamicDependency(DynamicallyAccessedMemberTypes.PublicConstructors, typeof(Collection<>))]
     [DynamicDependency(DynamicallyAccessedMemberTypes.PublicConstructors, typeof(ObservableCollection<>))]
@@ -82,6 +85,7 @@ internal static class Sequences
         return list;
     }
 
+    // Looks up a type or its nearest base in Sources, and applies the same type arguments to the result.
     private static CollectionShape? SourceOf(Type type, ShapeCatalog catalog) =>
         type.SelfAndBases().FirstOrDefault(level => Sources.ContainsKey(level.Definition())) is { } known
             ? catalog.Of(Sources[known.Definition()].MakeGenericType(known.GenericTypeArguments)) as CollectionShape
