@@ -76,7 +76,8 @@ internal sealed class Refusal
         {
             "MOVED", "ASK", "CLUSTERDOWN", "CROSSSLOT", "OOM", "READONLY", "NOPERM", "NOAUTH", "BUSY", "LOADING",
             "MASTERDOWN", "MISCONF", "NOREPLICAS", "NOSCRIPT", "UNBLOCKED", "TIMEOUT", "NOTLEADER",
-        }.SelectMany(code => " \r".Select(end => new Refusal(code + end, RefusalTraits.Transient))),
+        }.SelectMany(code => new[] { code + " ", code + "\r" })
+            .Select(prefix => new Refusal(prefix, RefusalTraits.Transient)),
     ];
 
     private readonly string _prefix;

@@ -66,6 +66,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
     public AclRights Parse(string text)
     {
         List<string> words = SplitStoredRules(text);
+        // If a selector is not closed, Apply gets the words as they are, and reports that.
         List<string> rules =
             TryJoinSelectors(words, out List<string> merged, out _) ? [.. merged.Select(Unquoted)] : words;
         if (Apply(NewUser(), rules, out AclRights rights) is { } error)
@@ -116,7 +117,7 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
             bool isSingleWord = pending is null;
             pending = pending is null ? rule : $"{pending} {rule}";
             // A rule is complete at a selector's closing parenthesis, or at once if the word is outside any selector.
-            if (rule.EndsWith(')') || !pending.StartsWith('(') || isSingleWord)
+            if (rule.EndsWith(')') || isSingleWord)
             {
                 merged.Add(pending);
                 pending = null;

@@ -34,6 +34,7 @@ internal static class EvictionPayload
         return payload.ToArray();
     }
 
+    // Whether the entry is short enough to be applied on a network thread.
     public static bool IsQuick(ReadOnlySpan<byte> payload) => payload.Length <= MaxQuickLength;
 
     public static void Apply(ReadOnlySpan<byte> payload, CommandContext context)
@@ -64,14 +65,19 @@ internal static class EvictionPayload
     {
         EvictionScope scope = context.Options.Eviction;
         int misses = 0;
+        // MeasureBytesToEvict is 0 if nothing can be evicted. It aims a little below the target, so UsedBytes is
+        // checked too.
         while (misses < MaxMisses && context.Budget.MeasureBytesToEvict(target) > 0
             && context.Budget.UsedBytes > target)
         {
             // Draw a position among the evictable keys of all databases, and skip to the database that has it.
             ReadOnlySpan<Keyspace> keyspaces = context.Databases.Used;
             long position = context.Step.Random.Next(context.Databases.CountEvictable(scope));
-            for (; position >= keyspaces[0].CountEvictable(scope); keyspaces = keyspaces[1..])
+            while (position >= keyspaces[0].CountEvictable(scope))
+            {
                 position -= keyspaces[0].CountEvictable(scope);
+                keyspaces = keyspaces[1..];
+            }
 
             int index = scope == EvictionScope.Volatile ? DrawExpiring(context, keyspaces[0]) : (int)position;
             bool isEvicted = TryEvict(context, keyspaces[0], keyspaces[0].KeyAt(index));

@@ -10,6 +10,10 @@ namespace Redis.Server.Engine.Store;
 /// <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>, <see cref="Remove"/> or an
 /// expiry method, so that a snapshot in progress can save the old value first.
 /// </summary>
+/// <remarks>
+/// A small value is packed into one record with its key. Any other is "out of line". A key's ExpirySlot is its place
+/// in the heap of expiries, or 0 if it has no expiry.
+/// </remarks>
 internal sealed class Keyspace : IFieldExpiryObserver
 {
     // The counted size of an empty database. Only database 0 is charged for it, because nodes differ in which of the
@@ -20,7 +24,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private readonly Databases _databases;
     private KeyTable _keys = new();
     private ExpiryHeap _expiries;
-    private ExpiryTable _fieldExpiries = new();
+    private ExpiryTable _fieldExpiries = new(); // for each hash, the earliest expiry of its fields
     private SnapshotSection? _snapshot;
     private DigestSection? _digest;
     private WatchTable? _watched;
@@ -353,7 +357,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         int index = _keys.TryAdd(key, value);
         if (index < 0)
             return false;
-        BeforeModify();
+        MarkModified();
         ref KeyEntry added = ref _keys.EntryAt(index);
         added.Usage = _databases.AccessSeconds;
         added.SnapshotEpoch = SnapshotEpoch;
@@ -389,8 +393,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _databases.RecentChanges.OnDatabaseReplaced();
         _watched?.OnSwapping(other);
         other._watched?.OnSwapping(this);
-        BeforeModify();
-        other.BeforeModify();
+        MarkModified();
+        other.MarkModified();
         (_keys, other._keys) = (other._keys, _keys);
         (_expiries, other._expiries) = (other._expiries, _expiries);
         (_fieldExpiries, other._fieldExpiries) = (other._fieldExpiries, _fieldExpiries);
@@ -697,7 +701,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
     private void Clear()
     {
-        BeforeModify();
+        MarkModified();
         _databases.RecentChanges.OnDatabaseReplaced();
         _watched?.OnFlushed();
         // A snapshot in progress keeps the old tables, which are now immutable.
@@ -734,7 +738,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         if (!existed)
         {
             found.Usage = _databases.InitialUsage;
-            BeforeModify();
+            MarkModified();
             found.SnapshotEpoch = SnapshotEpoch;
             Slots?.OnKeyAdded(index, key);
             _databases.Observer?.OnEvent(Number, EventClass.New, "new"u8, key);
@@ -870,14 +874,14 @@ internal sealed class Keyspace : IFieldExpiryObserver
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private void BeforeModify(int index)
     {
-        BeforeModify();
+        MarkModified();
         if (_snapshot != null && _keys.EntryAt(index).SnapshotEpoch != SnapshotEpoch)
             _snapshot.Save(index);
         _digest?.Add(index);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private void BeforeModify()
+    private void MarkModified()
     {
         if (_isModified)
             return;

@@ -7,6 +7,7 @@ namespace Redis.Server.Engine.Values;
 /// <remarks>
 /// <see cref="Store.KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a
 /// block). For such a string, this struct is only a view of the record, valid while the current log entry is applied.
+/// A string is "long" if it exceeds RecordHeader.MaxBytes.
 /// </remarks>
 internal readonly struct RedisValue
 {
@@ -190,7 +191,7 @@ internal readonly struct RedisValue
         }
     }
 
-    /// <summary>Returns a copy-on-write view of a long string for a snapshot; null for any other value.</summary>
+    /// <summary>Returns a copy-on-write view of a string above FrozenString.MinLength; otherwise null.</summary>
     public FrozenString? FreezeString() =>
         _data is byte[] bytes && Length > FrozenString.MinLength ? new FrozenString(bytes, Length) : null;
 
@@ -205,7 +206,8 @@ internal readonly struct RedisValue
 
     /// <summary>
     /// Whether another string can reuse this string's own buffer: the new string must fit, and leave at most about its
-    /// length / <paramref name="divisor"/> unused. Long buffers are never reused, because a snapshot may share them.
+    /// length / <paramref name="divisor"/> unused. A buffer above FrozenString.MinLength is never reused, because a
+    /// snapshot may share it.
     /// </summary>
     public bool CanHold(PackedValue other, int divisor)
     {

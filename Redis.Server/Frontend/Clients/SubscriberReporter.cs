@@ -113,7 +113,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
         int node = group.Self.NodeId;
         // With no report in flight, the last report that the group has accepted must be the last one proposed.
-        _isInSync &= _inFlight > 0 || replicated.LastOf(node) == _last;
+        if (_inFlight <= 0 && replicated.LastOf(node) != _last)
+            _isInSync = false;
         if (_isInSync)
             _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
 
@@ -166,7 +167,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             _inFlight--;
             bool isAccepted = replicated.LastOf(node) == id;
             // A lost report does no harm if a complete one has been proposed since.
-            _isInSync &= isAccepted || _lastComplete > id.Number;
+            if (!isAccepted && _lastComplete <= id.Number)
+                _isInSync = false;
             done(fate);
         });
 

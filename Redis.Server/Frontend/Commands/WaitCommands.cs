@@ -100,7 +100,7 @@ internal sealed class WaitCommands(IGroupView group, ServerApplyLoop applyLoop, 
         bool wasUnblocked = !unblocked.TrySetCanceled();
         bool fails = wasUnblocked && await unblocked.Task.ConfigureAwait(false) == UnblockReason.Error;
         // This is false only if the loop stopped because the client has gone.
-        bool hasEnded = wanted.IsMetBy(has) || Platform.TickCount >= wanted.Deadline || !unblocked.Task.IsCanceled;
+        bool hasEnded = wanted.IsMetBy(has) || Platform.TickCount >= wanted.Deadline || wasUnblocked;
         client.Complete(reply =>
         {
             // As in Redis, a client that leaves while it waits gets no reply, and its later requests do not run.

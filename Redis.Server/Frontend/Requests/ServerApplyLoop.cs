@@ -209,10 +209,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         ClientRequest request = write.Queue[write.Number];
         byte[] reply = request.ReplyHoldsRemovedData ? _pops.Find(write) : [];
         request.GiveUp(OutageEvent.Snapshot);
-        Add(Work.FailWrite(queue, write.Number, reply));
+        Add(Work.FailWrite(queue, write.Number, reply)); // a reply that was found replaces the error
 
         // This node did not run the script or transaction, so it has not tracked the keys that were read. Closing the
-        // connection makes the client drop its cache.
+        // connection makes the client drop its cache. A transaction has no Command.
         if (reply.Length > 0 && queue.Tracking is { } tracking && request.Command is null or ScriptCommand)
             Enqueue(tracking.Client.CloseAfterPending);
     }
@@ -242,6 +242,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         }
     }
 
+    // Prefetches the keys of as many items as fit in one round, and returns the number of those items.
     protected override int Prefetch(ReadOnlySpan<Work> upcoming)
     {
         int count = 0;
@@ -282,6 +283,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 work.Queue!.ConfirmedThrough = work.Number;
                 break;
             case WorkKind.FailWrite:
+                // Here and for Resolve, Entry.Payload carries the reply.
                 work.Queue!.FailInDoubtWrite(work.Number, work.Entry.Payload);
                 break;
             case WorkKind.Resolve:
@@ -368,6 +370,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>Applies and answers each request of an entry as if it had an entry of its own.</summary>
+    /// <remarks>
+    /// Each request passes through three overlapping pairs of calls. BeginReply and EndReply (in Answer) enclose its
+    /// reply. BeginCommand and EndCommand record it as running. BeginApply (in RunRequest) and EndApply execute it.
+    /// </remarks>
     private bool TryApplyRequests(in Work work, bool isInline)
     {
         RequestQueue? queue = work.Queue;
@@ -431,7 +437,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
             _requestsInBatch++;
             _next = offset < payload.Length ? (ordinal + 1, offset) : default;
-            RecordProgress(entry);
+            RecordProgress(entry); // reads the new _next, as IsWithinEntry
 
             if (request is not null && !hasBlocked)
                 Answer(queue!, request, entry);
@@ -553,7 +559,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             if (queue.Find(number) is not { } write)
                 continue;
 
-            // The snapshot brings no reply to a request with a token, so waiting for it would gain nothing.
+            // The snapshot brings no reply to a request with a token, so waiting for it would gain nothing. The
+            // entry is committed, but mayCommit: false makes the table treat it as one with no outcome to wait for.
             write.GiveUp(OutageEvent.Snapshot);
             if (OutageRules.Waits(OutageEvent.Snapshot, write.Policy, mayCommit: !write.HasToken))
                 _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));

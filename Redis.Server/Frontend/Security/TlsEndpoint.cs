@@ -19,7 +19,7 @@ internal sealed class TlsEndpoint : IDisposable
     private volatile TlsSettings? _settings;
     private ITimer? _polling;
 
-    // Whether the last CONFIG SET was refused, so that the next call of Reconfigure restores the old values.
+    // Whether the last CONFIG SET was refused. The next call of Reconfigure is then its rollback to the old values.
     private bool _hasRefused;
 
     /// <exception cref="ConfigurationException">TLS is enabled, but its options or files are invalid.</exception>
@@ -134,7 +134,7 @@ internal sealed class TlsEndpoint : IDisposable
         try
         {
             // Without previous settings, Load reads the certificates and keys anew.
-            TlsSettings? previous = changed.Any(NamesPair) && !isRollback ? null : _settings;
+            TlsSettings? previous = changed.Any(IsCertificateOrKey) && !isRollback ? null : _settings;
             TlsSettings settings = Load(previous);
             if (previous is not null)
                 settings.PollFiles(_logger, isImmediate: true);
@@ -151,6 +151,6 @@ internal sealed class TlsEndpoint : IDisposable
         }
     }
 
-    private static bool NamesPair(Option option) => option.Name is "tls-cert-file" or "tls-key-file"
+    private static bool IsCertificateOrKey(Option option) => option.Name is "tls-cert-file" or "tls-key-file"
         or "tls-key-file-pass" or "tls-client-cert-file" or "tls-client-key-file" or "tls-client-key-file-pass";
 }

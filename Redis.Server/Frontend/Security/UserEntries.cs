@@ -37,6 +37,10 @@ internal sealed class UserEntries(UserDirectory users)
         },
     ];
 
+    private Command SetRow => Rows[0];
+
+    private Command DeleteRow => Rows[1];
+
     private static IEnumerable<byte[]> RedactNameAndRules(CommandArgs args) =>
         Enumerable.Repeat(SecretArguments.Placeholder, args.Count - FirstRule + 1);
 
@@ -58,7 +62,7 @@ internal sealed class UserEntries(UserDirectory users)
 
     /// <summary>Returns the internal command, and its RESP-encoded request, for ACL SETUSER or ACL DELUSER.</summary>
     public (Command Row, byte[] Frame) Rewrite(CommandArgs args, int groupVersion) =>
-        args.Is(1, "setuser"u8) ? (Rows[0], RewriteSet(args, groupVersion)) : (Rows[1], RewriteDelete(args));
+        args.Is(1, "setuser"u8) ? (SetRow, RewriteSet(args, groupVersion)) : (DeleteRow, RewriteDelete(args));
 
     /// <summary>
     /// Whether ACL SETUSER has a rule that is invalid for any user. Such a request is kept out of the log, because the
@@ -171,9 +175,9 @@ internal sealed class UserEntries(UserDirectory users)
     {
         string name = AclText.Decode(args[1]);
         AclRules rules = new(users.Table, args.Is(2, Yes), context.Version);
-        bool isConfiguredLocally = args.Is(3, Yes);
+        bool isConfiguredAtProposer = args.Is(3, Yes);
         if (!users.Replicated.TryFind(name, out AclRights? before))
-            before = isConfiguredLocally ? rules.Parse(AclText.Decode(args[4])) : null;
+            before = isConfiguredAtProposer ? rules.Parse(AclText.Decode(args[4])) : null;
 
         if (!AclRules.IsValidName(args[1]))
         {
@@ -183,13 +187,13 @@ internal sealed class UserEntries(UserDirectory users)
             is { } error)
         {
             // The log entry has only password hashes, so the error may quote a hash. On the client's node, the observer
-            // replaces that hash with the password that the client typed. The replacement is skipped inside RAFT.ONCE
+            // replaces that hash with the rule that the client typed. The replacement is skipped inside RAFT.ONCE
             // (an idempotent request), because the reply is stored for retries and must be identical on all nodes.
             context.Observers.ReplyRuleError(error);
         }
         else
         {
-            users.Replicated.Set(name, after, isConfiguredLocally);
+            users.Replicated.Set(name, after, isConfiguredAtProposer);
             context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
             context.Reply.Ok();
         }

@@ -42,14 +42,14 @@ internal static class CalledCommands
         command = null;
         if (!tokens.PeekNext().Is("."))
             return false;
-        tokens.Advance();
+        tokens.Advance(); // to the dot
         if (tokens.PeekNext().Text is not ("call" or "pcall"))
             return true;
-        tokens.Advance();
-        tokens.Advance();
+        tokens.Advance(); // to call or pcall
+        tokens.Advance(); // to what should be the opening parenthesis
         if (!tokens.Current.Is("(") || tokens.PeekNext().Kind != TokenKind.String)
             return false;
-        tokens.Advance();
+        tokens.Advance(); // to the command name
         command = tokens.Current.Value;
         return tokens.PeekNext().Is(",") || tokens.PeekNext().Is(")");
     }

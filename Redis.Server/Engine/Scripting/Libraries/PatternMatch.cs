@@ -12,7 +12,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// Steps count toward the instruction limit, which stops catastrophic backtracking. Old log entries must stop at the
 /// same point, so the costs are fixed: one step for an item, for each length tried of '*', '+' and '-', and for 16
 /// bytes of a greedy run. From GroupVersion.ScriptCosts on (a "metered" machine), a step is charged for the bytes of
-/// the pattern and the text that it reads.
+/// the pattern and the text that it reads. Spend charges only a metered machine. Any other is charged through Charge.
 /// </remarks>
 internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> pattern)
 {

@@ -23,9 +23,9 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         new("cluster", -2, CommandFlags.None, AclCategories.None,
         [
             HelpSubcommand.Create("CLUSTER"),
-            SlotOwnershipCommand("slots", self => self.Topology(self.Slots)),
-            SlotOwnershipCommand("shards", self => self.Topology(self.Shards)),
-            SlotOwnershipCommand("nodes", self => self.Topology(self.Nodes)),
+            SlotOwnershipCommand("slots", self => self.UnlessTopologyHidden(self.Slots)),
+            SlotOwnershipCommand("shards", self => self.UnlessTopologyHidden(self.Shards)),
+            SlotOwnershipCommand("nodes", self => self.UnlessTopologyHidden(self.Nodes)),
             new Local("replicas", 3, Flags | CommandFlags.Admin, AclCategories.None,
                 self => self.RequireMembership(self.Replicas)),
             new Local("slaves", 3, Flags | CommandFlags.Admin, AclCategories.None,
@@ -88,7 +88,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
     };
 
     /// <summary>Wraps a subcommand from which cluster clients learn the nodes and their roles.</summary>
-    private GroupHandler Topology(GroupHandler handler) => (client, members, args, reply) =>
+    private GroupHandler UnlessTopologyHidden(GroupHandler handler) => (client, members, args, reply) =>
     {
         if (role.HidesTopology(client.Session))
         {
@@ -159,16 +159,16 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
         // Post may run its action inline. Posting each slice from the thread pool keeps a network thread from running
         // all slices in a row.
-        void IndexNextSlice(ClientConnection client, Action<RespWriter> answer) =>
+        void IndexNextSlice(ClientConnection client, Action<RespWriter> writeReply) =>
             Platform.Queue<object?>(_ =>
             {
                 applyLoop.Post(() =>
                 {
                     slotIndexer.Step();
                     if (slotIndexer.IsIndexing)
-                        IndexNextSlice(client, answer);
+                        IndexNextSlice(client, writeReply);
                     else
-                        client.Complete(answer);
+                        client.Complete(writeReply);
                 });
             }, null);
     }

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <summary>
 /// The leader's check of memory and disk space for what an upstream Redis sends. maxmemory does not apply to that data,
 /// but a committed entry that exhausts the memory would stop every node, and would do so again at each restart. Each
-/// link to the upstream Redis has its own instance.
+/// link to the upstream Redis has its own instance. The data of a full sync is called the "copy".
 /// </summary>
 /// <param name="node">This node.</param>
 /// <param name="capacity">The bytes of data that the group can hold.</param>
@@ -24,6 +24,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     private const int MaxExpansion = 8;
     private const int MinTrackedLength = 4096;
     private const int MaxTrackedKeys = 16 * 1024;
+    private const long MaxUncheckedInput = 1 << 20;
     private const long MaxPaddingPerEntry = 1 << 20;
 
     // SETRANGE and SETBIT pad a string up to their offset. These are the highest offsets so far, by the key's hash.
@@ -91,7 +92,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     /// <summary>
     /// Why no more of an unfinished command or transaction can be buffered, or null. Short input is not checked.
     /// </summary>
-    public string? CheckInput(int length) => length > MaxPaddingPerEntry ? Check((long)CommandCopies * length) : null;
+    public string? CheckInput(int length) => length > MaxUncheckedInput ? Check((long)CommandCopies * length) : null;
 
     /// <summary>Records a command for the next <see cref="AdmitAsync"/>.</summary>
     public void Inspect(CommandArgs args, bool addsData)

@@ -56,6 +56,7 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
 
     public byte Byte() => _reader.Byte();
 
+    // Reads any 32-bit integer, such as a length or a slot.
     public int Count() => _reader.Int();
 
     public long Number() => _reader.Long();
@@ -112,7 +113,8 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         return ShardTable.Restore(ownId, groups, versions, Successors());
     }
 
-    private MetadataPosition PositionWithoutSuperseded() => new(Text(), Text(), Number(), Text(), Number(), Text());
+    private MetadataPosition PositionWithoutSuperseded() =>
+        new(Lineage: Text(), Branch: Text(), Epoch: Number(), Author: Text(), Version: Number(), Coordinator: Text());
 
     private List<T> List<T>(ShardReading<T> read)
     {
