@@ -85,7 +85,7 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
 
     private static bool IsHidden(FieldInfo field) =>
         !field.IsPublic && field.Declaration() is not PropertyInfo { GetMethod.IsPublic: true };
-    
+
     private static bool IsConstant(Place place) => place.Type.IsSealed && place.Shape.IsDeeplyImmutable;
 
     private static bool IsUnexposedPlainCollection(Slot slot, ObjectShape holder) =>
