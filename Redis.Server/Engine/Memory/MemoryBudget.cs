@@ -46,6 +46,9 @@ internal sealed class MemoryBudget(CommandContext context)
     private long _resultBytes; // what ChargeResult has charged the running command
     private long _unreportedBytes;
 
+    // Every command asks for the limits several times. Any thread may renew this cache, so it is immutable.
+    private HeapLimits? _limits;
+
     public GroupMemory Members { get; } = new(context);
 
     /// <summary>The rules of the group's version. Thread-safe.</summary>
@@ -60,7 +63,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public long UsedBytes => _databases.UsedMemory + ScriptBytes();
 
     /// <summary>The limit of a command's result; <see cref="Unlimited"/> in older groups. Thread-safe.</summary>
-    public long HardLimit => Members.Effective is > 0 and long memory ? Rules.HardLimit(memory) : Unlimited;
+    public long HardLimit => Members.Effective is > 0 and long memory ? LimitsOf(memory).HardLimit : Unlimited;
 
     /// <summary>The group's maxmemory, lowered to what a majority of the voters can hold. Thread-safe.</summary>
     public long MaxMemory => Lower(context.Options.MaxMemory);
@@ -83,7 +86,7 @@ internal sealed class MemoryBudget(CommandContext context)
     {
         long configured = maxMemory > 0 ? maxMemory : Unlimited;
         long memory = Members.Effective;
-        long affordable = memory > 0 ? Rules.MaxMemory(memory) : Unlimited;
+        long affordable = memory > 0 ? LimitsOf(memory).MaxMemory : Unlimited;
         return Math.Min(configured, affordable);
     }
 
@@ -429,6 +432,19 @@ internal sealed class MemoryBudget(CommandContext context)
 
         return (Heap: Math.Max(heap, WorkingMemory(limit)), Data: Unlimited);
     }
+
+    private HeapLimits LimitsOf(long heap)
+    {
+        MemoryRules rules = Rules;
+        if (_limits is { } cached && cached.Rules == rules && cached.Heap == heap)
+            return cached;
+
+        HeapLimits limits = new(rules, heap, rules.MaxMemory(heap), rules.HardLimit(heap));
+        _limits = limits;
+        return limits;
+    }
+
+    private sealed record HeapLimits(MemoryRules Rules, long Heap, long MaxMemory, long HardLimit);
 
     [SuppressMessage("Design", "CA1064", Justification = "It never leaves Run.")]
     private sealed class BudgetExceededException : Exception;
