@@ -22,6 +22,26 @@ internal sealed class LocalClusterPlanTests
     }
 
     [Test]
+    public void EveryGroup_WarmsUpQuickly_ButABenchmarksClusterDoesNot()
+    {
+        Assert.That(Parse(["--groups", "2"]).EachGroup.Select(group => group.WarmsUpQuickly), Is.All.True);
+        Assert.That(new LocalClusterPlan(3, 5001, "data", [], "").WarmsUpQuickly, Is.False);
+    }
+
+    [Test]
+    public void TheQuickWarmUp_IsLeftOut_IfTheUserTunesTheCompiler()
+    {
+        Dictionary<string, string?> plain = [];
+        Dictionary<string, string?> tuned = new() { ["DOTNET_TieredPGO"] = "1" };
+
+        LocalNode.AddQuickWarmUp(plain);
+        LocalNode.AddQuickWarmUp(tuned);
+
+        Assert.That(plain["DOTNET_TieredPGO"], Is.EqualTo("0"));
+        Assert.That(tuned.Values, Is.EqualTo(new[] { "1" }));
+    }
+
+    [Test]
     public void OtherOptions_GoToEveryNode_AndComeLast()
     {
         LocalClusterPlan plan = Parse(

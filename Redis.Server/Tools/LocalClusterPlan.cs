@@ -34,6 +34,9 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
     /// <summary>Nodes reach each other this many ports higher, where a benchmark's proxies listen.</summary>
     public int ProxyOffset { get; init; }
 
+    /// <summary>Whether the nodes give up some peak speed to become fast sooner. Benchmarks leave it off.</summary>
+    public bool WarmsUpQuickly { get; private init; }
+
     /// <summary>The number of Raft groups (shards) among which the hash slots are divided.</summary>
     public int Groups { get; private init; } = 1;
 
@@ -65,6 +68,7 @@ internal sealed record LocalClusterPlan(int Nodes, int FirstPort, string Directo
             LocalClusterPlan plan = new(nodeCount, firstPort, path, options.Value, Password: "")
             {
                 Groups = (int)(groups.Value ?? 1),
+                WarmsUpQuickly = true,
             };
             return plan.Resolve(context.Modules);
         };

@@ -11,6 +11,15 @@ internal sealed class LocalNode : IDisposable
     /// <summary>The environment variable that makes a node stop when its standard input is closed.</summary>
     public const string StopWithParentVariable = "REDIS_RAFT_STOP_WITH_PARENT";
 
+    // All nodes of a local cluster compile the same code on the same cores, just when people first try it. With these
+    // settings, the JIT compiler skips its profiling, and optimizes a method as soon as it has had 0x400 calls.
+    private static readonly (string Name, string Value)[] QuickWarmUpSettings =
+    [
+        ("DOTNET_TieredPGO", "0"),
+        ("DOTNET_TC_CallCountThreshold", "400"),
+        ("DOTNET_TC_CallCountingDelayMs", "0"),
+    ];
+
     private readonly Process _process;
     private readonly NodeAccess _access;
     private readonly Queue<string> _lastLines = new();
@@ -49,7 +58,20 @@ internal sealed class LocalNode : IDisposable
             RedirectStandardError = true,
         };
         start.Environment[StopWithParentVariable] = "1";
+        if (plan.WarmsUpQuickly)
+            AddQuickWarmUp(start.Environment);
+
         return new LocalNode(plan, number, Process.Start(start)!);
+    }
+
+    /// <summary>Adds the settings for a quick warm-up, unless the user has chosen any of them.</summary>
+    public static void AddQuickWarmUp(IDictionary<string, string?> environment)
+    {
+        if (QuickWarmUpSettings.Any(setting => environment.ContainsKey(setting.Name)))
+            return;
+
+        foreach ((string name, string value) in QuickWarmUpSettings)
+            environment[name] = value;
     }
 
     /// <summary>The shell command that starts this node by hand.</summary>
