@@ -77,7 +77,9 @@ gate() {
 # the sources.
 publish() {
     local kept=$PWD/artifacts/unpacked digest=
-    if [ -e .git ]; then digest=$(digest_of_sources ':!*.Tests/*' ':!benchmarks'); fi
+    local unpublished=(':!*.Tests/*' ':!benchmarks' ':!README.md' ':(exclude,glob)docs/*.md' ':!docs/cluster-*'
+        ':(exclude,glob).ci/*')
+    if [ -e .git ]; then digest=$(digest_of_sources "${unpublished[@]}"); fi
     if [ -z "$digest" ] || [ ! -e "$kept/$digest" ]; then
         step "Pack and publish"
         rm -rf "$kept"
