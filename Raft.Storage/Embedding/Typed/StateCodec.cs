@@ -120,14 +120,11 @@ internal sealed class StateCodec<TState>(
             // which is no failure: reading that back would take a second copy of it.
             Image?.TryOut(state, MaxTrialBytes);
 
-            // The output of a custom serializer, or the JSON for an earlier release, is buffered and read back first.
-            // Null means that the state is written as an image, straight to the snapshot.
-            using ChunkStream? verified = Image is null ? WriteCustom(state)
-                : needsLegacyJson ? WriteForUpgrade(state, mayUseImage: isBackup)
-                : null;
-            snapshot.WriteByte(verified is null ? ExactFormat : SerializerFormat);
+            using ChunkStream? verified = BufferUnlessImage(state, needsLegacyJson, isBackup);
+            bool isImage = verified is null;
+            snapshot.WriteByte(isImage ? ExactFormat : SerializerFormat);
             writeTimers(snapshot);
-            if (verified is null)
+            if (isImage)
                 Image!.WriteRestorable(snapshot, state);
 
             verified?.Seek(0, SeekOrigin.Begin);
@@ -140,6 +137,13 @@ internal sealed class StateCodec<TState>(
             throw new IOException($"A snapshot would not restore the state: {exception.Message}", exception);
         }
     }
+
+    // The output of a custom serializer, or the JSON for an earlier release, is buffered and read back first. Returns
+    // null if the state is to be written as an image, straight to the snapshot.
+    private ChunkStream? BufferUnlessImage(TState state, bool needsLegacyJson, bool isBackup) =>
+        Image is null ? WriteCustom(state)
+        : needsLegacyJson ? WriteForUpgrade(state, mayUseImage: isBackup)
+        : null;
 
     /// <exception cref="SerializationException">This build has no place for a part of the state.</exception>
     public TState Read(Stream snapshot, ReplicatedTimers timers, out bool isImage)

@@ -143,11 +143,14 @@ internal sealed class ValueCodec<T>(
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            // Only a JsonException is reported. Any other failure of the strict reader just ends these checks. They go
-            // on if Warn returns false, which means that there is no logger yet.
-            _skipsUnknownMemberCheck = exception is not JsonException || Image!.Warn(
-                $"A value of release 0.4.0 or earlier is read only in part. {exception.Message} If a member was "
-                + "renamed, give the new one the old name in [JsonPropertyName].");
+            // Only a JsonException is reported. Any other failure of the strict reader just ends these checks.
+            _skipsUnknownMemberCheck = exception is not JsonException || TryWarnOfPartialRead(exception);
         }
     }
+
+    // Returns false if there is no logger yet, so that a later value is checked again.
+    private bool TryWarnOfPartialRead(Exception exception) =>
+        Image!.Warn(
+            $"A value of release 0.4.0 or earlier is read only in part. {exception.Message} If a member was "
+            + "renamed, give the new one the old name in [JsonPropertyName].");
 }

@@ -19,8 +19,11 @@ internal sealed class ChangeCheck(ImageFormat format)
         $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. " + RemedyFor(shape, name));
 
     /// <summary>Records a stored member that this build's class lacks.</summary>
-    public void AddUnknown(ObjectShape holder, string name, bool hasData) =>
-        CollectionsMarshal.GetValueRefOrAddDefault(_unknown ??= [], (holder, name), out _) |= hasData;
+    public void AddUnknown(ObjectShape holder, string name, bool hasData) => HasDataFlag(holder, name) |= hasData;
+
+    // The entry of an unknown member, which is added as false if it is new.
+    private ref bool HasDataFlag(ObjectShape holder, string name) =>
+        ref CollectionsMarshal.GetValueRefOrAddDefault(_unknown ??= [], (holder, name), out _);
 
     /// <summary>Records a collection that, unlike its member's initializer, has no comparer or cannot grow.</summary>
     public void AddOtherKind(Slot slot, Shape shape) => (_otherKinds ??= []).Add((slot, shape));
@@ -42,12 +45,15 @@ internal sealed class ChangeCheck(ImageFormat format)
 
     private static string RemedyFor(ObjectShape shape, string name) =>
         shape.Type.IsFramework() ? "Declare the member with the type that it had."
-        : shape.Package is { IsForeign: true }
+        : RemedyOutsideFramework(shape, name);
+
+    private static string RemedyOutsideFramework(ObjectShape shape, string name) =>
+        shape.Package is { IsForeign: true }
             ? "Go back to the version of the package that wrote it, give the type a JsonConverter, "
                 + "and store the data again before you update the package."
-        : $"If a newer build wrote it, deploy that build. If it was renamed, add [JsonPropertyName(\"{name}\")] to "
-            + "the new one. To drop it, mark the type "
-            + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)].";
+            : $"If a newer build wrote it, deploy that build. If it was renamed, add [JsonPropertyName(\"{name}\")] to "
+                + "the new one. To drop it, mark the type "
+                + "[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Skip)].";
 
     private void EnsureUnknownMembersAreUnset(JsonElement? notes)
     {

@@ -63,9 +63,7 @@ internal sealed class ArrayShape : CollectionShape
     public override object Build(CollectionContent content)
     {
         IList items = content.Items;
-        // Without a layout, it is an ordinary array, or the shared Empty if it has no items.
-        Array array = (Array)(CreateShell(content.Layout)
-            ?? (items.Count == 0 ? Empty : null) ?? Array.CreateInstanceFromArrayType(Type, items.Count));
+        Array array = (Array)(CreateShell(content.Layout) ?? CreateWithoutLayout(items));
         if (array.Length != items.Count)
             throw new SerializationException("The array has another length than its elements.");
 
@@ -79,6 +77,8 @@ internal sealed class ArrayShape : CollectionShape
         int[] position = new int[array.Rank];
         for (int i = 0; i < items.Count; i++)
         {
+            // Divide by each length in turn: the remainder is the offset in that dimension, and the quotient is left
+            // for the earlier ones.
             for (int dimension = array.Rank - 1, rest = i; dimension >= 0; rest /= array.GetLength(dimension--))
                 position[dimension] = array.GetLowerBound(dimension) + (rest % array.GetLength(dimension));
 
@@ -87,6 +87,10 @@ internal sealed class ArrayShape : CollectionShape
 
         return array;
     }
+
+    // An ordinary array with room for the items, or the shared Empty if there are none.
+    private object CreateWithoutLayout(IList items) =>
+        (items.Count == 0 ? Empty : null) ?? Array.CreateInstanceFromArrayType(Type, items.Count);
 }
 
 /// <summary>A collection that is created empty and then filled.</summary>
@@ -185,10 +189,13 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         _add = AdderOf(_toBuilder?.ReturnType ?? type, ItemsPerElement);
     }
 
-    // Only the default comparer of values, which Empty has, is accepted. Other types than dictionaries have none.
     public override object? ComparerOf(object collection) =>
-        _valueComparer?.GetValue(collection) == _valueComparer?.GetValue(Empty) ? base.ComparerOf(collection)
+        HasDefaultValueComparer(collection) ? base.ComparerOf(collection)
         : throw new SerializationException("A comparer for the values of a dictionary cannot be stored.");
+
+    // Empty has the default. Only dictionaries have a comparer of values; for other types, both sides are null.
+    private bool HasDefaultValueComparer(object collection) =>
+        _valueComparer?.GetValue(collection) == _valueComparer?.GetValue(Empty);
 
     public override object Build(CollectionContent content)
     {
@@ -260,13 +267,15 @@ internal sealed class FrozenShape : CollectionShape
         Type[] arguments = type.GenericTypeArguments;
         Empty = type.GetProperty("Empty")!.GetValue(null);
         _source = For(catalog, (Value is null ? typeof(HashSet<>) : typeof(Dictionary<,>)).MakeGenericType(arguments))!;
-        // The overload that takes a source and a comparer.
         _freeze = (Value is null ? typeof(FrozenSet).GetMethods() : typeof(FrozenDictionary).GetMethods())
-            .Single(method => method.Name
-                is nameof(FrozenSet.ToFrozenSet) or nameof(FrozenDictionary.ToFrozenDictionary)
-                && method.GetParameters().Length == 2)
+            .Single(FreezesWithComparer)
             .MakeGenericMethod(arguments);
     }
+
+    // Selects the overload that takes a source and a comparer.
+    private static bool FreezesWithComparer(MethodInfo method) =>
+        method.Name is nameof(FrozenSet.ToFrozenSet) or nameof(FrozenDictionary.ToFrozenDictionary)
+        && method.GetParameters().Length == 2;
 
     public override object? CreateShell(int[]? layout) => null;
 

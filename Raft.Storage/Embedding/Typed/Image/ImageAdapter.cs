@@ -139,11 +139,14 @@ internal sealed class ImageAdapter(
 
         // The writer notes a class if another one has the same name. That other one must not be taken for it.
         bool hasNamesake = _notes?.TryGetProperty(name, out _) == true;
-        // If the named type is gone, a scalar or a sequence can still be read as the declared type.
         return catalog.Names.FindChanged(name, place.Type, mayHaveMoved: !hasNamesake) is { } type
             ? catalog.Of(type)
-            : declared is ScalarShape || Sequences.ContentOf(declared, catalog) is not null ? declared : null;
+            : FallbackForLostType(declared);
     }
+
+    // If the named type is gone, a scalar or a sequence can still be read as the declared type.
+    private Shape? FallbackForLostType(Shape declared) =>
+        declared is ScalarShape || Sequences.ContentOf(declared, catalog) is not null ? declared : null;
 
     /// <summary>
     /// A stored value names no class if its class was the declared type. If the declared type is now abstract, returns
@@ -151,13 +154,9 @@ internal sealed class ImageAdapter(
     /// </summary>
     private ObjectShape? FindOnlyClass(JsonElement stored, Shape declared)
     {
-        // A derived class that is not stored by fields cannot be ruled out. It stays in the list as null, and so
-        // prevents a match.
         if (declared is not RefusedShape { Type.IsAbstract: true } || declared.Type.IsFramework()
             || FieldsOf(_graph.Follow(stored)) is not [_, ..] fields
-            || catalog.Names.ClassesOf(declared.Type).Select(type => catalog.WithoutConverter(type) as ObjectShape)
-                .Where(shape => shape is null || Array.TrueForAll(fields, field => shape.TryFind(field.Name, out _)))
-                .ToArray() is not [{ } only])
+            || ClassesWithFields(declared, fields) is not [{ } only])
         {
             return null;
         }
@@ -166,6 +165,12 @@ internal sealed class ImageAdapter(
             + "alone has its members.");
         return only;
     }
+
+    // A derived class that is not stored by fields cannot be ruled out. It is listed as null, and so prevents a match.
+    private ObjectShape?[] ClassesWithFields(Shape declared, JsonProperty[] fields) =>
+        catalog.Names.ClassesOf(declared.Type).Select(type => catalog.WithoutConverter(type) as ObjectShape)
+            .Where(shape => shape is null || Array.TrueForAll(fields, field => shape.TryFind(field.Name, out _)))
+            .ToArray();
 
     /// <summary>Whether a stored collection must become like its member's initializer, which has changed.</summary>
     private bool TakesInitialKind(Place place, Shape shape) =>
@@ -178,7 +183,7 @@ internal sealed class ImageAdapter(
     private bool TryWriteReference(JsonElement value, Shape shape, Place place, out bool isShared)
     {
         List<(Shape Shape, int Id)>? forms = place.IsReference && Member(value, ImageFormat.Id) is { } stored
-            ? CollectionsMarshal.GetValueRefOrAddDefault(_written, stored.GetInt32(), out _) ??= [] : null;
+            ? WrittenFormsOf(stored) : null;
         (Shape? known, int id) = forms?.Find(form => form.Shape.Type.IsAssignableTo(place.Type)) ?? default;
         if ((known ?? shape) != place.Shape)
             Pass(ImageFormat.Type, known ?? shape);
@@ -205,6 +210,10 @@ internal sealed class ImageAdapter(
         json.WriteNumber(ImageFormat.Reference, id);
         return true;
     }
+
+    // The entry of _written for a stored id, which is added if it is new.
+    private List<(Shape Shape, int Id)> WrittenFormsOf(JsonElement stored) =>
+        CollectionsMarshal.GetValueRefOrAddDefault(_written, stored.GetInt32(), out _) ??= [];
 
     /// <summary>
     /// Makes the reader use the initializer's comparer, if the member has gained one or the stored comparer's class is
@@ -237,14 +246,17 @@ internal sealed class ImageAdapter(
         if (Sequences.ContentOf(shape, catalog) is null)
             return Member(value, ImageFormat.Value) is null;
 
-        // The shape is a sequence too. A subclass of a collection needs both fields and items. A framework type or an
-        // F# list needs exactly its own fields. Any other class must have been stored without items.
+        // The shape is a sequence too. A subclass of a collection needs both fields and items.
         JsonProperty[] fields = FieldsOf(value);
         return shape.Collection is not null ? fields.Length > 0 && Member(value, ImageFormat.Value) is not null
-            : shape.Type.IsFramework() || Sequences.IsFSharpList(shape.Type)
-                ? fields.Select(field => field.Name).SequenceEqual(shape.Slots.Select(slot => slot.StoredName))
-                : Member(value, ImageFormat.Value) is null;
+            : FitsOtherSequence(value, shape, fields);
     }
+
+    // A framework type or an F# list needs exactly its own fields. Any other class must have been stored without items.
+    private static bool FitsOtherSequence(JsonElement value, ObjectShape shape, JsonProperty[] fields) =>
+        shape.Type.IsFramework() || Sequences.IsFSharpList(shape.Type)
+            ? fields.Select(field => field.Name).SequenceEqual(shape.Slots.Select(slot => slot.StoredName))
+            : Member(value, ImageFormat.Value) is null;
 
     private void WriteContent(JsonElement value, Shape shape, string? storedType, bool isShared)
     {

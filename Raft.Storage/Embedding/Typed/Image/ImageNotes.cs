@@ -49,8 +49,10 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     /// is true, and false if all of them are false.
     /// </summary>
     public static bool? Find(JsonElement? stored, Type holder, string member, TypeNames names) =>
-        stored is not { } notes ? null
-        : notes.TryGetProperty(NameOf(holder, member), out JsonElement own) ? own.GetBoolean()
+        stored is not { } notes ? null : FindInNotes(notes, holder, member, names);
+
+    private static bool? FindInNotes(JsonElement notes, Type holder, string member, TypeNames names) =>
+        notes.TryGetProperty(NameOf(holder, member), out JsonElement own) ? own.GetBoolean()
         : FindInUnknownClasses(notes, member, names);
 
     /// <summary>
@@ -58,8 +60,11 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     /// the member has changed since. Null if the image does not say, like those of release 0.5.0 and most values.
     /// </summary>
     public static bool? IsOwnKind(JsonElement? notes, Slot slot, Shape shape) =>
-        StoredGraph.Member(notes ?? default, Kinds)?.EnumerateArray().Any(name => name.ValueEquals(slot.StoredName))
-        ?? (shape is CollectionShape { NeedsComparer: true } ? false : null);
+        IsListedInKinds(notes, slot) ?? (shape is CollectionShape { NeedsComparer: true } ? false : null);
+
+    // Null if the image has no list of kinds.
+    private static bool? IsListedInKinds(JsonElement? notes, Slot slot) =>
+        StoredGraph.Member(notes ?? default, Kinds)?.EnumerateArray().Any(name => name.ValueEquals(slot.StoredName));
 
     /// <summary>The number that a stored value had, if it is an enum's name.</summary>
     public static JsonElement? FindNumber(JsonElement? notes, JsonElement value) =>

@@ -42,6 +42,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     /// <summary>Whether the image comes from the <see cref="ImageAdapter"/>.</summary>
     public bool IsAdapted { get; init; }
 
+    // False for a copy, which this process has just written in order to clone a value.
+    private bool IsStoredImage => passed is null || IsAdapted;
+
     private GraphCompletion Completion => _completion ??= new GraphCompletion(format.Catalog);
 
     private ChangeCheck Changes => _changes ??= new ChangeCheck(format);
@@ -144,14 +147,17 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
             object? value = json.Token == JsonTokenType.StartObject && (IsAdapted || place.Shape is not ConvertedShape)
                 ? ReadWrapped(ref json, place) : ReadBare(ref json, place.Shape);
-            // Only a field or a comparer may be left to a constructor.
-            return value != FromConstructor || mayBeCode ? value : throw new FormatException("No constructor sets it.");
+            return RejectMisplacedCode(value, mayBeCode);
         }
         catch (Exception) when (Path.Prepend(place.Name))
         {
             throw; // not reached: the filter only records the path
         }
     }
+
+    // Only a field or a comparer may be left to a constructor.
+    private static object? RejectMisplacedCode(object? value, bool mayBeCode) =>
+        value != FromConstructor || mayBeCode ? value : throw new FormatException("No constructor sets it.");
 
     private object? ReadBare(ref JsonCursor json, Shape shape) => shape switch
     {
@@ -230,14 +236,14 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return value;
     }
 
-    private Type ReadType(ref JsonCursor json, Place place) => passed is null || IsAdapted
+    private Type ReadType(ref JsonCursor json, Place place) => IsStoredImage
         ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
-        : (Type)passed[int.Parse(json.GetString(), CultureInfo.InvariantCulture)]; // the image is a copy
+        : (Type)passed![int.Parse(json.GetString(), CultureInfo.InvariantCulture)]; // the image is a copy
 
     // Records a collection of another kind than its member's initializer. A copy comes from this build, and is exempt.
     private void NoteKind(Place place, Shape shape)
     {
-        if (place is Slot slot && (passed is null || IsAdapted) && slot.NeedsInitialKind(shape))
+        if (place is Slot slot && IsStoredImage && slot.NeedsInitialKind(shape))
             Changes.AddOtherKind(slot, shape);
     }
 
@@ -292,14 +298,16 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             }
         }
 
-        // The reference is open unless its object is immutable and has been read already.
-        _openReferences += shape.IsDeeplyImmutable && _awaited?.Contains(id) != true ? 0 : 1;
+        _openReferences += IsKnownComplete(id, shape) ? 0 : 1;
         return place.IsReference && place.Type.IsInstanceOfType(value) ? value
             : throw new FormatException($"The data is shared with a member of type {value.GetType().DisplayName()}.");
 
         static bool IsStatic(byte[] value) =>
             JsonElement.Parse(value, ImageFormat.AnyDepth).TryGetProperty(ImageFormat.Static.EncodedUtf8Bytes, out _);
     }
+
+    // Only an immutable object that has been read already is sure to be complete.
+    private bool IsKnownComplete(int id, Shape shape) => shape.IsDeeplyImmutable && _awaited?.Contains(id) != true;
 
     /// <summary>Keeps the shared objects in a removed field, since other fields may refer to them.</summary>
     private void KeepSharedObjectsOf(ReadOnlySpan<byte> value)
@@ -410,15 +418,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         bool isKnown = shape.TryFind(name, out int index);
         if (isKnown && index != ObjectShape.Dropped)
         {
-            // Fail if two stored fields map to the same slot.
-            isStored[index] = !isStored[index] ? true : throw ChangeCheck.Lacks(shape, name);
+            MarkStoredOnce(isStored, index, shape, name);
             return index;
         }
 
         // Fail for these unknown names instead of dropping them, because the ImageAdapter may find a place for them.
-        if (!isKnown && (name.StartsWith('$')
-            || (shape.Type.IsFramework() && !shape.Type.IsAssignableTo(typeof(ITuple)))
-            || (!IsAdapted && shape.FindRespelled(name) is not null)))
+        if (!isKnown && NeedsAdapter(shape, name))
         {
             throw ChangeCheck.Lacks(shape, name);
         }
@@ -430,6 +435,15 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         KeepSharedObjectsOf(value);
         return ObjectShape.Dropped;
     }
+
+    private bool NeedsAdapter(ObjectShape shape, string name) =>
+        name.StartsWith('$')
+        || (shape.Type.IsFramework() && !shape.Type.IsAssignableTo(typeof(ITuple)))
+        || (!IsAdapted && shape.FindRespelled(name) is not null);
+
+    // Throws if two stored fields map to the same slot.
+    private static void MarkStoredOnce(bool[] isStored, int index, ObjectShape shape, string name) =>
+        isStored[index] = !isStored[index] ? true : throw ChangeCheck.Lacks(shape, name);
 
     private void Initialize(
         ObjectShape shape, object target, bool[] isStored, List<(int Slot, PendingCollection Collection)> needComparers)

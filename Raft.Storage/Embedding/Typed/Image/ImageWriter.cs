@@ -172,6 +172,7 @@ internal sealed class ImageWriter(ImageFormat format)
 
             if (_json.BytesCommitted + _json.BytesPending > Limit && !_skipsScalars)
             {
+                // The text is for a comparison, which sets Limit to where two images differ, to learn the path there.
                 HasExceededLimit = true;
                 throw new SerializationException("It differs.");
             }
@@ -215,6 +216,8 @@ internal sealed class ImageWriter(ImageFormat format)
         if (typeName is not null && _takesNotes && HasNamesake(shape, place, typeName))
             _notes.AddClass(typeName);
 
+        // Note a collection that the program has put in place of its initializer's kind, so that a reader does not take
+        // the difference for a change of the member.
         if (_takesNotes && place is Slot slot && (shape is CollectionShape || value is IEnumerable))
         {
             _notes.ListsKinds = _catalog is { Purpose: ImagePurpose.State, Infers: true };
@@ -277,9 +280,7 @@ internal sealed class ImageWriter(ImageFormat format)
                 return;
             case FSharpShape items when _hasOlderReaders:
                 Begin(typeName, id);
-                // The form of release 0.5.0 is a null field, which can stand only for an empty collection.
-                _json.WriteNull(!items.Entries(value).Any() ? FSharpShape.EarlierField
-                    : throw new SerializationException("Release 0.5.0 would lose its elements. Upgrade all members."));
+                _json.WriteNull(EarlierFieldOrThrow(value, items));
                 _json.WriteEndObject();
                 return;
             case ObjectShape fields:
@@ -315,11 +316,19 @@ internal sealed class ImageWriter(ImageFormat format)
             _json.WriteEndObject();
     }
 
+    // The form of release 0.5.0 is a null field, which can stand only for an empty collection.
+    private static string EarlierFieldOrThrow(object value, FSharpShape items) =>
+        !items.Entries(value).Any() ? FSharpShape.EarlierField
+        : throw new SerializationException("Release 0.5.0 would lose its elements. Upgrade all members.");
+
     // Whether the image records that the value is shared. It does not for code, or for a type's one empty instance.
     private bool HasIdentity(object value, Shape shape) =>
         shape is ObjectShape or PartsShape or CollectionShape && value != (shape as CollectionShape)?.Empty
         && (shape as PartsShape)?.IsCode?.Invoke(value) != true
-        && (Detail == ImageDetail.Exact || (Detail == ImageDetail.State && shape.IsMutable));
+        && DetailIncludesIdentity(shape);
+
+    private bool DetailIncludesIdentity(Shape shape) =>
+        Detail == ImageDetail.Exact || (Detail == ImageDetail.State && shape.IsMutable);
 
     /// <summary>Refers to an object that is written elsewhere, or else gives it an id if it needs one.</summary>
     private bool TryWriteReference(object value, Shape shape, string? typeName, out int id)
@@ -568,14 +577,14 @@ internal sealed class ImageWriter(ImageFormat format)
         if (shape is ObjectShape { Package: not null } && !_isInPackage && Described is null)
             WarnOfPackage(shape.Type);
 
-        bool isData = !_skipsScalars && !shape.Statics!.IsSingleton(name) && shape is not (CodeShape or RefusedShape)
-            && MayNestContent(shape);
-        if (isData && format.Statics.TryDescribe(value, shape, _hasOlderReaders, Nesting) is { } content)
+        bool needsContent = !_skipsScalars && !shape.Statics!.IsSingleton(name)
+            && shape is not (CodeShape or RefusedShape) && MayNestContent(shape);
+        if (needsContent && format.Statics.TryDescribe(value, shape, _hasOlderReaders, Nesting) is { } content)
         {
             _json.WritePropertyName(ImageFormat.Value);
             _json.WriteRawValue(content, skipInputValidation: true);
         }
-        else if (isData)
+        else if (needsContent)
         {
             format.Warn($"The static field {name} holds a {shape.Type.DisplayName()} that cannot be stored, so each "
                 + "node uses its own. Give the type a JsonConverter, unless that is the same on all nodes.");
@@ -608,9 +617,7 @@ internal sealed class ImageWriter(ImageFormat format)
     private bool TryPass(object value, Shape shape)
     {
         bool isOpaque = shape is RefusedShape or CodeShape || (shape as PartsShape)?.IsCode?.Invoke(value) == true;
-        // A value is shared only if it is opaque, immutable, held by a static field, or the one empty instance.
-        if (!isOpaque && !shape.IsDeeplyImmutable && shape.Statics?.NameOf(value) is null
-            && value != (shape as CollectionShape)?.Empty)
+        if (!isOpaque && NeedsOwnCopy(value, shape))
         {
             return false;
         }
@@ -623,6 +630,11 @@ internal sealed class ImageWriter(ImageFormat format)
         _json.WriteEndObject();
         return true;
     }
+
+    // False for a value that is immutable, held by a static field, or its type's one empty instance.
+    private static bool NeedsOwnCopy(object value, Shape shape) =>
+        !shape.IsDeeplyImmutable && shape.Statics?.NameOf(value) is null
+        && value != (shape as CollectionShape)?.Empty;
 
     private int Pass(object value)
     {

@@ -152,7 +152,10 @@ internal sealed class Initializers
     private static object? Placeholder(ParameterInfo parameter, bool avoidsNull) =>
         parameter.HasDefaultValue ? parameter.DefaultValue
         : !avoidsNull ? null
-        : parameter.ParameterType == typeof(string) ? ""
+        : EmptyStringOrArray(parameter);
+
+    private static object? EmptyStringOrArray(ParameterInfo parameter) =>
+        parameter.ParameterType == typeof(string) ? ""
         : parameter.ParameterType.IsSZArray ? Array.CreateInstanceFromArrayType(parameter.ParameterType, 0) : null;
 
     private static bool IsUnset(FieldInfo field, object target) => field.GetValue(target) is not { } value
@@ -180,14 +183,17 @@ internal sealed class Initializers
         slot is { Field.IsInitOnly: true, IsReference: true } && made != stored
         && stored.GetType() == slot.Shape.Type && made.GetType() == slot.Shape.Type && slot.Shape switch
         {
-            // An object that its own constructor has wired must stay the one that was restored.
             ObjectShape child => (child.HasEvents || (HasOmittedReferences && child.IsMutable))
-                && child.Callbacks is null
-                && Array.TrueForAll(child.Omitted, IsEventOrLock)
-                && !Array.Exists(child.Slots, part => part.Shape is ObjectShape { HasEvents: true }),
+                && HasNoWiringOfItsOwn(child),
             MutableCollectionShape => HasOmittedReferences,
             _ => false,
         };
+
+    // An object that its own constructor has wired must stay the one that was restored.
+    private static bool HasNoWiringOfItsOwn(ObjectShape child) =>
+        child.Callbacks is null
+        && Array.TrueForAll(child.Omitted, IsEventOrLock)
+        && !Array.Exists(child.Slots, part => part.Shape is ObjectShape { HasEvents: true });
 
     private static bool IsEventOrLock(FieldInfo field) =>
         field.FieldType.IsAssignableTo(typeof(Delegate)) || ObjectShape.IsLock(field.FieldType);
@@ -213,6 +219,8 @@ internal sealed class Initializers
         Candidate[] constructors, object target, object?[] arguments, Func<object, bool>? isExclusive)
     {
         Exception? failure = null;
+
+        // Two rounds over the constructors. The second one avoids null.
         for (int attempt = 0; attempt < 2 * constructors.Length; attempt++)
         {
             Candidate candidate = constructors[attempt % constructors.Length];

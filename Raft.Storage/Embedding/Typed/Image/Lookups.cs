@@ -1,5 +1,6 @@
 using System.Collections;
 using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
 
 namespace Raft.Storage.Typed;
 
@@ -17,8 +18,12 @@ internal static class Lookups
     /// <summary>How a lookup or a group is split into stored parts and joined again; null for other types.</summary>
     public static PartsShape? PartsOf(ShapeCatalog catalog, Type type) => !IsKnown(type)
         ? null
-        : (PartsShape)typeof(Lookups).GetMethod(type.Is(typeof(ILookup<,>)) ? nameof(OfLookup) : nameof(OfGroup))!
-            .MakeGenericMethod(type.GenericTypeArguments).Invoke(null, [catalog])!;
+        : (PartsShape)FactoryFor(type).Invoke(null, [catalog])!;
+
+    // OfLookup or OfGroup, for the key and element types of the given type.
+    private static MethodInfo FactoryFor(Type type) =>
+        typeof(Lookups).GetMethod(type.Is(typeof(ILookup<,>)) ? nameof(OfLookup) : nameof(OfGroup))!
+            .MakeGenericMethod(type.GenericTypeArguments);
 
     // The framework's class has no public constructor, so a group is rebuilt with GroupBy. The comparer treats all keys
     // as equal, which yields one group without calling the key's own GetHashCode.
@@ -55,8 +60,11 @@ internal static class Lookups
         // Settled are null, the standard comparers, and immutable types without serialization callbacks. Any other key
         // or comparer might still be incomplete when a reader needs a hash code.
         bool IsSettled(object? value) => value is null or StringComparer || value == EqualityComparer<TKey>.Default
-            || catalog.Of(value.GetType()) is { IsDeeplyImmutable: true } and not ObjectShape { Callbacks: { } };
+            || IsImmutableWithoutCallbacks(value, catalog);
     }
+
+    private static bool IsImmutableWithoutCallbacks(object value, ShapeCatalog catalog) =>
+        catalog.Of(value.GetType()) is { IsDeeplyImmutable: true } and not ObjectShape { Callbacks: { } };
 
     private static bool IsKnown(Type type) => type.Is(typeof(ILookup<,>)) || type.Is(typeof(IGrouping<,>));
 }

@@ -83,9 +83,7 @@ internal sealed class ObjectShape : Shape
         // Three kinds of field are omitted: those without data or marked as ignored, those that cannot be stored and
         // that an earlier release left out, and cached hash codes.
         FieldInfo[] ignored = [.. all.Where(IsIgnored)];
-        FieldInfo[] omitted = isCopy ? []
-            : [.. all.Where(one => IsLeftOut(one.FieldType) || IsProcessTool(one.FieldType))
-                .Union(ignored.Except(ExposedBySetters(all, ignored)))];
+        FieldInfo[] omitted = isCopy ? [] : DatalessOrIgnored(all, ignored);
         FieldInfo[] unstorable = isCopy ? [] : [.. all.Except(omitted).Where(catalog.StaysLeftOut)];
         FieldInfo[] hashes = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
         FieldInfo? visibleHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
@@ -104,13 +102,9 @@ internal sealed class ObjectShape : Shape
         Callbacks = isCopy ? null : Callbacks.Of(type, catalog);
         VisibleHash = visibleHash;
 
-        // The attribute of the most derived class decides. Without one, the serializer's option counts, but only in a
-        // program that was compiled for release 0.4.0 or earlier.
-        SkipsUnknownMembers = levels.Select(level => level.GetCustomAttribute<JsonUnmappedMemberHandlingAttribute>())
-            .LastOrDefault(declared => declared is not null) is { } handling
+        SkipsUnknownMembers = MostDerivedHandling(levels) is { } handling
             ? handling.UnmappedMemberHandling == JsonUnmappedMemberHandling.Skip
-            : catalog.EarlierRelease is not null && !type.IsFramework()
-                && catalog.Json.UnmappedMemberHandling == JsonUnmappedMemberHandling.Skip;
+            : SkipsByOption(catalog, type);
         _package = new(() => isCopy ? null : PackageClass.Of(this, catalog), LazyThreadSafetyMode.PublicationOnly);
         IsMutable = !type.IsValueType && (collection is not null || Array.Exists(stored, one => !one.IsInitOnly));
     }
@@ -162,9 +156,12 @@ internal sealed class ObjectShape : Shape
     /// <summary>The closed list of types without data: locks, delegates, loggers, and collections of them.</summary>
     public static bool IsLeftOut(Type type) => IsLock(type) || type.IsAssignableTo(typeof(Delegate))
         || type.IsAssignableTo(typeof(ILogger)) || type.IsAssignableTo(typeof(ILoggerFactory))
-        || (type.IsArray ? IsLeftOut(type.GetElementType()!)
-            : type.IsFramework() && type.IsAssignableTo(typeof(System.Collections.IEnumerable))
-                && type.GenericTypeArguments is [.., { } element] && IsLeftOut(element));
+        || HasLeftOutElements(type);
+
+    private static bool HasLeftOutElements(Type type) =>
+        type.IsArray ? IsLeftOut(type.GetElementType()!)
+        : type.IsFramework() && type.IsAssignableTo(typeof(System.Collections.IEnumerable))
+            && type.GenericTypeArguments is [.., { } element] && IsLeftOut(element);
 
     public static bool IsLock(Type type) => Array.Exists(Locks, type.IsAssignableTo);
 
@@ -193,6 +190,19 @@ internal sealed class ObjectShape : Shape
         && name != slot.StoredName && name == NameOf(property)
             ? _catalog.ConverterOf(property.PropertyType, property.GetCustomAttribute<JsonConverterAttribute>()) : null;
 
+    private FieldInfo[] DatalessOrIgnored(FieldInfo[] all, FieldInfo[] ignored) =>
+        [.. all.Where(one => IsLeftOut(one.FieldType) || IsProcessTool(one.FieldType))
+            .Union(ignored.Except(ExposedBySetters(all, ignored)))];
+
+    private static JsonUnmappedMemberHandlingAttribute? MostDerivedHandling(Type[] levels) =>
+        levels.Select(level => level.GetCustomAttribute<JsonUnmappedMemberHandlingAttribute>())
+            .LastOrDefault(declared => declared is not null);
+
+    // The serializer's option counts only in a program that was compiled for release 0.4.0 or earlier.
+    private static bool SkipsByOption(ShapeCatalog catalog, Type type) =>
+        catalog.EarlierRelease is not null && !type.IsFramework()
+        && catalog.Json.UnmappedMemberHandling == JsonUnmappedMemberHandling.Skip;
+
     private static string UnstorableWarning(Type type, FieldInfo[] unstorable) =>
         $"{string.Join(", ", unstorable.Select(one => $"{type.DisplayName()}.{one.SourceName()}"))} cannot be "
         + "stored, and gets its initial value in a restore, as in the release that the program was compiled "
@@ -218,12 +228,15 @@ internal sealed class ObjectShape : Shape
         && (Nullable.GetUnderlyingType(type) ?? type).SelfAndBases()
             .Any(level => ProcessTools.Contains(level.Definition().FullName ?? "")));
 
-    // The fields of an exception that are not listed here describe the stack of one process. The excluded fields of
-    // collections serve only enumerators and the BinaryFormatter.
+    // The fields of an exception that are not listed here describe the stack of one process.
     private static bool IsData(FieldInfo field) => field.DeclaringType == typeof(Exception)
         ? field.Name is "_message" or "_innerException" or "_data" or "_helpURL" or "_source" or "_HResult"
-        : !(field.Name == "version" && field.DeclaringType!.Is(typeof(LinkedList<>)))
-            && !(field.FieldType == typeof(SerializationInfo) && field.DeclaringType!.IsFramework());
+        : IsDataOutsideException(field);
+
+    // The two excluded fields of collections serve only enumerators and the BinaryFormatter.
+    private static bool IsDataOutsideException(FieldInfo field) =>
+        !(field.Name == "version" && field.DeclaringType!.Is(typeof(LinkedList<>)))
+        && !(field.FieldType == typeof(SerializationInfo) && field.DeclaringType!.IsFramework());
 
     // Release 0.4.0 stored a private field as "#name", which programs have declared in order to rename one.
     private static string NameOf(FieldInfo field) =>
@@ -234,7 +247,10 @@ internal sealed class ObjectShape : Shape
     // The shortest of three names that no other field shares. A leading '$' is reserved for metadata.
     private static string UniqueName(FieldInfo field, FieldInfo[] fields) =>
         NameOf(field) is var name && !name.StartsWith('$') && fields.Count(other => NameOf(other) == name) == 1 ? name
-        : fields.Count(other => QualifiedName(other) == QualifiedName(field)) == 1 ? QualifiedName(field)
+        : UniqueQualifiedName(field, fields);
+
+    private static string UniqueQualifiedName(FieldInfo field, FieldInfo[] fields) =>
+        fields.Count(other => QualifiedName(other) == QualifiedName(field)) == 1 ? QualifiedName(field)
         : $"{field.DeclaringType}.{field.Name}";
 
     /// <summary>

@@ -24,19 +24,24 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
 
     /// <summary>Null unless a private field of the type is declared in a package.</summary>
     public static PackageClass? Of(ObjectShape shape, ShapeCatalog catalog) =>
-        shape.Slots.Select(slot => slot.Field).Concat(shape.Omitted.Where(ObjectShape.IsIgnored)).Any(
-            field => IsPackage(field.DeclaringType!.Assembly, catalog) && IsHidden(field))
+        StoredAndIgnoredFields(shape).Any(field => IsPackage(field.DeclaringType!.Assembly, catalog) && IsHidden(field))
             ? new PackageClass(shape, catalog) : null;
+
+    private static IEnumerable<FieldInfo> StoredAndIgnoredFields(ObjectShape shape) =>
+        shape.Slots.Select(slot => slot.Field).Concat(shape.Omitted.Where(ObjectShape.IsIgnored));
 
     /// <summary>
     /// Whether an assembly is a third-party package. Those that declare the state and the commands belong to the
     /// program, even if it has no .deps.json. That does not hold for the values of a RaftDictionary.
-    /// The fields of F#'s lists and options are as stable as the framework's.
     /// </summary>
     private static bool IsPackage(Assembly assembly, ShapeCatalog catalog) =>
         assembly != catalog.Owner.Assembly && assembly != Assembly.GetEntryAssembly() && !assembly.IsFramework()
-        && assembly.GetName().Name is { } name and not "FSharp.Core" && !Projects.Value.Contains(name)
+        && HasNameOfPackage(assembly)
         && (catalog.Owner.Is(typeof(RaftDictionary<>)) || !DeclaresTypeArgumentOf(catalog.Owner, assembly));
+
+    // FSharp.Core is exempt, because the fields of its lists and options are as stable as the framework's.
+    private static bool HasNameOfPackage(Assembly assembly) =>
+        assembly.GetName().Name is { } name and not "FSharp.Core" && !Projects.Value.Contains(name);
 
     private static bool DeclaresTypeArgumentOf(Type stateMachine, Assembly assembly) => stateMachine.SelfAndBases()
         .SelectMany(level => level.GenericTypeArguments)
@@ -64,8 +69,7 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
             // Test a round trip: the JSON must not be empty, and must restore the same values and comparers.
             if (_triesJson && catalog.PlainJson.TryGetTypeInfo(shape.Type, out JsonTypeInfo? contract)
                 && JsonSerializer.SerializeToUtf8Bytes(value, contract) is var json && !"{}"u8.SequenceEqual(json)
-                && JsonSerializer.Deserialize(json, contract) is var copy && InitialValue.AreSame(value, copy, catalog)
-                && HaveSameComparers(value, copy))
+                && IsRestoredFrom(json, contract, value))
             {
                 return json;
             }
@@ -78,6 +82,10 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         _triesJson = false;
         return null;
     }
+
+    private bool IsRestoredFrom(byte[] json, JsonTypeInfo contract, object value) =>
+        JsonSerializer.Deserialize(json, contract) is var copy && InitialValue.AreSame(value, copy, catalog)
+        && HaveSameComparers(value, copy);
 
     private bool HaveSameComparers(object value, object? copy) => Array.TrueForAll(shape.Slots, slot =>
         CodeValues.ComparerOf(slot.Field.GetValue(value), catalog)

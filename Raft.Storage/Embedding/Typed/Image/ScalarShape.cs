@@ -84,8 +84,10 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         Type == typeof(double) || Type == typeof(float) || Type == typeof(decimal) || Type == typeof(Half);
 
     /// <summary>Null if the type is not a scalar.</summary>
-    public static ScalarShape? For(Type type) => type.IsEnum ? ForEnum(type)
-        : BuiltIn.TryGetValue(type, out (Action<Utf8JsonWriter, object> Write, Reading Read) known)
+    public static ScalarShape? For(Type type) => type.IsEnum ? ForEnum(type) : ForBuiltIn(type);
+
+    private static ScalarShape? ForBuiltIn(Type type) =>
+        BuiltIn.TryGetValue(type, out (Action<Utf8JsonWriter, object> Write, Reading Read) known)
             ? new ScalarShape(type, known.Write, known.Read) : null;
 
     public void Write(Utf8JsonWriter json, object value) => write(json, value);
@@ -123,13 +125,12 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             // A whole number such as 2.0 or 1E+3 gets the form of an integer.
             json.WriteRawValue(whole.ToString(Invariant));
         }
-        else if (Type == typeof(string) && StoredGraph.IsArrayOf(stored, 2)
-            && stored[1].ValueKind is JsonValueKind.True or JsonValueKind.False)
+        else if (Type == typeof(string) && IsUri(stored))
         {
-            stored[0].WriteTo(json); // a Uri, stored as its text and whether it is absolute
+            stored[0].WriteTo(json);
         }
         else if (isFloatOrDouble && $"{stored}".Split(BitsPrefix) is ["", { } bits]
-            && bits.Length == 2 * (Type == typeof(double) ? sizeof(float) : sizeof(double)))
+            && bits.Length == HexDigitsOfOtherWidth())
         {
             // An infinity or a NaN of the other width, stored as two hex digits for each byte.
             Write(json, Type == typeof(double) ? (double)BitConverter.ToSingle(Convert.FromHexString(bits))
@@ -146,6 +147,14 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         }
     }
 
+    // The length of the bits of a float if this type is double, and the reverse.
+    private int HexDigitsOfOtherWidth() => 2 * (Type == typeof(double) ? sizeof(float) : sizeof(double));
+
+    // A Uri is stored as its text and whether it is absolute.
+    private static bool IsUri(JsonElement stored) =>
+        StoredGraph.IsArrayOf(stored, 2)
+        && stored[1].ValueKind is JsonValueKind.True or JsonValueKind.False;
+
     // Converts between the date and time types. Any other conversion would need a time zone, which may differ between
     // nodes.
     private string? RespellTime(string text) =>
@@ -160,22 +169,26 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The members of an enum are never trimmed.")]
     private static ScalarShape ForEnum(Type type)
     {
-        Dictionary<string, string> stored = []; // the stored name for a name in the source
-        Dictionary<string, string> declared = []; // the reverse
+        Dictionary<string, string> storedNames = []; // the stored name for a name in the source
+        Dictionary<string, string> sourceNames = []; // the reverse
         Dictionary<ulong, string> byBits = []; // the stored name for a value, or for a single flag
         List<EnumMember> all = []; // filled only for the program's enums without flags
         bool isFlags = type.IsDefined(typeof(FlagsAttribute));
         foreach (FieldInfo member in type.GetFields(BindingFlags.Public | BindingFlags.Static))
         {
             string? name = member.GetCustomAttribute<JsonStringEnumMemberNameAttribute>()?.Name;
-            if (name is not null && !name.Contains(',') && declared.TryAdd(name, member.Name))
-                stored[member.Name] = name;
+            if (name is not null && !name.Contains(',') && sourceNames.TryAdd(name, member.Name))
+                storedNames[member.Name] = name;
 
-            if (BitsOf(member.GetValue(null)!) is var bits && (!isFlags || BitOperations.PopCount(bits) <= 1))
-                byBits.TryAdd(bits, Rename(member.Name, stored));
+            ulong bits = BitsOf(member.GetValue(null)!);
+            if (!isFlags || BitOperations.PopCount(bits) <= 1)
+                byBits.TryAdd(bits, Rename(member.Name, storedNames));
 
-            if (!isFlags && !type.IsFramework() && Rename(member.Name, stored) is var text)
+            if (!isFlags && !type.IsFramework())
+            {
+                string text = Rename(member.Name, storedNames);
                 all.Add(new EnumMember(text, ImageNotes.NameOf(type, text), member.GetValue(null)!));
+            }
         }
 
         return new ScalarShape(
@@ -184,14 +197,14 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
                 ? Enum.Parse(type, Encoding.UTF8.GetString(json.GetNumber())) : Parse(json.GetString()))
         {
             EnumText = TextOf,
-            EarlierText = value => Rename(value.ToString()!, stored),
+            EarlierText = value => Rename(value.ToString()!, storedNames),
             Aliases = [.. all.GroupBy(one => one.Value).Where(names => names.Count() > 1).SelectMany(names => names)],
             Members = all,
         };
 
         string TextOf(object value) => byBits.GetValueOrDefault(BitsOf(value)) ?? Combine(value);
 
-        object Parse(string text) => Enum.TryParse(type, Rename(text, declared), out object? value) ? value
+        object Parse(string text) => Enum.TryParse(type, Rename(text, sourceNames), out object? value) ? value
             : throw new SerializationException(
                 $"The data has '{text}', which {type.DisplayName()} lacks. If a newer build wrote it, deploy that "
                 + "build. If a member was renamed, give it the old name in [JsonStringEnumMemberName].");
@@ -270,7 +283,10 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     // Reads the two forms of WriteTime. A text with an offset would parse as a local time, and is refused.
     private static DateTime ReadTime(ref JsonCursor json) =>
         json.Reader.TryGetDateTime(out DateTime time) && time.Kind != DateTimeKind.Local ? time
-        : json.GetString() is var text && text.StartsWith(LocalPrefix, StringComparison.Ordinal)
+        : ReadLocalTime(ref json);
+
+    private static DateTime ReadLocalTime(ref JsonCursor json) =>
+        json.GetString() is var text && text.StartsWith(LocalPrefix, StringComparison.Ordinal)
             ? Unsafe.BitCast<ulong, DateTime>(ulong.Parse(text.AsSpan(LocalPrefix.Length), Invariant))
             : throw new FormatException($"'{text}' is not a DateTime.");
 

@@ -28,13 +28,15 @@ internal sealed class StaticContents(ImageFormat format)
 
             // A copy that is described only for a comparison has no name, and is not cached.
             bool isCached = isConstant && shape.Statics?.NameOf(instance) is not null;
-            return isCached ? _constants[instance] = content : content;
+            return isCached ? AddToCache(instance, content) : content;
         }
         catch (SerializationException)
         {
             return null;
         }
     }
+
+    private byte[] AddToCache(object instance, byte[] content) => _constants[instance] = content;
 
     /// <summary>Returns this process's instance if it has the stored content, and otherwise that content.</summary>
     public object Reconcile(string name, object? instance, Shape shape, ReadOnlySpan<byte> stored)
@@ -103,9 +105,11 @@ internal sealed class StaticContents(ImageFormat format)
 
     // Returns the candidate that has the copy's content; null unless there is exactly one.
     private object? FindEqual(object copy, Shape shape, IEnumerable<object>? candidates) =>
-        TryDescribe(copy, shape) is { } content
-        && candidates?.Where(one => content.AsSpan().SequenceEqual(TryDescribe(one, shape))).ToArray() is [{ } only]
+        TryDescribe(copy, shape) is { } content && WithContent(candidates, content, shape) is [{ } only]
             ? only : null;
+
+    private object[]? WithContent(IEnumerable<object>? candidates, byte[] content, Shape shape) =>
+        candidates?.Where(one => content.AsSpan().SequenceEqual(TryDescribe(one, shape))).ToArray();
 
     private Place PlaceOf(Shape shape) => new(format.Catalog, shape.Type, "", shape);
 }

@@ -42,7 +42,7 @@ internal sealed class StoredGraph
         // Step into one wrapper at a time. A wrapper has exactly one field besides its helpers, and that field has a
         // known name. The depth limit ends a cycle of references.
         for (int depth = 0; depth < JsonCursor.MaxDepth
-            && Array.FindAll(FieldsOf(value), field => !HelperFields.Contains(field.Name)) is [var only]
+            && FieldsExceptHelpers(value) is [var only]
             && WrappedFields.Contains(only.Name); depth++)
         {
             value = Follow(only.Value);
@@ -53,6 +53,9 @@ internal sealed class StoredGraph
             is [{ Name: "_object" or "_array" } array, { Name: "_index" or "_offset" } start, var length]
             ? Slice(Bare(Follow(array.Value)), start.Value.GetInt32(), length.Value.GetInt32()) : value;
     }
+
+    private static JsonProperty[] FieldsExceptHelpers(JsonElement value) =>
+        Array.FindAll(FieldsOf(value), field => !HelperFields.Contains(field.Name));
 
     /// <summary>The elements or pairs of an unwrapped collection; null for any other value.</summary>
     public List<JsonElement>? ItemsOf(JsonElement value)
@@ -86,7 +89,8 @@ internal sealed class StoredGraph
     /// <summary>Whether a stored value has the JSON structure that this build writes for the given shape.</summary>
     public bool HasFormOf(JsonElement value, Shape shape)
     {
-        // Null, a converter's JSON, and a value that names its type or a static instance pass without a comparison.
+        // The shape does not determine the form of null, a converter's JSON, or a value that names its type or a static
+        // instance, so these pass.
         if (value.ValueKind == JsonValueKind.Null || shape is ConvertedShape
             || (Member(value, ImageFormat.Type) ?? Member(Follow(value), ImageFormat.Static)) is not null)
         {
@@ -119,14 +123,17 @@ internal sealed class StoredGraph
         && array[1].ValueKind == JsonValueKind.String && array[1].TryGetBytesFromBase64(out _);
 
     /// <summary>The part of an array that a Memory or an ArraySegment refers to. Bytes are a Base64 string.</summary>
-    private static JsonElement Slice(JsonElement array, int start, int length) => JsonElement.Parse(
-        length == 0 ? "[]" : array.ValueKind == JsonValueKind.String
+    private static JsonElement Slice(JsonElement array, int start, int length) =>
+        JsonElement.Parse(length == 0 ? "[]" : JsonOfSlice(array, start, length), ImageFormat.AnyDepth);
+
+    private static string JsonOfSlice(JsonElement array, int start, int length) =>
+        array.ValueKind == JsonValueKind.String
             ? $"\"{Convert.ToBase64String(array.GetBytesFromBase64(), start, length)}\""
-            : $"[{string.Join(',', array.EnumerateArray().Skip(start).Take(length).Select(one => one.GetRawText()))}]",
-        ImageFormat.AnyDepth);
+            : $"[{string.Join(',', array.EnumerateArray().Skip(start).Take(length).Select(one => one.GetRawText()))}]";
 
     private JsonElement Field(JsonElement holder, string name) => Follow(holder).GetProperty(name);
 
+    // Records all objects that have an id. It does not enter static instances, whose content has ids of its own.
     private void Index(JsonElement value)
     {
         if (Member(value, ImageFormat.Id) is { ValueKind: JsonValueKind.Number } id)
@@ -139,7 +146,6 @@ internal sealed class StoredGraph
         }
         else if (value.ValueKind == JsonValueKind.Object && Member(value, ImageFormat.Static) is null)
         {
-            // Static instances are left out, because their content has ids of its own.
             foreach (JsonProperty member in value.EnumerateObject())
                 Index(member.Value);
         }

@@ -44,8 +44,9 @@ internal sealed class TypeNames
         _json = json;
         Reach(root);
         Reached.UnionWith(owner.SelfAndBases());
-        // Those of the reached types, the owner's type arguments and the entry point, except this library.
-        Assemblies = [.. Reached.Concat(owner.SelfAndBases().SelectMany(level => level.GenericTypeArguments))
+
+        // The assemblies of the reached types, the owner's type arguments and the entry point, except this library.
+        Assemblies = [.. Reached.Concat(TypeArgumentsOf(owner))
             .Select(type => type.Assembly).Append(Assembly.GetEntryAssembly()).OfType<Assembly>()
             .Where(assembly => assembly != typeof(TypeNames).Assembly).Distinct()];
     }
@@ -89,9 +90,10 @@ internal sealed class TypeNames
             Type? found = Find(name, declared) ?? (mayHaveMoved ? Find(Relocate(name, declared), declared) : null);
 
             // A generic class stays the same if its arguments have changed along with those of the declared type.
-            if (!declared.IsAssignableFrom(found) && name.Split('[') is [{ } outer, _, ..] && !IsArrayName(name)
-                && Find(outer, declared) is { IsGenericTypeDefinition: true } definition
-                && definition.GetGenericArguments().Length == declared.GenericTypeArguments.Length)
+            if (!declared.IsAssignableFrom(found) && name.Split('[') is [{ } definitionName, _, ..]
+                && !IsArrayName(name)
+                && Find(definitionName, declared) is { IsGenericTypeDefinition: true } definition
+                && HaveSameArity(definition, declared))
             {
                 found = definition.MakeGenericType(declared.GenericTypeArguments);
             }
@@ -99,7 +101,11 @@ internal sealed class TypeNames
             return declared.IsAssignableFrom(found) ? found : null;
         });
 
+    private static bool HaveSameArity(Type definition, Type declared) =>
+        definition.GetGenericArguments().Length == declared.GenericTypeArguments.Length;
+
     /// <summary>The type of the elements in the name of a sequence, if it fits their declared type.</summary>
+    /// <remarks>Only the names of arrays and generic classes, which end in a bracket, contain that type.</remarks>
     public Type? FindElement(string? name, Type declared) => name is not [.., _, ']'] || declared.IsSealed ? null
         : FindChanged(ElementNameIn(name), declared, mayHaveMoved: true);
 
@@ -108,6 +114,9 @@ internal sealed class TypeNames
 
     private static string ElementNameIn(string name) =>
         IsArrayName(name) ? name[..^2] : name[(name.IndexOf('[') + 1)..^1];
+
+    private static IEnumerable<Type> TypeArgumentsOf(Type owner) =>
+        owner.SelfAndBases().SelectMany(level => level.GenericTypeArguments);
 
     private static IEnumerable<Type> Components(Type type) => type.HasElementType
         ? Components(type.GetElementType()!) : type.GenericTypeArguments.SelectMany(Components).Prepend(type);

@@ -18,8 +18,8 @@ namespace Raft.Storage.Typed;
 /// stays, and is not replaced by one that refers to copies.
 /// <para>
 /// A member's Kind says how it is serialized: by System.Text.Json (Stored), by this class (Restored, or
-/// Added for a private field), through a getter (View), or not at all (Index and Unstored). A slot's Kind
-/// is a CollectionKind: the type and comparer of a collection.
+/// Added for a private field), through a getter (View), or not at all (Index and Unstored). A CollectionKind
+/// is the type and comparer of a collection.
 /// </para>
 /// </remarks>
 internal sealed class JsonContract
@@ -68,7 +68,10 @@ internal sealed class JsonContract
     /// <summary>Corrects a collection that has just been read, if that cannot be done in place.</summary>
     private static object? Adjust(object? value, CollectionKind? kind) => value is not IEnumerable items ? value
         : value.GetType().Is(typeof(ImmutableStack<>)) ? CollectionAccess.Reverse(value)
-        : kind is null ? value : CollectionAccess.Convert(items, kind);
+        : ConvertIfKindIsKnown(value, items, kind);
+
+    private static object? ConvertIfKindIsKnown(object value, IEnumerable items, CollectionKind? kind) =>
+        kind is null ? value : CollectionAccess.Convert(items, kind);
 
     private static bool MayNeedAdjusting(MemberShape member) => member.Set is not null
         && member.Type.IsAssignableTo(typeof(IEnumerable))
@@ -196,7 +199,7 @@ internal sealed class JsonContract
         {
             Slot[] slots = new Slot[members.Length];
             for (int i = 0; i < slots.Length; i++)
-                slots[i].Kind = adjusts[i] ? KindFor(members[i], owner) : null;
+                slots[i].CollectionKind = adjusts[i] ? KindFor(members[i], owner) : null;
 
             (_reading ??= []).Push(slots);
         };
@@ -260,7 +263,7 @@ internal sealed class JsonContract
         for (int i = 0; i < members.Length; i++)
         {
             if (members[i].Kind == MemberKind.Stored && Peek(members[i], owner) is { } read
-                && Adjust(read, slots[i].Kind) is var adjusted && adjusted != read)
+                && Adjust(read, slots[i].CollectionKind) is var adjusted && adjusted != read)
             {
                 members[i].Set!(owner, adjusted);
             }
@@ -270,9 +273,10 @@ internal sealed class JsonContract
         bool callbackMissedData = false;
         for (int i = 0; i < members.Length; i++)
         {
-            // Restore each value that was read, but skip a view if the JSON also had the field behind it.
-            if (slots[i].HasValue && !(members[i].Kind == MemberKind.View && HasField(members[i].Field))
-                && Restore(owner, members[i], Adjust(slots[i].Value, slots[i].Kind)))
+            // Skip a view if the JSON also had the field behind it.
+            bool needsRestore =
+                slots[i].HasValue && !(members[i].Kind == MemberKind.View && HasField(members[i].Field));
+            if (needsRestore && Restore(owner, members[i], Adjust(slots[i].Value, slots[i].CollectionKind)))
             {
                 callbackMissedData |= !members[i].IsPrivate;
             }
@@ -366,7 +370,7 @@ internal sealed class JsonContract
     /// <summary>A member of an object that is being read.</summary>
     private struct Slot
     {
-        public CollectionKind? Kind { get; set; }
+        public CollectionKind? CollectionKind { get; set; }
 
         public object? Value { get; private set; }
 

@@ -11,6 +11,10 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// Types can be recursive, so there are two passes. An outline depends on its own type alone. The final shape also
 /// depends on the outlines of the members' types.
+/// <para>
+/// A member is read by System.Text.Json (Stored), set afterwards (Restored, or Added for a private field), filled
+/// through its getter (View), or left out (Unstored, or Index if it may refer to objects that are stored elsewhere).
+/// </para>
 /// </remarks>
 /// <param name="root">The type of the state, command, result or value.</param>
 /// <param name="options">The program's options, with public fields included.</param>
@@ -147,10 +151,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
                         .Where(field => !field.DeclaringType!.IsIn("System")
                             && !field.Declaration().IsDefined(typeof(JsonIgnoreAttribute)))
                         .Select(field => Describe(field, MemberKind.Unstored)).Where(member => !member.IsPrivate)],
-                    Fault = !IsSupported(json) ? unsupported
-                        : json.KeyType is { } key && Outline(key).Json?.Kind is not (null or JsonTypeInfoKind.None)
-                            ? "has keys that are not text in JSON. Use strings, numbers, enums or Guids as keys."
-                            : null,
+                    Fault = !IsSupported(json) ? unsupported : FaultOfKeys(json),
                 },
             };
         }
@@ -171,6 +172,11 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
                 .Select(field => Describe(field, MemberKind.Unstored) with { IsPrivate = false })],
         };
     }
+
+    private string? FaultOfKeys(JsonTypeInfo json) =>
+        json.KeyType is { } key && Outline(key).Json?.Kind is not (null or JsonTypeInfoKind.None)
+            ? "has keys that are not text in JSON. Use strings, numbers, enums or Guids as keys."
+            : null;
 
     /// <summary>Reads an empty value, which is the only way to learn whether a built-in converter can read.</summary>
     private bool IsSupported(JsonTypeInfo json)
@@ -227,6 +233,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         ignored.AddRange(remaining.Where(IsIgnored));
         remaining.RemoveAll(IsIgnored);
         FieldInfo[] omitted = [.. ignored, .. fields.Where(field => field.IsInfrastructure())];
+
+        // Drop a view whose field is ignored, or belongs to another property.
         members.RemoveAll(
             member => member is { Kind: MemberKind.View, Field: { } field } && !remaining.Contains(field));
         foreach (MemberShape added in remaining.Select(field => Describe(field, MemberKind.Added)))
@@ -235,11 +243,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
                 ? added with { JsonName = $"#{added.Field!.DeclaringType!.Name}.{added.Name}" } : added);
         }
 
-        // Without a constructor no initializer runs, so every field has to come from the JSON.
         Func<object>? create = hasConstructor || type.IsAbstract || !usesPrivateFields ? null
-            : type.DefaultConstructor() is { } constructor ? () => constructor.Invoke(null)
-            : omitted.Length > 0 || fields.Exists(field => field.FieldType == typeof(object)) ? null
-            : type.Zero;
+            : FallbackFactory(type, fields, omitted);
         return shape with
         {
             Members = [.. members],
@@ -248,10 +253,20 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             OmittedFields = omitted,
             HasAssignableMember = members.Exists(member => member.IsAssignable),
             Fault = hasConstructor || create is not null || json.PolymorphismOptions is not null ? null
-                : type.IsAbstract ? "is abstract. Give it a [JsonDerivedType] with a name for each derived type."
-                : "has no usable constructor. Add one without parameters, or name each parameter like its property.",
+                : FaultOfCreation(type),
         };
     }
+
+    // Uses the constructor without parameters, or else an uninitialized object. No initializer runs for the latter, so
+    // every field has to come from the JSON.
+    private static Func<object>? FallbackFactory(Type type, List<FieldInfo> fields, FieldInfo[] omitted) =>
+        type.DefaultConstructor() is { } constructor ? () => constructor.Invoke(null)
+        : omitted.Length > 0 || fields.Exists(field => field.FieldType == typeof(object)) ? null
+        : type.Zero;
+
+    private static string FaultOfCreation(Type type) =>
+        type.IsAbstract ? "is abstract. Give it a [JsonDerivedType] with a name for each derived type."
+        : "has no usable constructor. Add one without parameters, or name each parameter like its property.";
 
     /// <returns>Null for a member that is ignored or computed.</returns>
     private MemberShape? Describe(JsonTypeInfo owner, JsonPropertyInfo property, FieldInfo? field, bool hasConstructor)
@@ -267,11 +282,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
         // The source generator's setter of an init-only property throws, so use reflection.
         Action<object, object?>? set = ownsField && usesPrivateFields ? field!.SetValue
-            : declaration is PropertyInfo { SetMethod: not null } settable ? settable.SetValue
-            : declaration is FieldInfo visible ? visible.SetValue : property.Set;
-        bool isPopulated = !property.PropertyType.IsScalar() && (property.ObjectCreationHandling
-            ?? owner.PreferredPropertyObjectCreationHandling ?? options.PreferredObjectCreationHandling)
-            == JsonObjectCreationHandling.Populate;
+            : SetterOf(declaration, property);
+        bool isPopulated = IsPopulated(owner, property);
         bool isReadByJson = property.AssociatedParameter is not null ? hasConstructor
             : (property.Set is not null || isPopulated)
                 && (!IsNewField(property) || owner.Type.IsTuple() || property.PropertyType.IsScalar());
@@ -290,6 +302,16 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             IsAssignable = declaration?.IsAssignable() ?? true,
         };
     }
+
+    // Whether System.Text.Json fills the member's existing value, which needs no setter.
+    private bool IsPopulated(JsonTypeInfo owner, JsonPropertyInfo property) =>
+        !property.PropertyType.IsScalar() && (property.ObjectCreationHandling
+            ?? owner.PreferredPropertyObjectCreationHandling ?? options.PreferredObjectCreationHandling)
+            == JsonObjectCreationHandling.Populate;
+
+    private static Action<object, object?>? SetterOf(MemberInfo? declaration, JsonPropertyInfo property) =>
+        declaration is PropertyInfo { SetMethod: not null } settable ? settable.SetValue
+        : declaration is FieldInfo visible ? visible.SetValue : property.Set;
 
     /// <summary>Whether a member is a public field that the program's own options leave out.</summary>
     public bool IsNewField(JsonPropertyInfo property) => !hadFields
@@ -327,11 +349,14 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         {
             MemberKind.Stored or MemberKind.Unstored => member.Kind,
             MemberKind.Added when SharesObjects(member.Type) => MemberKind.Index,
-            MemberKind.Added when !usesPrivateFields || (outline.Json!.UnmappedMemberHandling
-                ?? options.UnmappedMemberHandling) == JsonUnmappedMemberHandling.Disallow => MemberKind.Unstored,
+            MemberKind.Added when !usesPrivateFields || RefusesUnknownMembers(outline) => MemberKind.Unstored,
             _ => member.Type == typeof(object) || FaultOf(member) is not null ? MemberKind.Unstored : member.Kind,
         };
     }
+
+    private bool RefusesUnknownMembers(TypeShape outline) =>
+        (outline.Json!.UnmappedMemberHandling
+            ?? options.UnmappedMemberHandling) == JsonUnmappedMemberHandling.Disallow;
 
     private bool IsUnstorableCache(MemberShape member) => IsPrivateNamed(member, "cache", "memo", "scratch")
         && Reach(member.Type, IsPublicData)
