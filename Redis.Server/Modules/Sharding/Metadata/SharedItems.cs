@@ -88,7 +88,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         return state.HasOthers && Coordination.IsGossiping && !isKnownScript;
     }
 
-    /// <summary>A request has confirmed an earlier change, which the other groups may still lack.</summary>
+    /// <summary>
+    /// A request has succeeded without effect, because it confirms an earlier change. It still counts as a change of
+    /// the metadata, since the other groups may lack the earlier one.
+    /// </summary>
     public void OnChangeRepeated()
     {
         state.Guard.HasChangedMetadata = state.HasOthers;
@@ -101,7 +104,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// </summary>
     public void OnScriptsFlushed()
     {
-        foreach (string key in _changes.Keys.Where(key => Coordination.IsOrdered && IsScript(key)).ToArray())
+        if (!Coordination.IsOrdered)
+            return;
+
+        foreach (string key in _changes.Keys.Where(IsScript).ToArray())
             _changes.Remove(key);
     }
 
@@ -188,14 +194,18 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         string error = "";
         foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item), item.Version)))
         {
+            // One repeat is expected, because the client's own copy of the command may still reach this group.
             _changes[KeyOf(item)] = new Change(Stamp: item.Version, Version: 0, Repeats: 1);
             if (Store(item) is { Length: > 0 } failure)
                 error = failure;
         }
 
+        if (!isOrdered)
+            return error;
+
         // Give each merged change a version; so far its record has version 0. Search all records, because resolving a
         // conflict between libraries also changes records that are not among the items.
-        foreach (string key in _changes.Keys.Where(key => isOrdered && _changes[key].Version == 0).ToArray())
+        foreach (string key in _changes.Keys.Where(key => _changes[key].Version == 0).ToArray())
         {
             Advance();
             _changes[key] = _changes[key] with { Version = Latest, Repeats = 0 };
@@ -360,9 +370,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             case SharedItemKind.Library:
                 error = LoadLibrary(item);
                 break;
-            case SharedItemKind.Script when item.Value is { } text
-                && ScriptHeader.TryRead(text, out ScriptHeader header, out error):
-                Scripts.Cache.Pin(new CachedScript(item.Name, text, header));
+            case SharedItemKind.Script when item.Value is { } text:
+                if (ScriptHeader.TryRead(text, out ScriptHeader header, out error))
+                    Scripts.Cache.Pin(new CachedScript(item.Name, text, header));
+
                 break;
         }
 
