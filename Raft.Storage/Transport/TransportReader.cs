@@ -198,19 +198,8 @@ public sealed class TransportReader
     {
         _needed = needed;
         _readsIntoBuffer = false;
-
-        // If the last read has filled the buffer, make the next buffer larger.
-        if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
-            _minCapacity = (int)Math.Clamp(2L * _buffer.Length, _minCapacity, MaxAdaptiveCapacity);
-
-        // The pipe needs its segment back before the next read.
-        if (_segmentEnd is { } segmentEnd)
-        {
-            _segmentEnd = null;
-            MoveUnreadToBuffer();
-            _transport.Input.AdvanceTo(segmentEnd);
-        }
-
+        GrowNextBufferIfFilled();
+        ReturnPipeSegment();
         if (_start == _end)
         {
             _start = _end = 0;
@@ -237,6 +226,23 @@ public sealed class TransportReader
         Reserve(1);
         _readsIntoBuffer = true;
         return _epoll.ReceiveAsync(_buffer.AsMemory(_end));
+    }
+
+    private void GrowNextBufferIfFilled()
+    {
+        if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
+            _minCapacity = (int)Math.Clamp(2L * _buffer.Length, _minCapacity, MaxAdaptiveCapacity);
+    }
+
+    /// <summary>The pipe needs its segment back before the next read.</summary>
+    private void ReturnPipeSegment()
+    {
+        if (_segmentEnd is not { } segmentEnd)
+            return;
+
+        _segmentEnd = null;
+        MoveUnreadToBuffer();
+        _transport.Input.AdvanceTo(segmentEnd);
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

@@ -439,7 +439,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
             call.Succeeded();
         }
         catch (Exception exception) when (
-            exception is OperationCanceledException or ObjectDisposedException && ended.IsCancellationRequested)
+            (exception is OperationCanceledException or ObjectDisposedException) && ended.IsCancellationRequested)
         {
             cancellationToken.ThrowIfCancellationRequested();
             throw Volatile.Read(ref hasBegun)

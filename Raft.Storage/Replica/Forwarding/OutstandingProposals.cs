@@ -171,19 +171,19 @@ internal sealed class OutstandingProposals<T>
     /// <summary>
     /// Removes the oldest proposal if the committed entry carries that proposal. Called for every entry.
     /// </summary>
-    /// <param name="applied">The id of the entry.</param>
+    /// <param name="entry">The id of the entry.</param>
     /// <param name="sequence">The entry's sequence number if this process proposed it, otherwise 0.</param>
     /// <param name="waiter">The proposal's waiter.</param>
-    public bool TryResolve(EntryId applied, long sequence, out T waiter)
+    public bool TryResolve(EntryId entry, long sequence, out T waiter)
     {
-        _appliedTerm = applied.Term;
+        _appliedTerm = entry.Term;
         waiter = default!;
         if (Count == 0)
             return false;
 
         OutstandingProposal<T> oldest = Oldest;
         bool hasItsSequence = sequence != 0 && sequence == oldest.Sequence;
-        if (applied != oldest.Entry && !hasItsSequence)
+        if (entry != oldest.Entry && !hasItsSequence)
             return false;
 
         waiter = TakeOldest();
@@ -219,13 +219,16 @@ internal sealed class OutstandingProposals<T>
     public bool AreSupersededBy(EntryId entry) => _sentInTerm != 0 && _sentInTerm < entry.Term;
 
     /// <summary>
-    /// Like <see cref="TryTakeCoveredBySnapshot"/> for all proposals, but leaves those in place that may be repeated.
+    /// Removes the proposals whose effect an installed snapshot may include, and returns their waiters. A proposal
+    /// keeps its place if tryRepeat returns true for it, which means that applying it twice is harmless.
     /// Call it only if AreSupersededBy(last), because it marks all remaining proposals as unsent.
     /// </summary>
     public List<T> TakeUnrepeatable(EntryId last, long applied, Func<T, bool> tryRepeat)
     {
         _appliedTerm = last.Term;
         List<T> taken = [];
+
+        // Gather all proposals in _waiting, and rotate that queue once, so that those that stay keep their order.
         Rewind();
         for (int left = _waiting.Count; left > 0; left--)
         {

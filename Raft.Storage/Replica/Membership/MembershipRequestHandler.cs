@@ -156,12 +156,14 @@ internal sealed class MembershipRequestHandler(
         int requestedId = request.NodeId;
         string address = request.Address;
         ClusterConfiguration members = context.Configuration;
+
+        // Set by CheckAsync, for Admit: the members whose id may be claimed, and whose address leads to the node.
         Member[] registered = [];
+
+        // Set by Admit, for the reply: the id that the node gets.
         int id = 0;
 
-        // The three steps run in this order. CheckAsync fills `registered` with the claimable members whose address
-        // leads to the joining node. Admit reads that, sets `id` and appends the entry. Done gets `id` after the
-        // commit.
+        // Check the request, then append the entry, and reply once it is committed.
         _ = ChangeAsync(CheckAsync(), Admit, () => Done(id), reply);
 
         async Task<string?> CheckAsync()
@@ -191,11 +193,7 @@ internal sealed class MembershipRequestHandler(
         {
             // Search the members again: during the check, an earlier join request of this same node may have made it a
             // member.
-            Member? existing = server.Configuration.Members
-                .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId))
-                .Where(member => HostPort.AreSame(member.Address, address)
-                    || registered.Any(one => one.Id == member.Id))
-                .MinBy(member => member.Role == MemberRole.Learner ? 0 : 1); // prefer a learner
+            Member? existing = FindMemberToClaim(server.Configuration, requestedId, address, registered);
             if (existing is null && request.Instance is not null && server.Configuration.Members.Any(IsSender))
             {
                 entry = default;
@@ -219,6 +217,13 @@ internal sealed class MembershipRequestHandler(
         bool IsSender(Member member) => HostPort.AreSame(member.Address, address)
             && (context.Mesh.IsConnected(member.Id) || members.Find(member.Id) is null);
     }
+
+    /// <summary>The member whose id a joining node takes, preferably a learner; null if it needs a new id.</summary>
+    private Member? FindMemberToClaim(
+        ClusterConfiguration members, int requestedId, string address, Member[] registered) => members.Members
+            .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId))
+            .Where(member => HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id))
+            .MinBy(member => member.Role == MemberRole.Learner ? 0 : 1);
 
     /// <summary>Why a joining node cannot have the id that it asks for; null if it can, or asks for none.</summary>
     private string? CheckRequestedId(int requestedId, string address, ClusterConfiguration members, Member[] registered)
