@@ -181,7 +181,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// on the apply thread.
     /// </summary>
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
-        Replica.Propose(propose, new RaftWaiter(Queue: null, Number: 0, done));
+        Replica.Propose(propose, OwnWaiter(done));
 
     public bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done) =>
         Propose((RaftServer server, out EntryId id) =>
@@ -203,10 +203,10 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     }
 
     public bool ProposeViaLeader(byte[] payload, Action<ProposalFate> done) => ProposeAsLeader(payload, done)
-        || (Group.SupportsProposalIds && Replica.TryPropose(payload, new RaftWaiter(null, 0, done), needsLeader: true));
+        || (Group.SupportsProposalIds && Replica.TryPropose(payload, OwnWaiter(done), needsLeader: true));
 
     public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => Group.SupportsProposalIds
-        ? Replica.TryPropose(payload, new RaftWaiter(null, 0, done), needsLeader: false)
+        ? Replica.TryPropose(payload, OwnWaiter(done), needsLeader: false)
         : ProposeAsLeader(payload, done);
 
     public void ProposeAgain(RequestQueue queue, byte[] payload)
@@ -218,10 +218,10 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     }
 
     public bool TryBegin(Action<bool> done) =>
-        Replica.TryRead(new RaftWaiter(null, 0, fate => done(fate == ProposalFate.Committed)), needsLeader: true);
+        Replica.TryRead(OwnWaiter(fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
     public void BeginAcrossElections(Action<bool> done) => Replica.TryRead(
-        new RaftWaiter(null, 0, fate => done(fate == ProposalFate.Committed), SurvivesLeaderChange: true),
+        OwnWaiter(fate => done(fate == ProposalFate.Committed)) with { SurvivesLeaderChange = true },
         needsLeader: false);
 
     /// <summary>
@@ -343,8 +343,10 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
     /// Also true for any write that has outlasted an outage, or whose client this node has closed.
     /// </summary>
-    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) => MustFindLeader(waiter)
-        || waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } // a blocked client has left
+    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) => MustFindLeader(waiter) || IsUnwanted(waiter);
+
+    private static bool IsUnwanted(in RaftWaiter waiter) =>
+        waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } // a blocked client has left
             or { Queue.Lifecycle.MayPropose: false } // this node has closed the client
             or { Request.Action: not OutageAction.Wait }; // this node has given up on the write
 
@@ -560,6 +562,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             ElectionPause.EndCatchUp();
         }
     }
+
+    /// <summary>The waiter for a proposal or read of the server itself, which belongs to no client.</summary>
+    private static RaftWaiter OwnWaiter(Action<ProposalFate> done) => new(Queue: null, Number: 0, done);
 
     // A separate method, because a lambda in OnCommitted would allocate its closure for every entry.
     private static Action BindFate(Action<ProposalFate> done, ProposalFate fate) => () => done(fate);

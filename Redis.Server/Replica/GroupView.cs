@@ -54,7 +54,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     }
 
     /// <summary>Null if the free space is unknown, which the files report as long.MaxValue.</summary>
-    public long? DiskFreeBytes => Replica.Files?.FreeBytes is < long.MaxValue and long free ? free : null;
+    public long? DiskFreeBytes => Replica.Files?.FreeBytes is long free && free < long.MaxValue ? free : null;
 
     public Raft.Storage.Limping.LimpDetector Limping => Replica.Limping;
 
@@ -65,6 +65,10 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public bool IsUpToDateLeader =>
         Replica.Read(server => server.Role == RaftRole.Leader && HasAppliedRecoveredLog(server), false);
 
+    /// <summary>
+    /// Whether a follower may have committed entries before this leader. A follower can commit on its own up to the
+    /// index that the leader has announced as synced.
+    /// </summary>
     public bool MayTrailFollower =>
         Replica.Read(static server => server.AnnouncedIndex > server.Cursors.Committed, false);
 
@@ -122,6 +126,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         if (need == Need.LeaderOrProxy && forwardsNow)
             return null;
 
+        // This node may be configured to forward the request, although it cannot do so yet.
         bool willForward = need == Need.LeaderOrProxy && options.FollowerProxy;
 
         // The second argument is the result if Raft is not running.

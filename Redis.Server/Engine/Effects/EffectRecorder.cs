@@ -595,7 +595,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     /// </summary>
     private void Select(int database)
     {
-        if (Commands.Length > MaxBufferedBytes && _count > 1)
+        // ReplicaFeed wraps an entry in MULTI if it has several commands, and must know that at the first part.
+        bool hasSeveralCommands = _count > 1;
+        if (Commands.Length > MaxBufferedBytes && hasSeveralCommands)
             _stream.SendPart();
 
         if (database != _database)

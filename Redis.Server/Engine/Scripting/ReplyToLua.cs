@@ -7,13 +7,16 @@ namespace Redis.Server.Engine.Scripting;
 /// <summary>Converts a command's RESP reply to a Lua value, as Redis does (redisProtocolToLuaType).</summary>
 internal ref struct ReplyToLua(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> reply)
 {
+    // What a script is charged for each value of a reply. It decides where a script stops, so all nodes must agree.
+    private const int InstructionsPerValue = LuaArguments.ValueCost * 2;
+
     private readonly ReadOnlySpan<byte> _reply = reply;
     private int _position;
 
     /// <summary>Parses the next RESP value and pushes it onto the Lua stack.</summary>
     public void Push()
     {
-        machine.Spend(LuaArguments.ValueCost * 2);
+        machine.Spend(InstructionsPerValue);
         char kind = (char)_reply[_position++];
         ReadOnlySpan<byte> line = Line();
         if (kind == ':')

@@ -27,7 +27,14 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClusterMembership membership,
     UserDirectory users, Authenticator logins, CommandMeter meter, ModuleHooks hooks, ILogger logger)
 {
-    // The position of the optional PROXY or LANE in RAFT.PEER. A lane is a second connection, for large entries.
+    // The positions of the arguments of RAFT.PEER.
+    private const int VersionPosition = 1;
+    private const int ClusterIdPosition = 2;
+    private const int FromPosition = 3;
+    private const int ToPosition = 4;
+    private const int AddressPosition = 5;
+
+    // The position of the optional PROXY or LANE. A lane is a second connection, for large entries.
     private const int PurposePosition = 6;
 
     private string WrongNodePrefix => $"this node is {group.Self.NodeId}, not ";
@@ -78,14 +85,16 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         [NotNullWhen(true)] out InboundPeer? handshake, out string refusal)
     {
         handshake = null;
-        if (!Numbers.TryParseInteger(args[1], out long version) || !Numbers.TryParseInteger(args[3], out long from)
-            || !Numbers.TryParseInteger(args[4], out long to))
+        if (!Numbers.TryParseInteger(args[VersionPosition], out long version)
+            || !Numbers.TryParseInteger(args[FromPosition], out long from)
+            || !Numbers.TryParseInteger(args[ToPosition], out long to))
         {
             refusal = "malformed handshake between nodes";
             return false;
         }
 
-        string clusterId = Encoding.Latin1.GetString(args[2]);
+        string clusterId = Encoding.Latin1.GetString(args[ClusterIdPosition]);
+        string address = Encoding.Latin1.GetString(args[AddressPosition]);
         PeerPurpose purpose = PeerPurpose.Raft;
         if (args.Count > PurposePosition)
             purpose = args.Is(PurposePosition, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
@@ -93,12 +102,11 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         refusal = PeerHandshake.VersionRefusal(version, PeerHandshake.RequiredOf((int)from, purpose, group.Version))
             ?? FindRefusal(args, client, clusterId, (int)from, to) ?? ""; // empty if the peer is accepted
         if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
-            membership.ReportForeignCluster(clusterId, Encoding.Latin1.GetString(args[5]));
+            membership.ReportForeignCluster(clusterId, address);
 
         if (refusal.Length > 0)
             return false;
 
-        string address = Encoding.Latin1.GetString(args[5]);
         AclUser user = client.Session.PeerUser ?? client.Session.User;
         handshake = new InboundPeer(
             (int)from, address, purpose, user, PeerHandshake.Negotiate(version), UnverifiedLoginOf(client));

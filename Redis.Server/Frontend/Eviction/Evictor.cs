@@ -102,17 +102,13 @@ internal sealed class Evictor
         // As in Redis, the data does not change during CLIENT PAUSE.
         bool mayPropose = IsDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
         long target = Target;
-
-        // TLS connections cannot use the gaps that evicted records leave. Release that spare memory for them.
-        long excess = mayPropose ? _context.Budget.UsedBytes - TlsDataLimit : 0;
-        if (excess > 0)
-            _context.Databases.ReleaseSpare(excess);
-
-        // The uncommitted writes are applied before the eviction entry, so the entry names victims for their bytes too.
-        // When it is applied, it deletes only as many victims as are needed.
         IReadOnlyList<Victim> victims = [];
         if (mayPropose)
         {
+            ReleaseSpareMemoryForTls();
+
+            // The uncommitted writes are applied before the eviction entry, so the entry names victims for their bytes
+            // too. When it is applied, it deletes only as many victims as are needed.
             long bytes = _context.Budget.MeasureBytesToEvict(target) + _group.Statistics.UncommittedBytes;
             victims = _sampler.Choose(bytes, _context.Options.Eviction, _options.Order, _options.Samples);
         }
@@ -121,6 +117,14 @@ internal sealed class Evictor
         _isBusy = victims.Count > 0
             && _proposer.Append(EvictionPayload.Build(victims, target), OnResolved) == ProposeResult.Accepted;
         _waitsForTick = !_isBusy && IsDue;
+    }
+
+    /// <summary>Evicted records leave gaps, which TLS connections cannot use until that memory is released.</summary>
+    private void ReleaseSpareMemoryForTls()
+    {
+        long excess = _context.Budget.UsedBytes - TlsDataLimit;
+        if (excess > 0)
+            _context.Databases.ReleaseSpare(excess);
     }
 
     private void OnResolved(ProposalFate fate, EntryId entry)

@@ -36,11 +36,13 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     private bool _isLeader;
 
     /// <summary>
-    /// Answers a client's oldest request, a read. Returns false if it has to wait or to run elsewhere.
-    /// <paramref name="isInline"/> means that a network thread is doing the apply work, and must not run anything slow.
-    /// If this returns true, the caller continues with the head of the queue. That is still this read if it has only
-    /// been given its error, or must run again.
+    /// Tries to answer a client's oldest request, a read. <paramref name="isInline"/> means that a network thread is
+    /// doing the apply work, and must not run anything slow.
     /// </summary>
+    /// <returns>
+    /// True if the caller can continue with the client's queue: the read was answered, has an error to be sent, or can
+    /// run again at once. False if the read has to wait or to run elsewhere.
+    /// </returns>
     public bool TryAnswer(RequestQueue queue, ClientRequest read, bool isInline)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -95,7 +97,8 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         if (_context.Reply.ExceedsInlineLimit)
             return DeferToApplyThread(queue);
         byte[]? writeBack = _context.Request.NeedsWriteBack ? read.Payload.ToArray() : null;
-        return !TryWaitForEntry(queue, read, writeBack);
+        bool isWaiting = TryWaitForEntry(queue, read, writeBack);
+        return !isWaiting; // a read that cannot wait runs again at once
     }
 
     /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>

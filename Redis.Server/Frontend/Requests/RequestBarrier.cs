@@ -88,8 +88,8 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     }
 
     /// <summary>
-    /// Completes when the requests of the client that Awaits recorded have blocked or run, or after an election
-    /// timeout.
+    /// Completes when the requests of the client that Awaits recorded have blocked or run, or after an
+    /// election timeout.
     /// </summary>
     public async Task WaitForClientAsync()
     {
@@ -130,12 +130,16 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
             return false;
 
         long parsed = client.Socket.BytesReceived - client.Socket.Length;
-        // A proposed blocking command counts only if it was within the received bytes, and did not arrive later.
         if (requests.Newest is { MayBlock: true, State: var state })
-            return state == RequestState.Proposed && parsed <= received;
+        {
+            bool arrivedLater = parsed > received;
+            return state == RequestState.Proposed && !arrivedLater;
+        }
 
-        // Some of those bytes may be unparsed. They count if the client is about to submit them.
-        return parsed < received && (client.WaitsFor is WaitReason.Replies or WaitReason.Turn || requests.IsSubmitting);
+        // Unparsed input may hold a blocking command too. It counts if the client is about to submit it.
+        bool hasUnparsedInput = parsed < received;
+        return hasUnparsedInput
+            && ((client.WaitsFor is WaitReason.Replies or WaitReason.Turn) || requests.IsSubmitting);
     }
 
     /// <summary>

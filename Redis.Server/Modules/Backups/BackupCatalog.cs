@@ -137,16 +137,20 @@ internal sealed class BackupCatalog
         StoredBackup oldestKept = new(_store, written, isMarked: false);
         foreach ((int rank, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
         {
-            // The backups come newest first, and include those whose cluster is unknown. A backup of an unknown cluster
-            // is deleted only if it is damaged and at least `keep` backups are newer.
+            // The backups come newest first, and include those whose cluster is unknown.
             int newerBackups = rank + 1; // includes the one that was just written
             bool isOwn = own.Backups.Contains(backup);
             if (isOwn && complete < keep && backup.IsComplete)
             {
                 complete++;
                 oldestKept = backup;
+                continue;
             }
-            else if ((isOwn && complete == keep) || (backup.IsDamaged && newerBackups >= keep))
+
+            // A backup of an unknown cluster is never surplus. It is deleted only if it is damaged and old.
+            bool isSurplus = isOwn && complete == keep;
+            bool isOld = newerBackups >= keep;
+            if (isSurplus || (backup.IsDamaged && isOld))
             {
                 // This manifest may be the last that lists a removed group, whose archive would otherwise stay forever.
                 if (isOwn && !own.Groups.IsSupersetOf(Archive.Groups))

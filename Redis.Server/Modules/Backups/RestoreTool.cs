@@ -94,17 +94,17 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         if (!files.Any() || new StoredBackup(store, name, isMarked: false).Positions is not { } positions)
             return;
 
-        HashSet<string> target = [.. targetGroups.Select(BackupName.ShortId)];
+        HashSet<string> destinationIds = [.. targetGroups.Select(BackupName.ShortId)];
         IEnumerable<ArchiveName> newer = files.Where(
             file => positions.TryGetValue(file.Group, out LogPoint saved) && file.Last > saved.Index);
 
         // The latest time that the backup and its groups' archives reach.
-        long end = newer.Select(file => file.To).Concat(positions.Values.Select(saved => saved.Time)).Max();
+        long latestTime = newer.Select(file => file.To).Concat(positions.Values.Select(saved => saved.Time)).Max();
         if (newer.MaxBy(file => file.To) is { } last)
         {
             // A cluster that was restored in place archives the restore too, so its latest state is this backup.
-            string until = target.Overlaps(positions.Keys) ? LogPoint.Format(startedAt) : "latest";
-            output($"WARNING: this backup lacks later writes. The log archive reaches {LogPoint.Format(end)}.");
+            string until = destinationIds.Overlaps(positions.Keys) ? LogPoint.Format(startedAt) : "latest";
+            output($"WARNING: this backup lacks later writes. The log archive reaches {LogPoint.Format(latestTime)}.");
             output($"To restore them too, use --until {until} --cluster {last.Group} --replace");
         }
 
@@ -117,7 +117,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         }
 
         bool BeganLater(string id) =>
-            !target.Contains(id) && files.Where(file => file.Group == id).All(file => file.From > end);
+            !destinationIds.Contains(id) && files.Where(file => file.Group == id).All(file => file.From > latestTime);
     }
 
     private RecoveryTarget? ReadTarget() => (_until.Value, _before.Value, _name.Value) switch

@@ -94,8 +94,8 @@ internal sealed class CommandCost(CommandContext context)
 
     /// <summary>
     /// Whether SDIFF or ZDIFF subtracts its first key from itself. The command then ends at once if both lookups yield
-    /// the same object. For a small value, that differs between nodes, so the work that the handler reports must not
-    /// count.
+    /// the same object. A small value may be packed on one node, where each lookup creates an object, and unpacked on
+    /// another. The work that the handler reports can thus differ between nodes, and must not count.
     /// </summary>
     private bool SubtractsItself(Command command, CommandArgs args)
     {
@@ -147,6 +147,7 @@ internal sealed class CommandCost(CommandContext context)
                 walked = source;
         }
 
+        // SDIFF changes its algorithm once the lookups exceed twice the number of all elements, so charge no more.
         long lookups = Math.Min(CountOf(walked) * _keys.Count, total * 2);
         return OfValue(walked, perElement) + lookups * Lookup;
     }

@@ -20,6 +20,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     // In milliseconds.
     private const int WaitInterval = 10;
     private const int ProposeInterval = 500;
+    private const long LongAgo = long.MinValue / 2; // halved, so that subtracting it cannot overflow
 
     // After a skipped request, question numbers continue at a multiple of this.
     private const int NumbersPerRequest = 1 << 25;
@@ -70,8 +71,9 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     }
 
     /// <summary>
-    /// Keeps the later scripts of a shared entry from taking the answers that a skipped request has left in the log.
-    /// Apply thread only.
+    /// Called for a request that an operator has skipped; the ordinal is its position among its entry's requests. The
+    /// log may still hold answers to its questions. The entry's later scripts must not take those, so their questions
+    /// get higher numbers. Apply thread only.
     /// </summary>
     public void OnSkipped(long entry, int ordinal) => _skipped = (entry, (ordinal + 1) * NumbersPerRequest);
 
@@ -84,41 +86,23 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         Waiting?.Invoke();
         if (entry == _skipped.Entry)
             number += _skipped.Offset;
-        long proposedAt = long.MinValue / 2; // long ago, so that the first proposal is made at once
-        long proposedInTerm = 0;
-        bool wasRefused = false;
+        ProposalAttempt lastAttempt = new(Time: LongAgo, LedTerm: 0, WasRefused: false);
         StallTimer? timer = null;
         int timeouts = 0;
         Answer? answer;
         while ((answer = Find(entry, number)) is null)
         {
-            long now = Platform.TickCount;
-
-            // ledTerm is 0 unless this node leads. A new leader proposes at once.
-            long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
-            int retryInterval = wasRefused ? WaitInterval : ProposeInterval;
-            if (now - proposedAt >= retryInterval || ledTerm > proposedInTerm)
+            if (ProposeIfDue(entry, number, reply, lastAttempt) is { } attempt)
             {
-                proposedAt = now;
-                proposedInTerm = ledTerm;
-                // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
-                bool isProposed = proposer.ProposeAsLeader(
-                    ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
-                wasRefused = ledTerm > 0 && !isProposed; // for example, because too many bytes wait to be committed
+                lastAttempt = attempt;
                 continue;
             }
 
             lock (_lock)
                 Platform.Wait(_lock, () => Find(entry, number) is not null, WaitInterval);
 
-            // Raft delivers only a limited amount of committed entries ahead of the apply thread. An overdue answer
-            // may lie beyond that limit, so lift it. Repeat that after each wait, because a change of options
-            // restores the limit.
             if (Find(entry, number) is null)
-            {
-                _isLimitLifted = true;
-                liftUnappliedLimit(true);
-            }
+                LiftLimit();
 
             // The timer watches only this wait, whose id is 1. It starts again after each timeout.
             timer ??= new StallTimer(Platform.Time);
@@ -135,7 +119,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     /// <summary>Abandons a script that lacks an answer, because no more entries will arrive. Thread-safe.</summary>
     /// <param name="isStopping">
     /// Whether to discard the answers that have already arrived. If the script is abandoned for a snapshot, those
-    /// answers are still used, because other nodes keep no replies for the entries after them.
+    /// answers are still used. This node must apply the entries after them itself, because other nodes have not
+    /// stored those entries' replies for its clients.
     /// </param>
     public void Abandon(bool isStopping = false)
     {
@@ -194,6 +179,33 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         return !IsStale;
     }
 
+    /// <summary>Tries to propose this node's answer. Returns null if it is too early for another attempt.</summary>
+    private ProposalAttempt? ProposeIfDue(long entry, int number, byte[] reply, ProposalAttempt last)
+    {
+        long now = Platform.TickCount;
+        long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
+        bool isNewLeader = ledTerm > last.LedTerm;
+        int retryInterval = last.WasRefused ? WaitInterval : ProposeInterval;
+        if (now - last.Time < retryInterval && !isNewLeader)
+            return null;
+
+        // Only the leader can propose. A follower keeps trying anyway, because it may become the leader.
+        bool isProposed = proposer.ProposeAsLeader(
+            ScriptAnswerPayload.Build(entry, number, scriptMonitor.LocalVerdict, reply), static _ => { });
+        bool wasRefused = ledTerm > 0 && !isProposed; // for example, because too many bytes wait to be committed
+        return new ProposalAttempt(now, ledTerm, wasRefused);
+    }
+
+    /// <summary>
+    /// Raft delivers only a limited amount of committed entries ahead of the apply thread, and a late answer may lie
+    /// beyond that limit. This is called after each wait, because a change of options restores the limit.
+    /// </summary>
+    private void LiftLimit()
+    {
+        _isLimitLifted = true;
+        liftUnappliedLimit(true);
+    }
+
     private static OutageEvent EventAfter(int timeouts) =>
         timeouts < OutageRules.TimeoutsUntilExpiry ? OutageEvent.Timeout : OutageEvent.Expiry;
 
@@ -213,4 +225,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     }
 
     internal readonly record struct Answer(ScriptVerdict Verdict, byte[]? Reply);
+
+    /// <summary>An attempt to propose an answer. LedTerm is the term in which this node led, or 0.</summary>
+    private readonly record struct ProposalAttempt(long Time, long LedTerm, bool WasRefused);
 }

@@ -59,17 +59,15 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
         foreach (string name in _listing.Backups)
         {
             stop.ThrowIfCancellationRequested();
+
+            // The ".unfinished" markers are ignored here. A partly uploaded backup fails when it is read.
             if (!_backups.TryGetValue(name, out StoredBackup? backup))
                 _backups[name] = backup = new StoredBackup(store, name, isMarked: false);
 
-            // Check the manifest first, which is cheap to read. Its start time is compared with a minute's tolerance.
-            // The exact log position comes last, because reading it may mean downloading the data of all groups that
-            // precede this group in the backup.
-            // Summary and Positions read from the store, and set Failure if they cannot.
-            bool mayPrecedeTarget = backup.Summary?.Contents is { } contents
-                && backup.Contains(group)
-                && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime;
-            if (mayPrecedeTarget && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))
+            // Reading Positions may download most of the backup, so check its small manifest first. If either read
+            // fails, it sets backup.Failure.
+            if (ManifestMayMatch(backup, group, target)
+                && backup.Positions?[group] is { } last && target.Includes(last.Index, last.Time))
             {
                 yield return new ReplayBase(name, last.Index, last.Time, output => Extract(name, group, output));
             }
@@ -80,8 +78,18 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
         }
     }
 
+    /// <summary>
+    /// Whether a backup has the group, and may precede the target. The manifest's time comes from the clock of the
+    /// machine that took the backup, which may differ from the log's, so it gets a minute's tolerance.
+    /// </summary>
+    private static bool ManifestMayMatch(StoredBackup backup, string group, RecoveryTarget target) =>
+        backup.Summary?.Contents is { } contents
+        && backup.Contains(group)
+        && contents.Time.ToUnixTimeMilliseconds() - TimeSpan.MillisecondsPerMinute <= target.MaxTime;
+
+    /// <summary>Copies one group's snapshot out of a backup. Each attempt at the download empties the output.</summary>
     private void Extract(string name, string group, Stream output) =>
-        store.Read(name, stream => BackupArchive.Read(stream, _ => Emptied(output), (saved, chunk) =>
+        store.Read(name, input => BackupArchive.Read(input, onManifest: _ => Emptied(output), (saved, chunk) =>
         {
             stop.ThrowIfCancellationRequested();
             if (saved.ShortId == group)

@@ -81,7 +81,6 @@ internal static class BackupCommands
     private static void Restore(CommandContext context, CommandArgs args)
     {
         RestoreState restoring = RestoreState.Of(context);
-        long id = 0;
         if (args.Is(1, "begin"u8) && (args.Count == 2 || (args.Count == 3 && args.Is(2, "replace"u8))))
         {
             long newId = restoring.Begin(replaces: args.Count == 3, out string error);
@@ -95,11 +94,20 @@ internal static class BackupCommands
             restoring.Abort();
             context.Reply.Ok();
         }
-        else if (args.Count > 2 && !context.TryInteger(args[2], out id))
+        else if (args.Count <= 2)
         {
-            // The subcommands below begin with the restore's id. It is invalid, and TryInteger has written the error.
+            context.Reply.Error(Errors.Syntax);
         }
-        else if (args.Count == 5 && args.Is(1, "piece"u8))
+        else if (context.TryInteger(args[2], out long id))
+        {
+            ContinueRestore(context, args, restoring, id);
+        }
+    }
+
+    /// <summary>Runs PIECE, CHECK or END, the subcommands that name a restore by its id.</summary>
+    private static void ContinueRestore(CommandContext context, CommandArgs args, RestoreState restoring, long id)
+    {
+        if (args.Count == 5 && args.Is(1, "piece"u8))
         {
             if (context.TryInteger(args[3], out long offset))
             {

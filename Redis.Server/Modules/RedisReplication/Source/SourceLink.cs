@@ -275,18 +275,17 @@ internal sealed class SourceLink : IDisposable
     {
         int database = SourceState.Of(_context).Source?.Database ?? 0;
 
-        // "read" counts the buffered bytes that have been parsed. "complete" counts those of them that can be proposed,
-        // which excludes an unfinished transaction unless it has reached MaxTransactionLength.
-        int read = 0;
+        int parsedBytes = 0;
         bool isInTransaction = false;
         while (true)
         {
-            int complete = 0;
+            // The parsed bytes that can be proposed. They exclude an unfinished transaction, unless it is too long.
+            int readyBytes = 0;
             bool isAckRequested = false;
             string? refusal = null;
-            while (refusal is null && HasRoomAfter(complete))
+            while (refusal is null && HasRoomAfter(readyBytes))
             {
-                ReadOnlySpan<byte> rest = _input.Unread.Span[read..];
+                ReadOnlySpan<byte> rest = _input.Unread.Span[parsedBytes..];
                 ParseStatus status = _parser.Parse(rest, out int length);
                 if (status == ParseStatus.Incomplete)
                     break;
@@ -296,35 +295,35 @@ internal sealed class SourceLink : IDisposable
                 else
                     refusal = Inspect(rest, length, ref database, ref isInTransaction, ref isAckRequested);
 
-                read += length;
-                bool awaitsExec = isInTransaction && read < MaxTransactionLength;
+                parsedBytes += length;
+                bool awaitsExec = isInTransaction && parsedBytes < MaxTransactionLength;
                 if (!awaitsExec && refusal is null)
-                    complete = read;
+                    readyBytes = parsedBytes;
             }
 
             // If parsing stopped at a full entry, the buffer may hold further commands, so do not wait for input.
-            bool needsMoreInput = HasRoomAfter(complete);
-            if (needsMoreInput && _input.Unread.Length - read > MaxCommandLength)
+            bool needsMoreInput = HasRoomAfter(readyBytes);
+            if (needsMoreInput && _input.Unread.Length - parsedBytes > MaxCommandLength)
                 refusal ??= $"the source ran a command of more than {MaxCommandLength >> 20} MB";
 
             if (needsMoreInput)
-                refusal ??= _admission.CheckInput(_input.Unread.Length - complete);
+                refusal ??= _admission.CheckInput(_input.Unread.Length - readyBytes);
 
             // The commands before a refused one are still proposed.
-            if (complete > 0)
+            if (readyBytes > 0)
             {
-                bool hasParsedMore = read > complete;
+                bool hasParsedMore = parsedBytes > readyBytes;
                 string? shortage =
-                    await _admission.AdmitAsync(complete, hasParsedMore, _proposer).ConfigureAwait(false);
+                    await _admission.AdmitAsync(readyBytes, hasParsedMore, _proposer).ConfigureAwait(false);
                 if (shortage is not null)
                     await RefuseAndThrowAsync(shortage).ConfigureAwait(false);
 
                 Action? applied = isAckRequested ? Acknowledge : null;
-                await _proposer.AddAsync(SourceStep.Commands, offset, _input.Unread[..complete], applied)
+                await _proposer.AddAsync(SourceStep.Commands, offset, _input.Unread[..readyBytes], applied)
                     .ConfigureAwait(false);
-                _input.Take(complete);
-                offset += complete;
-                read -= complete;
+                _input.Take(readyBytes);
+                offset += readyBytes;
+                parsedBytes -= readyBytes;
             }
 
             if (refusal is not null)

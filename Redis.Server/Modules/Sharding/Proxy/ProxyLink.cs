@@ -70,10 +70,8 @@ internal sealed class ProxyLink : IPeerReceiver
             _sending.Clear();
             foreach (ref readonly ProxyCandidate candidate in candidates)
             {
-                // Abort an EXEC here if one of its WATCH commands has failed, or was sent in another session. The other
-                // group would not know all the watched keys, and could miss a conflict. EndWatch ends the session's
-                // watch in either case, and returns the set that the other group has been watching.
-                if (candidate.Watched is { } watched && (watched != session.EndWatch() || watched.HasUnconfirmedWatch))
+                // Watched is set for an EXEC that depends on watched keys. A null reply aborts it.
+                if (candidate.Watched is { } watched && !EndWatchAndVerify(session, watched))
                 {
                     _counters.OnReplied();
                     _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, queue.NullReply));
@@ -84,6 +82,7 @@ internal sealed class ProxyLink : IPeerReceiver
                 if (candidate.MayWait)
                     traits |= ProxyTraits.MayBlock;
 
+                // Watching is set for a WATCH command.
                 if (candidate.Watching is { } watching)
                     traits |= session.Watch(watching);
 
@@ -251,6 +250,16 @@ internal sealed class ProxyLink : IPeerReceiver
         _output.Flush();
     }
 
+    /// <summary>
+    /// Ends the session's watch for an EXEC. Returns false if one of its WATCH commands has failed, or was sent in
+    /// another session. The other group then does not know all the watched keys, and could miss a conflict.
+    /// </summary>
+    private static bool EndWatchAndVerify(ProxySession session, WatchSet watched)
+    {
+        WatchSet? watchedByOtherGroup = session.EndWatch();
+        return watched == watchedByOtherGroup && !watched.HasUnconfirmedWatch;
+    }
+
     /// <summary>Whether the oldest request has exceeded the limit. A blocking command (MayWait) has no limit.</summary>
     private static bool IsOverdue(ProxySession session, long now, TimeSpan limit) =>
         session.Calls.TryPeek(out ProxiedCall call) && !call.MayWait && now - call.SentAt > limit.TotalMilliseconds;
@@ -274,7 +283,8 @@ internal sealed class ProxyLink : IPeerReceiver
         {
             _isBroken = true;
 
-            // TryAbandon succeeds only if nothing was ever sent, in which case no request can have run.
+            // No request can have run if nothing was ever sent (TryAbandon succeeds), or if the other node has refused
+            // the handshake (WasRefused).
             Refusal refusal = _transport.TryAbandon() ? Refusal.NotRelayed : Refusal.NoReply;
             bool isInDoubt = !_transport.WasRefused && refusal == Refusal.NoReply;
             foreach (ProxySession session in _byId.Values)

@@ -100,7 +100,10 @@ internal ref struct ShardReader(ReadOnlySpan<byte> bytes)
         {
             int count = Count();
             versions.Slice(next, count).Fill(Number());
-            next += count > 0 ? count : throw new ArgumentOutOfRangeException(nameof(versions), "no slots");
+            if (count <= 0)
+                throw new ArgumentOutOfRangeException(nameof(versions), "no slots");
+
+            next += count;
         }
     }
 

@@ -181,7 +181,7 @@ internal sealed class ShardState : ISnapshotPart
 
     public void Restore(RdbExtras extras)
     {
-        (Revision, ShardTable? table, Fence) = ReadSnapshotField(extras);
+        (Revision, ShardTable? table, Fence) = LoadSnapshotField(extras);
         Install(table);
     }
 
@@ -194,7 +194,7 @@ internal sealed class ShardState : ISnapshotPart
         if (_table is not { } table || table.Own.Ranges.All(range => range.Role == SlotRole.Stable))
             return;
 
-        ReadSnapshotField(extras); // only to load the migrating keys
+        LoadSnapshotField(extras); // only to load the migrating keys
         // Forget each slot's latest import. Its id refers to the source group's log, which may no longer exist.
         _imports.Clear();
         Moving.Release(null, isInDoubt: true);
@@ -209,7 +209,7 @@ internal sealed class ShardState : ISnapshotPart
     /// Loads the migrating keys and the id of each slot's latest import from an RDB file, and returns the other values
     /// stored there.
     /// </summary>
-    private (long Revision, ShardTable? Table, Fence Fence) ReadSnapshotField(RdbExtras extras)
+    private (long Revision, ShardTable? Table, Fence Fence) LoadSnapshotField(RdbExtras extras)
     {
         (long, ShardTable?, Fence) read = default;
         Moving.Clear();
@@ -262,36 +262,60 @@ internal sealed class ShardState : ISnapshotPart
         ShardTable next = isForced ? TableMerge.Force(known, given, version)
             : TableMerge.Request(known, given, version);
 
-        // A group that leaves its cluster forgets the slots' versions. If it kept them, it would never learn the slots'
-        // owners again.
-        if (SupportsFences && isForced && given.Groups is [{ Ranges.Count: 0 }])
-            next = given;
+        if (!SupportsFences)
+        {
+            error = SetTable(next);
+            Fence = Fence.None;
+            return error;
+        }
 
-        // REPLACEIF is refused in a restored group, and may not give a joining group stable slots.
-        bool joinsWithSlots = Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable);
-        if (SupportsFences && !isForced && (IsRestored || joinsWithSlots))
-            return IsRestored ? RestoredError : JoiningError;
+        if (!isForced)
+            return SetRequestedTable(known, next, latest);
 
-        error = SetTable(next);
-        bool isAccepted = error.Length == 0;
+        // A group that leaves its cluster takes the given table, which has no slot versions. If it kept the versions,
+        // it would never learn the slots' owners again.
+        bool leavesCluster = given.Groups is [{ Ranges.Count: 0 }];
+        return SetForcedTable(known, leavesCluster ? given : next);
+    }
+
+    private string SetForcedTable(ShardTable known, ShardTable next)
+    {
+        string error = SetTable(next);
+        if (error.Length > 0)
+            return error;
+
         // If an operator forces this group to serve slots before it has caught up, record that the group may lack
         // metadata changes that other groups have acknowledged.
         bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
-        if (SupportsFences && isForced && isAccepted && (IsCatchingUp || gainsStableSlots))
+        if (IsCatchingUp || gainsStableSlots)
             Coordination.OnForcedToServe();
+
+        Fence = Fence.None;
+        return "";
+    }
+
+    /// <summary>Sets the table of a REPLACEIF, and fences a group that begins to import its first slots.</summary>
+    private string SetRequestedTable(ShardTable known, ShardTable next, long latestVersion)
+    {
+        if (IsRestored)
+            return RestoredError;
+        if (Fence == Fence.Joining && next.Own.Ranges.Any(range => range.Role == SlotRole.Stable))
+            return JoiningError;
+
+        string error = SetTable(next);
+        if (error.Length > 0)
+            return error;
 
         // This group may have no slots even if its table still lists some as migrating away. If another group has a
         // newer table, that migration may have ended without this group's knowledge.
         bool mayBeEmpty = known.Own.Ranges.Count == 0
             || (known.Own.Ranges.All(range => range.Role == SlotRole.Migrating)
-                && (latest > known.HighestSlotVersion || ImportsOtherSlots()));
+                && (latestVersion > known.HighestSlotVersion || ImportsOtherSlots()));
         bool importsFirstSlots = mayBeEmpty && next.Own is { Ranges.Count: > 0, ServesSlots: false };
-        if (!SupportsFences || (isForced && isAccepted))
-            Fence = Fence.None;
-        else if (isAccepted && HasOthers && importsFirstSlots)
+        if (HasOthers && importsFirstSlots)
             Fence = Fence.Joining;
 
-        return error;
+        return "";
 
         // Whether this group begins to import slots other than those that it was giving away. This also shows that the
         // migration may have ended. A target that is alone with all slots has no slot versions that could show it.

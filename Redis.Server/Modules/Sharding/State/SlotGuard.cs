@@ -204,6 +204,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             return CommandKinds.Script;
         if (command.IsForAllGroups)
             return CommandKinds.UserOrFunction;
+
+        // DBSIZE reveals no key, so a restored group may answer it. The status tool sends it.
         if ((command.Categories & (AclCategories.Keyspace | AclCategories.Scripting)) != 0 && command.Name != "dbsize")
             return CommandKinds.Data;
         return command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
@@ -215,7 +217,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         context.Keyspace.Slots?.Step();
         if (FindRefusal() is not { } refusal)
         {
-            HasChangedMetadata = (_kinds & CommandKinds.Metadata) != 0 && state.Coordination.AcceptsChanges;
+            HasChangedMetadata = HasAny(CommandKinds.Metadata) && state.Coordination.AcceptsChanges;
             return true;
         }
 
@@ -233,18 +235,17 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         // that have since moved to another group.
         if (state.IsRestored)
         {
-            bool usesDataOrMetadata = (_kinds & ~CommandKinds.Other) != 0;
+            bool usesDataOrMetadata = HasAny(CommandKinds.Data | CommandKinds.Metadata);
             if (_slot != NoSlot || (context.Version >= GroupVersion.OrderedMetadata && usesDataOrMetadata))
                 return ShardState.RestoredError;
         }
 
-        if ((_kinds & CommandKinds.Metadata) != 0 && !state.Coordination.AcceptsChanges)
+        if (HasAny(CommandKinds.Metadata) && !state.Coordination.AcceptsChanges)
         {
-            bool hasOnlyMetadata = (_kinds & ~CommandKinds.Metadata) == 0;
-            if (hasOnlyMetadata)
+            if (HasOnly(CommandKinds.Metadata))
                 return Refusal.NoCoordinator.Text; // the client's node then relays the request
 
-            if (_kinds.HasFlag(CommandKinds.UserOrFunction))
+            if (HasAny(CommandKinds.UserOrFunction))
                 return MixedTransaction;
         }
 
@@ -254,11 +255,14 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             return _writes && state.Moving.Locked > 0 ? Refusal.KeysMigrating.Text : null;
         }
 
-        return Table.PlaceOf(_slot) switch
+        // A joining group answers TRYAGAIN to whatever it would otherwise serve, until it has all metadata.
+        SlotPlace place = Table.PlaceOf(_slot);
+        bool isFencedByJoin = place != SlotPlace.Elsewhere && state.Fence == Fence.Joining;
+        if (isFencedByJoin && (_isAsking || Table.Serves(_slot)))
+            return Refusal.KeysMigrating.Text;
+
+        return place switch
         {
-            // A joining group answers TRYAGAIN to whatever it would otherwise serve, until it has all metadata.
-            not SlotPlace.Elsewhere when state.Fence == Fence.Joining && (_isAsking || Table.Serves(_slot)) =>
-                Refusal.KeysMigrating.Text,
             SlotPlace.Here => null,
             SlotPlace.Importing when _isAsking => null,
             SlotPlace.Migrating when state.Fence == Fence.MigratingSlots => ShardState.UnfinishedMoveError,
@@ -266,6 +270,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             _ => Redirection(Table, _slot),
         };
     }
+
+    private bool HasAny(CommandKinds kinds) => (_kinds & kinds) != 0;
+
+    private bool HasOnly(CommandKinds kinds) => (_kinds & ~kinds) == 0;
 
     private string? RefusalForMigratingSlot()
     {
