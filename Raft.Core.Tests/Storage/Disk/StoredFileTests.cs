@@ -85,7 +85,9 @@ internal sealed class StoredFileTests
     public void EveryFileThatTheLibraryNames_HasARow()
     {
         const BindingFlags constants = BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic;
-        string[] names = [.. typeof(ReplicaFiles).Assembly.GetTypes().SelectMany(type => type.GetFields(constants))
+        string[] names = [.. typeof(ReplicaFiles).Assembly.GetTypes()
+            .Where(type => type.FullName!.StartsWith("Raft.", StringComparison.Ordinal)) // Coverage adds a type
+            .SelectMany(type => type.GetFields(constants))
             .Where(field => field.IsLiteral && field.FieldType == typeof(string))
             .Select(field => (string)field.GetRawConstantValue()!).Where(text => Regex.IsMatch(text, @"^raft\.\w+$"))];
         Assert.That(names.Distinct(),
