@@ -81,16 +81,16 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         bool isInitial = reader.Byte() != 0;
         OptionValues configuration = ReadValues(ref reader), fromConfigSet = ReadValues(ref reader);
 
-        // A member may restart before it has announced the file with which it joined. Such a first announcement does
-        // not count as an edit.
+        // A member may restart before it has announced the file with which it joined. If the group has recorded its
+        // initial configuration, a member without a record must be such a new one, and has edited nothing.
         bool isNew = context.Version >= GroupVersion.StableOptions && ConfigurationOf(node) is null
             && ConfigurationOf(Initial) is not null;
         bool isRestart = reader.Byte() != 0;
         if (isRestart && !isNew)
         {
-            // There may be no previous announcement: a node makes none while it has only defaults, while it is alone,
-            // or while the group version is too old. Its values may then be older than the group's overrides, so they
-            // replace none of those.
+            // In other groups, an old member may lack a record too: a node announces nothing while it has only
+            // defaults, while it is alone, or while the group version is too old. Its values then count as edits, but
+            // replace no override, because they may be older.
             OptionValues? previous = ConfigurationOf(node);
             foreach (string name in configuration.Keys.Union((previous ?? NoValues).Keys))
             {

@@ -78,7 +78,7 @@ internal sealed class LimpDetector
     /// Whether this member reports itself as unready, so that load balancers send its clients to faster members.
     /// UpdateReadiness decides this. Thread-safe.
     /// </summary>
-    public bool IsTooSlow => _isUnready;
+    public bool IsUnready => _isUnready;
 
     /// <summary>Whether this member leads, and is to hand over. Thread-safe.</summary>
     public bool IsHandOverDue => _isHandOverDue;
@@ -304,7 +304,12 @@ internal sealed class LimpDetector
         return _self.Waits.HasRecentWaits || _replacement.IsPending || _peers.All.Exists(static peer => peer.IsSuspect);
     }
 
-    private void ScheduleRound(TimeSpan now) => _schedule.StartTimer(HasSuspicion(now) || !_recovering.IsEmpty, now);
+    /// <summary>Rounds follow each other more quickly while a member is suspected, or is recovering.</summary>
+    private void ScheduleRound(TimeSpan now)
+    {
+        bool hasSuspicion = HasSuspicion(now) || !_recovering.IsEmpty;
+        _schedule.StartTimer(hasSuspicion, now);
+    }
 
     private void OnStateChanged(RaftChange change)
     {

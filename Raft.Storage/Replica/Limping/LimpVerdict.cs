@@ -90,8 +90,8 @@ internal readonly record struct LimpVerdict
         || MajorityFinds(evidence, evidence.Leader, Finding.Slow);
 
     /// <summary>
-    /// Unlike FindLimping, this blames the network only on clear signs. A load that follows the leader must count as
-    /// the same cause at each leader, even at one that it does not starve, or no cooldown would begin.
+    /// Blames the network only on clear signs, and otherwise the processor. Replacements stop once two leaders in a row
+    /// have been slow for the same cause, so a load that follows the leader must always be given the same one.
     /// </summary>
     private static LimpCause FindLeadersCause(Evidence evidence)
     {

@@ -10,10 +10,6 @@ namespace Raft.Storage.Limping;
 /// When a slow leader is replaced, its successor is on probation. If the slowness moves from the former leader to the
 /// successor during the probation, the cooldown begins. Every member keeps track of the cooldown, so it outlasts a
 /// restart or a transfer.
-/// <para>
-/// A probation normally lasts for ProbationTime. But once the former leader is found to be still slow, that limit no
-/// longer applies. The probation then ends when no verdict has found the former leader slow for LoadMoveTime.
-/// </para>
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 {
@@ -74,17 +70,20 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
     /// <summary>Whether this slow leader is on probation, and its predecessor has not stayed slow as well.</summary>
     private bool HasSlownessMovedTo(int leader, LimpVerdict verdict, TimeSpan now) =>
-        ProbationOf(leader) is { } probation && !probation.IsFormerLeaderStillSlow(verdict, now);
+        _probation is { } probation && probation.AppliesTo(leader) && !probation.IsFormerLeaderStillSlow(verdict, now);
 
-    /// <summary>Records if the former leader is still slow, which sets a new end for the probation.</summary>
+    /// <summary>
+    /// A former leader that stays slow probably has a fault of its own, which clears its successor. But its clients may
+    /// just be late to move. So the probation now ends shortly after the former leader recovers, be that early or late.
+    /// </summary>
     private void WatchFormerLeader(LimpVerdict verdict, int leader, TimeSpan now)
     {
-        if (ProbationOf(leader) is { } probation && probation.IsFormerLeaderStillSlow(verdict, now))
-            _probation = probation with { FormerLeaderStillSlowAt = now };
-    }
+        if (_probation is not { } probation || !probation.AppliesTo(leader))
+            return;
 
-    /// <summary>The running probation; null if there is none, or if the former leader leads again.</summary>
-    private Probation? ProbationOf(int leader) => _probation?.FormerLeader == leader ? null : _probation;
+        if (probation.IsFormerLeaderStillSlow(verdict, now))
+            _probation = probation with { EndsAt = now + LoadMoveTime };
+    }
 
     private void BeginProbationIfReplaced(int leader, TimeSpan now)
     {
@@ -93,7 +92,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
         _lastSuspicion = null;
         if (now - suspicion.At < ElectionTime)
-            _probation = new Probation(suspicion.Leader, BeganAt: now);
+            _probation = new Probation(suspicion.Leader, BeganAt: now, EndsAt: now + ProbationTime);
     }
 
     private void BeginCooldown(int leader, TimeSpan now)
@@ -106,7 +105,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
     private void Expire(TimeSpan now)
     {
-        if (_probation is { } probation && probation.IsOver(now))
+        if (_probation is { } probation && now >= probation.EndsAt)
             _probation = null;
 
         if (_cooldown is not { } cooldown)
@@ -124,23 +123,13 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
     private readonly record struct Cooldown(TimeSpan SlowSince, TimeSpan LastSlowAt);
 
     /// <summary>The period after a slow leader's replacement, which shows whether the slowness moves along.</summary>
-    private readonly record struct Probation(int FormerLeader, TimeSpan BeganAt)
+    private readonly record struct Probation(int FormerLeader, TimeSpan BeganAt, TimeSpan EndsAt)
     {
-        /// <summary>When the former leader was last found to be still slow; null if it never was.</summary>
-        public TimeSpan? FormerLeaderStillSlowAt { get; init; }
+        /// <summary>Any successor is on probation, but the former leader is not if it leads again.</summary>
+        public bool AppliesTo(int leader) => leader != FormerLeader;
 
         /// <summary>Whether the former leader is slow although it has had the time to drain its backlog.</summary>
         public bool IsFormerLeaderStillSlow(LimpVerdict verdict, TimeSpan now) =>
             now - BeganAt >= DrainTime && verdict.Slow.Contains(FormerLeader);
-
-        public bool IsOver(TimeSpan now)
-        {
-            // A former leader that stayed slow probably had a fault of its own. But its clients may just have been late
-            // to move, so the successor is watched until shortly after the former leader has recovered.
-            if (FormerLeaderStillSlowAt is { } lastSlowAt)
-                return now >= lastSlowAt + LoadMoveTime;
-
-            return now >= BeganAt + ProbationTime;
-        }
     }
 }

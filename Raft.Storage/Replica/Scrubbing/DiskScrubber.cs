@@ -48,8 +48,8 @@ public sealed class DiskScrubber
     public static TimeSpan DefaultInterval => TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// The least pause between two passes; zero turns scrubbing off. A pass reads 1 MiB per second, and the pause is at
-    /// least four times as long as the pass.
+    /// The least pause between two passes; zero turns scrubbing off. A pass reads 1 MiB per second, and four times its
+    /// duration is added to the pause.
     /// </summary>
     public TimeSpan Interval { get; set; } = DefaultInterval;
 

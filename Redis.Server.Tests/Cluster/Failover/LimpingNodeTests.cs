@@ -618,7 +618,7 @@ internal sealed class LimpingNodeTests : IDisposable
         for (int i = 0; i < 4 * seconds; i++)
         {
             _cluster.RunFor(250);
-            most = Math.Max(most, _cluster.Nodes.Count(node => node.Server.Host.Replica.Limping.IsTooSlow));
+            most = Math.Max(most, _cluster.Nodes.Count(node => node.Server.Host.Replica.Limping.IsUnready));
         }
 
         return most;

@@ -24,7 +24,7 @@ internal sealed class ScriptClock : ISnapshotPart
     private const int LegacyFirstMicrosecond = 100;
 
     // The first value in a millisecond gets a pseudo-random offset below these limits. The limit for entries leaves
-    // space for a few more values in the same millisecond, which is the one by which keys expire.
+    // space for a few more values in the same millisecond, so that TIME agrees with the clock that expires keys.
     private const int EntryJitter = 700;
     private const int ReadJitter = 100;
 

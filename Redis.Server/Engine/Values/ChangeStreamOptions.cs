@@ -13,6 +13,8 @@ internal sealed record ChangeStreamOptions(
 {
     public const long DefaultMaxLength = 100_000;
 
-    /// <summary>The classes that are changes. The other letters name reads and channels.</summary>
+    /// <summary>
+    /// The classes of events that report a change. All is the class "A" of Redis, which leaves out the other three.
+    /// </summary>
     public const EventClass Changes = EventClass.All | EventClass.New | EventClass.Overwritten | EventClass.TypeChanged;
 }

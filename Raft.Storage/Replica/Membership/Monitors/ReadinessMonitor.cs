@@ -80,7 +80,7 @@ internal sealed class ReadinessMonitor
         if (phase != MembershipPhase.Loading)
             _hasLoaded = true;
 
-        bool isTooSlow = _context.Replica.Limping.IsTooSlow;
+        bool isTooSlow = _context.Replica.Limping.IsUnready;
         string? obstacle = phase switch
         {
             MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",

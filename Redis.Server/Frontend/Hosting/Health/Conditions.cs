@@ -484,7 +484,7 @@ internal static class Conditions
         Action = "Look at its other warnings, its slow commands and its number of clients.",
         Runbook = "troubleshooting.md#a-node-limps",
         Field = "raft_waiting_warning",
-        Measure = node => [new Reading(node.Group.Limping.IsTooSlow ? 1 : 0)],
+        Measure = node => [new Reading(node.Group.Limping.IsUnready ? 1 : 0)],
         Gauge = new("raft.requests.waiting.long", "1 while this node's requests wait much longer than the others'"),
     });
 
