@@ -74,12 +74,12 @@ internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
     }
 
     /// <summary>Starts the timer, unless it is running.</summary>
-    public void StartTimer(bool hasSuspicion, TimeSpan now)
+    public void StartTimer(bool isUrgent, TimeSpan now)
     {
         if (_runningTimer is not null)
             return;
 
-        if (hasSuspicion)
+        if (isUrgent)
             UseShortInterval(now);
 
         // A fixed interval could stay in phase with the period of a CPU quota. Adding the golden ratio each time

@@ -21,6 +21,8 @@ namespace Raft.Storage.Limping;
 /// </item>
 /// <item>It sends the next echoes, which carry this member's report (<see cref="EchoExchange"/>).</item>
 /// </list>
+/// An idle cluster has no rounds. They start when this member wants echoes (OnTick) or a peer asks for them (Receive).
+/// Each round then schedules the next, as long as echoes await their replies or a replacement is under way.
 /// None of this bears on safety, because to Raft an ignored leader is a partitioned one.
 /// </remarks>
 internal sealed class LimpDetector
@@ -307,8 +309,8 @@ internal sealed class LimpDetector
     /// <summary>Rounds follow each other more quickly while a member is suspected, or is recovering.</summary>
     private void ScheduleRound(TimeSpan now)
     {
-        bool hasSuspicion = HasSuspicion(now) || !_recovering.IsEmpty;
-        _schedule.StartTimer(hasSuspicion, now);
+        bool isUrgent = HasSuspicion(now) || !_recovering.IsEmpty;
+        _schedule.StartTimer(isUrgent, now);
     }
 
     private void OnStateChanged(RaftChange change)

@@ -47,7 +47,7 @@ internal readonly record struct LimpVerdict
         IsLeaderSuspected = SuspectsLeader(evidence),
         LeadersCause = FindLeadersCause(evidence),
         ShouldReplaceLeader = IsReplacementAgreed(evidence),
-        MayForceElection = SupportsElection(evidence),
+        MayForceElection = AcceptsForcedElection(evidence),
         LeadersWorkLimit = evidence.Find(evidence.Leader)?.Report.WorkLimit ?? TimeSpan.Zero,
         WaitsTooLong = WaitComparison.WaitsTooLong(evidence),
     };
@@ -121,7 +121,7 @@ internal readonly record struct LimpVerdict
         return false;
     }
 
-    private static bool SupportsElection(Evidence evidence)
+    private static bool AcceptsForcedElection(Evidence evidence)
     {
         // A witness may have acknowledged entries that only the leader has. No other member can then win.
         foreach (MemberEvidence member in evidence.Members)
@@ -130,7 +130,12 @@ internal readonly record struct LimpVerdict
                 return false;
         }
 
-        return evidence.Self.Id == evidence.Leader || VotesToReplace(evidence, evidence.Self.Id);
+        // The slow leader casts no vote against itself. It assumes that the others force the election, so that it stops
+        // reporting itself as ready at that time.
+        if (evidence.Self.Id == evidence.Leader)
+            return true;
+
+        return VotesToReplace(evidence, evidence.Self.Id);
     }
 
     private static bool VotesToReplace(Evidence evidence, int node) =>

@@ -6,9 +6,13 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// If all links lose packets, the busiest member is late most often, although it is no worse than the others. Such a
-/// shared loss shows as latency spikes on the links to the other voters. Several spikes are good evidence of it, and
-/// can excuse the peer from both OftenLate and Slow. A single spike is only a hint. It can excuse the peer from Slow,
-/// which may depose a leader, but not from the milder OftenLate.
+/// shared loss shows as latency spikes on the links to the other voters. The more spikes those have, the more they
+/// excuse the peer:
+/// <list type="bullet">
+/// <item>After one spike, the peer is Slow only if it is mostly late, or starved. It can still be OftenLate.</item>
+/// <item>After several, the peer is worse than such a voter only if it is nearly always late.</item>
+/// <item>After many, the peer is never worse than such a voter.</item>
+/// </list>
 /// </remarks>
 internal static class PeerFindings
 {
@@ -29,7 +33,7 @@ internal static class PeerFindings
     private static bool IsSlow(EchoPeer peer, EchoPeers peers) =>
         peer.Late.IsPersistent
         && IsWorseThanOthers(peer, peers, peer.Late.StreakLength)
-        && !MayBeLightSharedLoss(peer, peers);
+        && IsLightLossRuledOut(peer, peers);
 
     /// <summary>Compares the shares of late answers among the given number of the newest echoes.</summary>
     private static bool IsWorseThanOthers(EchoPeer peer, EchoPeers peers, int echoes)
@@ -65,16 +69,17 @@ internal static class PeerFindings
         voter.Late.LatencySpikes > Thresholds.SeveralSpikes && peersShare < Thresholds.NearlyAlwaysLate;
 
     /// <summary>
-    /// Whether a light loss on all links could explain the peer's streak. Followers send each other few packets, so
+    /// Whether a light loss on all links cannot explain the peer's streak. Followers send each other few packets, so
     /// between them such a loss shows as a single latency spike at first.
     /// </summary>
-    private static bool MayBeLightSharedLoss(EchoPeer peer, EchoPeers peers)
+    private static bool IsLightLossRuledOut(EchoPeer peer, EchoPeers peers)
     {
         // A light loss explains neither so many late answers, nor a peer whose process is starved of processor time.
         bool isMostlyLate = peer.Late.ShareOf(peer.Late.StreakLength) >= Thresholds.MostlyLate;
         if (isMostlyLate || peer.Report.Has(EchoFlags.IsStarved))
-            return false;
+            return true;
 
+        // Otherwise, enough other links must show no sign of a loss.
         int votersWithoutSpike = 0;
         foreach (EchoPeer other in peers.All)
         {
@@ -82,6 +87,6 @@ internal static class PeerFindings
                 votersWithoutSpike++;
         }
 
-        return votersWithoutSpike < peers.BetterVotersNeeded;
+        return votersWithoutSpike >= peers.BetterVotersNeeded;
     }
 }

@@ -7,9 +7,16 @@ namespace Raft.Storage.Limping;
 /// A load that follows the leader would otherwise depose one after another. This class has no clock.
 /// </summary>
 /// <remarks>
-/// When a slow leader is replaced, its successor is on probation. If the slowness moves from the former leader to the
-/// successor during the probation, the cooldown begins. Every member keeps track of the cooldown, so it outlasts a
-/// restart or a transfer.
+/// When the slow leader A is replaced by B, B is on probation. That has one of these outcomes:
+/// <list type="bullet">
+/// <item>B stays fast. The change has helped, and the probation runs out.</item>
+/// <item>B turns slow, while A has recovered or still drains its backlog. The cooldown begins.</item>
+/// <item>
+/// A stays slow, so nothing has moved to B yet. The probation then ends shortly after A recovers, because that is when
+/// a load would arrive at B.
+/// </item>
+/// </list>
+/// Every member keeps track of the cooldown, so it outlasts a restart or a transfer.
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 {
@@ -72,10 +79,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
     private bool HasSlownessMovedTo(int leader, LimpVerdict verdict, TimeSpan now) =>
         _probation is { } probation && probation.AppliesTo(leader) && !probation.IsFormerLeaderStillSlow(verdict, now);
 
-    /// <summary>
-    /// A former leader that stays slow probably has a fault of its own, which clears its successor. But its clients may
-    /// just be late to move. So the probation now ends shortly after the former leader recovers, be that early or late.
-    /// </summary>
+    /// <summary>While the former leader stays slow, keeps the end of the probation LoadMoveTime ahead.</summary>
     private void WatchFormerLeader(LimpVerdict verdict, int leader, TimeSpan now)
     {
         if (_probation is not { } probation || !probation.AppliesTo(leader))
