@@ -38,7 +38,12 @@ internal sealed class StateMachineSnapshots<TResult>(
         // writeFrozen writes a frozen copy of the state, on any thread. It is null if the machine cannot make one.
         (Action<Stream>? writeFrozen, StagingDirectory? staging) =
             durable is null ? (machine.Capture(), null) : durable.Capture();
+
+        // Only a typed state machine has a writer for backups. During an upgrade, its snapshots must keep the format
+        // that older members read, whereas a backup may use the new format if the old one would lose data.
         Action<Stream>? writeBackup = isBackup ? (machine as INodeBound<TResult>)?.CaptureBackup() : null;
+
+        // Without either writer, Save writes the live state, and no entry is applied meanwhile.
         Action<Stream> writeState = writeBackup ?? writeFrozen ?? machine.Save;
         int active = version.Active;
         if (!isBackup)
@@ -145,8 +150,8 @@ internal sealed class StateMachineSnapshots<TResult>(
         if (machine is not WitnessStateMachine<TResult> && WitnessStateMachine<TResult>.HasSaved(machineState))
             throw new SnapshotDamagedException(store.Path, "is that of a witness, and has no data");
 
-        // If the state machine has its own database, restore that database only if it is older than the snapshot, or if
-        // its state differs from the majority's.
+        // Keep the state machine's own database if it already includes the snapshot's last entry, and has not diverged
+        // from the majority's state.
         if (durable?.CheckpointIndex >= snapshot.Id.Last.Index && !replica().Digests.IsDiverged)
             return snapshot;
 

@@ -43,8 +43,8 @@ internal static class Sequences
     public static bool IsFSharpList(Type type) => type is { Namespace: FSharpShape.Namespace, Name: "FSharpList`1" };
 
     /// <summary>
-    /// The shape for a stored value without a usable type name. That is the declared shape, except that an interface
-    /// in Sources gets the class that implements it.
+    /// The shape for a stored value without a usable type name. That is normally the declared shape. An interface has a
+    /// RefusedShape, because it cannot be instantiated; if it is in Sources, its class is used instead.
     /// </summary>
     public static Shape ClassFor(Place place, ShapeCatalog catalog) =>
         place.Shape is RefusedShape && place.Type.IsInterface ? SourceOf(place.Type, catalog) ?? place.Shape
@@ -53,9 +53,16 @@ internal static class Sequences
     /// <summary>The collection from which a value of a shape can be made; null if there is none.</summary>
     public static CollectionShape? ContentOf(Shape shape, ShapeCatalog catalog) => shape switch
     {
+        // An ImmutableArray is stored as a single part, which is the array of its elements. So is a Memory, unless it
+        // belongs to the replicated state.
         PartsShape parts when ArraysInStructs.Contains(shape.Type.Definition()) => parts.Parts[0].Shape as ArrayShape,
+
+        // In the state, a Memory is stored field by field, so that it keeps sharing its array. Like an ArraySegment or
+        // an F# list, it can be made from an array of its element type.
         ObjectShape when ArraysInStructs.Contains(shape.Type.Definition()) || shape.Type.Is(typeof(ArraySegment<>))
             || IsFSharpList(shape.Type) => catalog.Of(shape.Type.GenericTypeArguments[0].MakeArrayType()) as ArrayShape,
+
+        // Collection is set for a program's class that derives from a collection such as List.
         ObjectShape fields => fields.Collection ?? SourceOf(shape.Type, catalog),
         _ => shape as CollectionShape,
     };
