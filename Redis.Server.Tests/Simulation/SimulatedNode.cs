@@ -88,7 +88,7 @@ internal sealed class SimulatedNode(SimulatedCluster cluster, int id) : Simulate
     public bool HasNoMemory { get => field && IsUp; set; }
 
     /// <summary>Its raft.log-max-file-size.</summary>
-    public long LogLimit => _options!.Raft.LogMaxFileSize;
+    public long LogLimit => _options!.Raft.BaseLogLimit;
 
     public Timeline Past { get; } = new(cluster);
 

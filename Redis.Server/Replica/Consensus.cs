@@ -24,7 +24,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private RaftTracing _tracing = null!;
     private RequestSubmitter _submitter = null!;
 
-    // 1 while an entry proposed by TickIfDue is in flight.
+    // 1 while an entry proposed by ProposeTicksIfDue is in flight.
     private int _ticking;
 
     // Whether a read index requested by ProbeInOutage is outstanding.
@@ -238,7 +238,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()
     {
-        TickIfDue();
+        ProposeTicksIfDue();
         ProbeInOutage();
         ApplyLoop.GiveBackMemory();
         if (_capacity.Heap.DataLimit != MemoryBudget.Unlimited)
@@ -266,7 +266,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// On the leader, proposes an empty entry to advance cluster time (the leader's timestamp in the last applied
     /// entry) when a key has expired or a blocked command has timed out. At most one batch of them is in flight.
     /// </summary>
-    private void TickIfDue(int count = 1)
+    private void ProposeTicksIfDue(int count = 1)
     {
         if (State.Role != RaftRole.Leader || NextDueTime >= Clock.Now)
             return;
@@ -311,8 +311,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         if (_capacity.Deferred.IsDeferring)
             RetryDeferredWrites();
 
+        // Keys that expire together are removed over several tick entries.
         bool hasBacklog = ApplyLoop.NextDueTime < ApplyLoop.ClusterTime;
-        TickIfDue(hasBacklog ? TicksPerBacklogRound : 1); // keys that expire together are removed over several ticks
+        ProposeTicksIfDue(hasBacklog ? TicksPerBacklogRound : 1);
     }
 
     /// <summary>
@@ -343,7 +344,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
     /// Also true for any write that has outlasted an outage, or whose client this node has closed.
     /// </summary>
-    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) => MustFindLeader(waiter) || IsUnwanted(waiter);
+    bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) => ClientMustResend(waiter) || IsUnwanted(waiter);
 
     private static bool IsUnwanted(in RaftWaiter waiter) =>
         waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } // a blocked client has left
@@ -351,10 +352,10 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             or { Request.Action: not OutageAction.Wait }; // this node has given up on the write
 
     /// <summary>
-    /// Whether the client itself must take this write to the new leader. With raft.follower-proxy off, a deposed leader
-    /// waits to learn the write's outcome, but does not resend the write.
+    /// Whether the client itself must take this write, such as a transaction, to the new leader. With
+    /// raft.follower-proxy off, a deposed leader waits to learn the write's outcome, but does not resend the write.
     /// </summary>
-    private bool MustFindLeader(in RaftWaiter waiter) => !_options.FollowerProxy && State.Role != RaftRole.Leader
+    private bool ClientMustResend(in RaftWaiter waiter) => !_options.FollowerProxy && State.Role != RaftRole.Leader
         && waiter.Request is { Policy: OutagePolicy.CloseInsteadOfError, MayBlock: false };
 
     // Decides whether to keep waiting for a proposal that has timed out. Two of the server's own entries are awaited:
@@ -362,19 +363,20 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     // would lose the elements that it takes for blocked clients.
     bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) =>
         Group.SupportsProposalIds
-        && (waiter.Queue is { } queue ? OnOverdue(queue, waiter, mayCommit) : AwaitsOwnEntry(payload, mayCommit));
+        && (waiter.Queue is { } queue ? KeepsWaiting(queue, waiter, mayCommit) : AwaitsOwnEntry(payload, mayCommit));
 
     private static bool AwaitsOwnEntry(ReadOnlySpan<byte> payload, bool mayCommit) =>
         payload is [EntryPayload.Subscribers, ..] || (mayCommit && payload is [EntryPayload.Claim, ..]);
 
     /// <summary>
-    /// Returns whether to keep waiting for a client's write that has timed out. If the outage has reached the stage
-    /// Expired, this also records in the request that the node has given up on it.
+    /// Returns whether to keep waiting for a client's write that has timed out. Once the outage has lasted twice the
+    /// timeout (the stage Expired), this also calls GiveUp, so that the write is not sent to another leader. Even then,
+    /// the outcome of a copy that was already sent may be awaited.
     /// </summary>
-    private bool OnOverdue(RequestQueue queue, in RaftWaiter waiter, bool mayCommit)
+    private bool KeepsWaiting(RequestQueue queue, in RaftWaiter waiter, bool mayCommit)
     {
-        // Stop waiting if the client has left. If the write cannot commit, also stop if it was withdrawn, or if
-        // another node has relayed it, because that node can try another member.
+        // Stop waiting if the client has left. If the write cannot commit, also stop if it can be sent elsewhere:
+        // another node has relayed it, or this node has ended (withdrawn) the client's blocking commands.
         if (queue.Lifecycle.IsGone || (!mayCommit && (queue.Client.IsProxied || queue.Blocking.IsWithdrawn)))
             return false;
 
@@ -430,7 +432,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         ClientRequest write = waiter.Request!;
         if (reason == ProposalRefusal.Withdrawn)
             queue.Lifecycle.CloseIfGone();
-        if (reason == ProposalRefusal.Withdrawn && MustFindLeader(waiter))
+        if (reason == ProposalRefusal.Withdrawn && ClientMustResend(waiter))
             write.GiveUp(OutageEvent.Expiry);
 
         DismissIfGivenUp(waiter);
@@ -442,7 +444,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
                 && write is { MayBlock: true, Action: OutageAction.Wait } => queue.NullReply,
             ProposalRefusal.TooLarge => Refusal.TooLarge.Reply,
             ProposalRefusal.DiskIsFull or ProposalRefusal.OutOfMemory => _capacity.ReplyTo(write.Command, reason),
-            _ => [], // it has reached no leader
+            _ => [], // it has reached no leader; RequestQueue.Resolve supplies that error
         };
         for (int i = 0; i < waiter.Count; i++)
             ApplyLoop.Add(Work.Resolve(queue, waiter.Number + i, reply));

@@ -24,7 +24,7 @@ internal sealed class GroupOptions
     private readonly ILogger _logger;
 
     // The options that were set before the node became a member. A node that joins must not override its group.
-    private readonly HashSet<string> _early = [];
+    private readonly HashSet<string> _setBeforeMember = [];
     // This node's values: those from startup (Started), in its file (Saved), and uncommitted from CONFIG SET (Pending).
     private OwnOptions _own;
     private int _proposalsInFlight;
@@ -104,9 +104,9 @@ internal sealed class GroupOptions
 
         Update(_own with { Pending = _own.Pending.SetItems(values), Saved = saved });
         if (_table.IsMember)
-            _early.ExceptWith(values.Keys);
+            _setBeforeMember.ExceptWith(values.Keys);
         else
-            _early.UnionWith(values.Keys);
+            _setBeforeMember.UnionWith(values.Keys);
 
         if (!_table.IsMember)
             return false;
@@ -193,13 +193,14 @@ internal sealed class GroupOptions
     private bool Propose(Action<bool> done)
     {
         // Values that were set before this node became a member are dropped if it has joined, or does not lead.
-        bool keepsEarly = Leads && Origin != MemberOrigin.Joined;
-        Update(keepsEarly ? _own : _own with { Pending = _own.Pending.RemoveRange(_early) });
-        _early.Clear();
+        bool keepsAll = Leads && Origin != MemberOrigin.Joined;
+        Update(keepsAll ? _own : _own with { Pending = _own.Pending.RemoveRange(_setBeforeMember) });
+        _setBeforeMember.Clear();
         OptionAnnouncement next = _next;
         OptionValues proposed = _own.Pending;
 
-        // First record that the group has only defaults, so that this new member's values do not become the group's.
+        // This node has joined a group that runs on defaults, and has recorded no initial configuration. Record an
+        // empty one first, so that this node's values do not become the group's.
         if (Leads && next.AwaitsDefaults)
         {
             OptionValues none = GroupOptionState.NoValues;

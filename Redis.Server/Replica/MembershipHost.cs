@@ -40,7 +40,7 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options, Voter
         RemoveDeadAfter = raft.RemoveDeadAfter,
         PreferredLeader = raft.PreferredLeader,
         ReplacesSlowLeader = raft.ReplaceSlowLeader,
-        MaxLogBytes = raft.LogMaxFileSize,
+        MaxLogBytes = raft.BaseLogLimit,
         ConnectTimeout = raft.ConnectionTimeout,
         RequestTimeout = raft.ProxyResponseTimeout,
         ResponseTimeout = raft.ResponseTimeout,

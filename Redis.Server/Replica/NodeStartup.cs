@@ -137,9 +137,10 @@ internal sealed class NodeStartup(
             ReplicaFiles files = Files!;
             RaftLog log = OpenLog();
             NewerEntries.Check(log);
-            // A crash may have interrupted INIT, the bootstrap of a cluster. INIT's import of existing Redis data may
-            // be repeated as long as the log contains no writes and names no other member. An unfinished bootstrap has
-            // served nobody, so its log holds only its own entries, such as the group version.
+
+            // A crash may have interrupted INIT, the bootstrap of a cluster. Its import of existing Redis data may be
+            // repeated in two cases. Either INIT is unfinished (IsFounding), so that no client has been served, and the
+            // log is not compacted. Or the log contains no writes and names no other member (MayImport).
             bool mayImport = (files.Identity.IsFounding && log.Base.Index == 0) || ClusterBootstrap.MayImport(log);
             bool hasData = files.Snapshots.Exists
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
@@ -147,12 +148,12 @@ internal sealed class NodeStartup(
             RaftSnapshot? snapshot =
                 hasData ? loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
 
-            // An older snapshot was copied back if it ends before the log begins, or if the node's record of its last
-            // snapshot says so.
+            // Detect an older snapshot that an operator has copied over the node's own. It either ends before the log
+            // begins, or contradicts the node's record of its last snapshot.
             if (snapshot?.Id.Last.Index is { } covered && covered < log.Last.Index
                 && (covered < log.Base.Index || SnapshotStamp.IsCopiedBack(files, covered)))
             {
-                WarnOfCopy();
+                WarnOfReplacedSnapshot();
             }
 
             StartServer(snapshot);
@@ -183,7 +184,7 @@ internal sealed class NodeStartup(
         catch (Exception exception)
         {
             if (exception is ForeignFileException foreign && foreign.File == Files!.Snapshots.Path)
-                WarnOfCopy();
+                WarnOfReplacedSnapshot();
 
             // If Raft could not start, the node may be able to join its cluster again as a new member.
             bool canRejoin = !consensus.Replica.IsStarted
@@ -209,7 +210,7 @@ internal sealed class NodeStartup(
     /// Warns that the snapshot file was replaced. Operators try copying an old snapshot back, because that is how a
     /// Redis is restored.
     /// </summary>
-    private void WarnOfCopy() => logger.LogWarning(
+    private void WarnOfReplacedSnapshot() => logger.LogWarning(
         "{File} is not the file that this node wrote last. Copying a snapshot back restores nothing, because the log "
         + "has the later writes, and the next snapshot replaces the copy. To return to its data, put the copy alone "
         + "into an empty data directory and form a new cluster there, or load a backup with the subcommand restore",

@@ -49,8 +49,10 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         engine.Observers.Allocating = Capacity.Heap.MakeSpaceFor;
         engine.Observers.ScriptAllocating = Capacity.Heap.MakeNativeSpaceFor;
         engine.Observers.ZerosAllocated = ResidentLimit.OfProcess is null ? null : ResidentLimit.Touch;
+
+        // The order matters: KeepPace may release writes that waited for a snapshot, and OnApplied retries them.
         ApplyLoop.EntriesApplied += SnapshotFormat.KeepPace;
-        ApplyLoop.EntriesApplied += Consensus.OnApplied; // it retries the writes that KeepPace may have released
+        ApplyLoop.EntriesApplied += Consensus.OnApplied;
         RegisterReleasableMemory(context, digests);
         HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger);
         ReplicaOptions settings = new()
@@ -64,7 +66,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             {
                 MaxCacheBytes = options.Raft.LogMaxCacheSize,
                 Fsync = options.Raft.LogFsync,
-                NotedKind = EntryPayload.Version,
+                NotedKind = EntryPayload.Version, // startup checks these entries for a version that is too new
                 SegmentBytes = MemoryDirectory.SegmentBytes(options.Raft, log.SegmentBytes),
             },
             WallClock = () => Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset,
@@ -185,6 +187,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public Task ServePeerAsync(Transport transport, int from, string address, bool isLane, ILogger logger)
     {
+        // A lane is a peer's second connection, which carries only large frames.
         if (isLane)
             return PeerSession.RunAsync(transport, from, new LaneReceiver(Consensus), logger);
 
@@ -214,7 +217,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
             return true;
         }, null);
         if (isLoaded == false)
-            Platform.Sleep(TimeSpan.FromMilliseconds(1)); // longer would limit the archive's rate
+            Platform.Sleep(TimeSpan.FromMilliseconds(1)); // the caller retries; a longer sleep would slow archiving
 
         Array.ForEach(entries, visit);
         Array.ForEach(entries, static entry => PayloadBlock.Release(entry.Payload));
@@ -328,6 +331,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     Task<PeerConnection> IPeerHost.ConnectAsync(
         int nodeId, string address, PeerLane lane, CancellationToken cancellation)
     {
+        // Only a peer of a recent version understands a handshake that declares the connection as a lane.
         bool namesLane = lane == PeerLane.Long
             && Mesh.LinkTo(nodeId)?.Version >= Engine.Formats.GroupVersion.NamedLanes;
         return PeerHandshake.ConnectAsync(NodeClient.Dial, address, Self.ForPeers, nodeId,
@@ -348,7 +352,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     /// <summary>
     /// Registers what can be released when the heap runs short, in the order in which it is tried. Each call gives a
-    /// test for whether the memory is held, and the action that releases it. A keeper holds old values of changed keys.
+    /// test for whether the memory is held, and the action that releases it. AddKeeper is for a digest or snapshot in
+    /// progress, which keeps the old values of changed keys. A snapshot is abandoned only as the last of three steps.
     /// </summary>
     private void RegisterReleasableMemory(CommandContext context, ServerDigests digests)
     {
@@ -372,6 +377,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         ClusterConfiguration before = Replica.ConfigurationAt(ApplyLoop.AppliedIndex);
         Membership.OnConfigurationApplied(before, configuration);
         GroupOptions.OnConfigurationApplied(configuration);
+
+        // Only an up-to-date leader checks the memory of new members, so that a replay of the log does not.
         if (Consensus.State.Role == RaftRole.Leader && ApplyLoop.LastApplied.Term == Consensus.State.Term)
         {
             foreach (Member added in configuration.Members.Where(member => before.Find(member.Id) is null))

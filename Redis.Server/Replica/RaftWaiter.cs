@@ -23,7 +23,7 @@ internal readonly record struct RaftWaiter(
     /// </summary>
     public ClientRequest? Request => Queue?[Number];
 
-    /// <summary>The writes of one entry have one outcome, so the highest of their policies applies.</summary>
+    /// <summary>The writes of one entry have one outcome, so the most protective of their policies applies.</summary>
     public OutagePolicy Policy => Queue!.PolicyOf(Number, Count);
 
     public static RaftWaiter Of(in WriteRun run) => new(run.Queue, run.First.Number, Count: run.Count);

@@ -52,6 +52,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
         if (write.Watches is { Count: > 0 } watches)
         {
+            // The size, as a power of 2, of the table of recent changes in which all nodes look up the watched keys.
             byte? bits = group.AppliedVersion >= GroupVersion.RecentChanges ? options.RecentChangeBits : null;
 
             // The header states that the watched keys were unchanged up to this applied index. Read the index first,
@@ -91,6 +92,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
                 continue;
             }
 
+            // queue.Refusal is an earlier refusal that all later requests get too (see Refuse).
             Refusal? refusal = queue.Refusal
                 ?? (request.Kind == RequestKind.Read ? plan.ReadRefusal : plan.WriteRefusal);
             if (request.Kind is RequestKind.Local or RequestKind.Reply)
@@ -127,7 +129,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             return new Plan(queue.LoginRefusal, queue.LoginRefusal, Forwards: true);
         }
 
-        // The node may have finished loading since the first check.
+        // RefusalUnlessLeader returns null if this node leads, and has finished loading since isUp was read.
         Refusal? refusal = group.RefusalUnlessLeader(server, isUp && IsCatchingUp(queue, server)) ?? queue.LoginRefusal;
 
         // The writes are refused. Reads are served only if the client has sent READONLY and this follower is up. They
@@ -148,7 +150,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         if (!isUp)
             return false;
         bool mayReachLeader = server.Leader != 0 || replica.ExpectsLeader || WaitsForLeader(queue);
-        return mayReachLeader && (group.ForwardsRequests || (group.SupportsProposalIds && OnlyPublishes(queue)));
+        return mayReachLeader
+            && (group.ForwardsRequests || (group.SupportsProposalIds && HasOnlyPublishCommands(queue)));
     }
 
     /// <summary>
@@ -164,13 +167,13 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     /// requests are held back.
     /// </summary>
     private bool IsCatchingUp(RequestQueue queue, RaftServer? server) => (pause.IsCatchingUp && pause.IsActive)
-        || (server is { Leader: not 0 } && (options.FollowerProxy || OnlyPublishes(queue)));
+        || (server is { Leader: not 0 } && (options.FollowerProxy || HasOnlyPublishCommands(queue)));
 
     /// <summary>
     /// Whether the batch's reads and writes are all PUBLISH commands. These are forwarded even if raft.follower-proxy
     /// is off, because some clients send PUBLISH to the node on which they subscribe.
     /// </summary>
-    private static bool OnlyPublishes(RequestQueue queue)
+    private static bool HasOnlyPublishCommands(RequestQueue queue)
     {
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
@@ -289,6 +292,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     private static void Refuse(RequestQueue queue, ClientRequest request, Refusal refusal)
     {
         request.Resolve(refusal.Reply, refusal);
+
+        // A node that relays requests retries a refused one. Refuse its later ones too, or they would overtake it.
         if (queue.StopsAtRefusal && refusal.Has(RefusalTraits.WholeNode))
             queue.Refusal = refusal;
     }

@@ -262,11 +262,11 @@ internal sealed class NodeProcess(
 
         if (options.Heap.IsLimited)
             LogMemoryLimit(logger);
-        if (options.Raft.LogBytesInMemory is not null)
+        if (options.Raft.TmpfsLogCap is not null)
         {
             logger.LogWarning("The data directory is in memory, so nothing in it survives a restart of the container "
                 + "or machine. Two snapshots and the log, which is compacted at {Size}, count against the memory limit",
-                InfoText.HumanBytes(options.Raft.LogMaxFileSize));
+                InfoText.HumanBytes(options.Raft.BaseLogLimit));
         }
 
         if (!options.Raft.LogFsync)

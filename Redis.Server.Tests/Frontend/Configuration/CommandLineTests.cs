@@ -41,7 +41,7 @@ internal sealed class CommandLineTests
             Assert.That(raft.RequestTimeout, Is.EqualTo(TimeSpan.FromMilliseconds(200)));
             Assert.That(raft.ElectionTimeout, Is.EqualTo(TimeSpan.FromSeconds(1)));
             Assert.That(raft.JoinTimeout, Is.EqualTo(TimeSpan.FromMinutes(2)));
-            Assert.That(raft.LogMaxFileSize, Is.EqualTo(128_000_000));
+            Assert.That(raft.BaseLogLimit, Is.EqualTo(128_000_000));
             Assert.That(raft.AppendReqMaxSize, Is.EqualTo(2_097_152));
             Assert.That(raft is { LogFsync: true, QuorumReads: QuorumReads.Yes, FollowerProxy: true }, Is.True);
         });

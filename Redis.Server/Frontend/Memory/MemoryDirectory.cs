@@ -46,7 +46,7 @@ internal static class MemoryDirectory
         if (options.Heap.IsLimited)
         {
             logBytes = Math.Max(Megabyte, Math.Min(logBytes, options.Heap.Bytes / HeapBudget.LogInMemoryDivisor));
-            options.Raft.LogBytesInMemory = logBytes;
+            options.Raft.TmpfsLogCap = logBytes;
         }
 
         bool isSmallLog = logBytes < LogSizeOption.InitialBytes / 4;
@@ -58,7 +58,7 @@ internal static class MemoryDirectory
     /// The size of a log segment. The log frees only whole segments and keeps several for reuse, so a small log in
     /// memory needs small segments.
     /// </summary>
-    public static int SegmentBytes(RaftSection raft, int usual) => raft.LogBytesInMemory is null
+    public static int SegmentBytes(RaftSection raft, int usual) => raft.TmpfsLogCap is null
         ? usual
-        : (int)Math.Min(usual, Math.Max(Megabyte, raft.LogMaxFileSize / SegmentDivisor));
+        : (int)Math.Min(usual, Math.Max(Megabyte, raft.BaseLogLimit / SegmentDivisor));
 }

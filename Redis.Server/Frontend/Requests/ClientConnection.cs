@@ -221,6 +221,8 @@ internal sealed class ClientConnection
     public void OnAnswered()
     {
         Affinity.Require(ThreadRole.Apply);
+
+        // LastChange is the number of a request such as SUBSCRIBE, for which other clients' writes wait.
         if (Place.LastChange != 0 && Place.LastChange <= Requests.LastAnswered)
             EndChangesSoon(Requests.LastAnswered);
 
@@ -267,8 +269,9 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Moves the connection to a state on the way to its end. Thread-safe, except that only the apply thread may
-    /// request a state before Lingering.
+    /// Moves the connection to a state on the way to its end. The states are ordered. Retiring, Stopping, Quiescing and
+    /// Dismissed wait until the connection is idle, and only the apply thread may request them. Any thread may request
+    /// the later ones: Lingering, Closing, Muted and Killed.
     /// </summary>
     public void End(ConnectionState next)
     {
@@ -319,6 +322,8 @@ internal sealed class ClientConnection
         // Only the states from Retiring to Dismissed wait for the connection to become idle.
         if (state is ConnectionState.Open or > ConnectionState.Dismissed || OwesReply(state))
             return;
+
+        // Retiring and Stopping spare a paused client, a subscriber and a monitor.
         if (state < ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes))
             return;
 
@@ -339,8 +344,8 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Whether the connection must stay for a reply. A dismissed client is owed only those that OutageRules names,
-    /// because a request such as WAIT could keep it forever.
+    /// Whether the connection must stay for a reply. A dismissed client (one that is sent away to try another node) is
+    /// owed only the replies that OutageRules names, because a request such as WAIT could keep it forever.
     /// </summary>
     private bool OwesReply(ConnectionState state) => state != ConnectionState.Dismissed
         ? Requests.InFlight > 0

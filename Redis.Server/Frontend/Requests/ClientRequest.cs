@@ -117,12 +117,15 @@ internal sealed class ClientRequest
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
+    /// <summary>
+    /// How the request is protected in an outage. From least to most: Plain, CloseInsteadOfError, Script, Pop.
+    /// </summary>
     public OutagePolicy Policy { get; private set; }
 
     /// <summary>Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>).</summary>
     public bool ReplyHoldsRemovedData => MayPop && !HasToken;
 
-    // The policies from Script on are Script and Pop.
+    // A script counts too, because it may contain a pop.
     private bool MayPop => Policy >= OutagePolicy.Script;
 
     /// <summary>
@@ -185,8 +188,10 @@ internal sealed class ClientRequest
     /// Assigns the outage policy, once HasToken and MayBlock are set. A request with an idempotency token is Plain
     /// unless it may block, because its client can retry it.
     /// </summary>
-    /// <param name="ofCommands">The highest policy of its commands. It is ignored unless the request writes.</param>
-    /// <param name="getsNoError">True for a transaction, a subscription and WAIT.</param>
+    /// <param name="ofCommands">The most protective policy of its commands. Only a write uses it.</param>
+    /// <param name="getsNoError">
+    /// Whether an outage closes the connection instead of sending an error: for a transaction, a subscription and WAIT.
+    /// </param>
     public void Classify(OutagePolicy ofCommands, bool getsNoError = false)
     {
         // A read is Proposed if it is a function call that has turned out to write.
@@ -260,7 +265,10 @@ internal sealed class ClientRequest
         Payload = payload;
     }
 
-    /// <summary>Gives the request its reply without running it here.</summary>
+    /// <summary>
+    /// Gives the request its reply without running it here. When the reply is sent, INFO commandstats counts it for
+    /// Command: an error normally as a rejected call.
+    /// </summary>
     public void Resolve(ReadOnlyMemory<byte> reply, Refusal? refusal = null)
     {
         WasRelayed = State == RequestState.Relayed;
@@ -269,16 +277,16 @@ internal sealed class ClientRequest
     }
 
     /// <summary>
-    /// Like <see cref="Resolve"/>, for a command that may have run, so that INFO must not count it as a rejected call.
-    /// To prevent that, this method clears <see cref="Command"/>.
+    /// Like Resolve, but clears Command, so that INFO commandstats does not count the reply. This is for a command that
+    /// was accepted, and so may be counted where it runs. The reply may be an error or a real result.
     /// </summary>
-    public void Abandon(ReadOnlyMemory<byte> reply, Refusal? refusal = null)
+    public void ResolveUncounted(ReadOnlyMemory<byte> reply, Refusal? refusal = null)
     {
         Resolve(reply, refusal);
         Command = null;
     }
 
-    public void Abandon(Refusal refusal) => Abandon(refusal.Reply, refusal);
+    public void ResolveUncounted(Refusal refusal) => ResolveUncounted(refusal.Reply, refusal);
 
     /// <summary>Frees the slot after the reply.</summary>
     public void Release()

@@ -94,7 +94,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 node.ApplyLoop.Post(client.EndIfIdle);
 
             if (needsInput && isOverLimit)
-                client.End(ConnectionState.Closing); // its first input was no handshake
+                client.End(ConnectionState.Closing); // its first input was not another node's handshake
 
             if (_pipeline.MustWait && Lifecycle.State < ConnectionState.Closing && _pipeline.Peer is null)
             {
@@ -102,6 +102,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
                 needsInput = false; // the wait may have buffered a request; parse it before reading again
             }
 
+            // From Closing on, no more input is parsed, and only the requests in flight remain.
             if (Lifecycle.State >= ConnectionState.Closing)
             {
                 node.Clients.Order.Leave(client.Place);

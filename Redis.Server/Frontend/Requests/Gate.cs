@@ -48,11 +48,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private readonly AccessCheck _access = new(node.Users.Log, client);
     private readonly RequestClassifier _classifier = new(node, client, pipeline);
 
-    // The "verdict" for the fast path (TryStagePlain): the cached result of the checks that do not depend on the
-    // command. If they passed, this holds the user's ACL rights, which remain to be checked for each command. If it is
-    // null, the full checks are needed. Valid only while _hasVerdict is set.
+    // For the fast path (TryStagePlain): the cached result of the checks that do not depend on the command. If they
+    // passed, this holds the user's ACL rights, which remain to be checked for each command. If it is null, the full
+    // checks are needed. Valid only while _hasCachedChecks is set.
     private AclRights? _plainRights;
-    private bool _hasVerdict;
+    private bool _hasCachedChecks;
 
     // Makes a request wait until this node has applied the leader's read index, so that its checks see current state.
     public RequestBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Group, node.ReadBarrier,
@@ -65,21 +65,23 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
 
     /// <summary>
-    /// Whether the state of the connection or the node may refuse a data command. Both the fast path and
-    /// <see cref="RefusalOf"/> skip their rules for data commands unless this is true. A condition that is missing here
-    /// therefore has the same effect on both paths.
+    /// Whether the state of the connection or the node may refuse a data command. If false, both the fast path and
+    /// RefusalOf skip their rules for data commands, so each such rule needs its condition here.
     /// </summary>
     private bool IsRestricted => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
         || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly || BusyError is not null;
 
     private byte[]? BusyError => Scripts.Of(node.Engine).Monitor.BusyError;
 
-    /// <summary>Whether data commands get LOADING. While a running node loads a snapshot, they wait at first.</summary>
+    /// <summary>
+    /// Whether data commands get LOADING. If a running node loads a snapshot, they get it only once the ElectionPause
+    /// no longer holds them back.
+    /// </summary>
     private bool IsLoading => node.Status.State == NodeState.Loading
         && !(node.Status.HasStarted && node.Submitter.ElectionPause.IsActive);
 
-    /// <summary>The verdict: whether only permissions can keep a plain command from being staged as it is.</summary>
-    private bool IsOrdinary => IsLoggedIn && !client.Session.User.IsDeleted && client.Lifecycle.MayBeginRequest
+    /// <summary>Whether only permissions can keep a plain command from being staged as it is.</summary>
+    private bool AllowsFastPath => IsLoggedIn && !client.Session.User.IsDeleted && client.Lifecycle.MayBeginRequest
         && !IsRestricted && !_classifier.ChangesPlainCommands;
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
@@ -95,10 +97,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     /// <summary>
-    /// Discards the cached verdict before each batch. The requests of one batch all arrived before the verdict was
-    /// computed, so they can share it.
+    /// Called before each batch. The requests of one batch all arrived before the fast path made its checks, so they
+    /// can share the result.
     /// </summary>
-    public void ForgetVerdict() => _hasVerdict = false;
+    public void ForgetCachedChecks() => _hasCachedChecks = false;
 
     /// <summary>
     /// The fast path for plain commands: data commands such as GET and SET that need no special handling. The checks
@@ -111,10 +113,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command is null || !RequestClassifier.IsPlain(command) || !command.Accepts(args.Count))
             return false;
 
-        if (!_hasVerdict)
+        if (!_hasCachedChecks)
         {
-            _plainRights = IsOrdinary ? client.Session.User.Rights : null;
-            _hasVerdict = true;
+            _plainRights = AllowsFastPath ? client.Session.User.Rights : null;
+            _hasCachedChecks = true;
         }
 
         if (_plainRights is not { } rights || (!rights.IsUnrestricted && rights.Check(command, args).IsDenied))
@@ -140,7 +142,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     public void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         Affinity.Require(ThreadRole.Network);
-        ForgetVerdict();
+        ForgetCachedChecks();
         Stage(command, args, frame, token: default);
     }
 
@@ -229,6 +231,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private void RefuseUnknown(Command? command, CommandArgs args)
     {
+        // These words come from an HTTP request, which a web page can make a browser send here. As in Redis, close the
+        // connection before the request's body can run as commands.
         if (args.Is(0, "post"u8) || args.Is(0, "host:"u8))
         {
             node.Logins.Refusals.LogHttpRequest(client.Session.Address);
@@ -246,6 +250,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     {
         client.Session.LastCommand = command.FullName;
         node.Logins.CompleteLogin(client.Session);
+
+        // A module's own port, such as Sentinel's, may offer some commands without a login.
         bool isPublic = client.Session.ModulePort?.IsPublic(command.FullName) == true;
         bool needsAuth = !isPublic && NeedsAuth(command);
         AclDenial denial = needsAuth || isPublic ? default : _access.Check(command, args);
@@ -332,7 +338,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
             _access.RecheckQueued();
-            client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..]; // judged by the first letter
+
+            // MONITOR shows MULTI and EXEC in the client's spelling, which is judged by the first letter.
+            client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
             pipeline.Transactions.Stage(command, args, _classifier.WithOriginalName(command, args, frame));
         }
         else
@@ -356,6 +364,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _);
     }
 
+    /// <summary>
+    /// Whether a local command must see all acknowledged writes, and this node may lack one. Even a leader may, because
+    /// a follower can commit and acknowledge a write first.
+    /// </summary>
     private bool MayMissAcknowledgedWrite(Command command, CommandArgs args)
     {
         if (command is not LocalCommand local || !local.NeedsAllWrites(args))
@@ -381,6 +393,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command is LocalCommand { Role: LocalRole.GetOptions } && node.Group.IsFollower
             && !client.Transaction.IsOpen)
         {
+            // The patterns follow the two words CONFIG GET.
             for (int i = 2; i < args.Count; i++)
             {
                 if (node.Options.Table.MatchesGroupOption([ByteText.Decode(args[i])]))
@@ -413,7 +426,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     /// <summary>Whether this node would reply READONLY, a state that another node may just have ended.</summary>
     private bool SeemsReadOnly(Command command) =>
-        DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && IsReadOnlyStateCurrent;
+        DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && MayReplyReadOnly;
 
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     /// <param name="command">The command.</param>
@@ -455,8 +468,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (client.ApplySide.IsMonitor && AccessesData(command))
             return NotForMonitors;
 
-        // An outage stalls a script that needs its leader. Requests that must get no error in an outage (OutagePolicy)
-        // must not get BUSY because of that script either.
+        // A long script needs the leader's permission to continue, so an outage stalls it. BUSY would then be an error
+        // caused by the outage, which some requests must never get (OutagePolicy).
         if (node.Group.CannotCommit && GetsNoErrorInOutage(command, args))
             return null;
 
@@ -470,7 +483,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// transaction, that check comes too late to refuse all of its commands together. So inside MULTI, any node that
     /// has caught up refuses the write itself.
     /// </summary>
-    private bool IsReadOnlyStateCurrent =>
+    private bool MayReplyReadOnly =>
         client.Transaction.IsOpen
             ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
 

@@ -10,8 +10,8 @@ namespace Redis.Server.Frontend.Requests;
 /// checked by Raft, not here. Called under the consensus lock, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// The leader's state lacks the writes in flight, so maxmemory is judged here only in groups that are too old for the
-/// <see cref="MemoryBudget"/>.
+/// The leader's state lacks the writes in flight, so <see cref="MemoryBudget"/> checks maxmemory when an entry is
+/// applied. It is checked here only if the group version is too old for that.
 /// </remarks>
 internal sealed class NodeCapacity(ServerOptions options, CommandContext context, Func<RaftReplica> replica)
 {
@@ -36,8 +36,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public long MaxMemory => context.Budget.Lower(options.Data.MaxMemoryIn(context.Version));
 
     /// <summary>
-    /// The size of the data at which writes are refused; 0 if there is no limit. While keys can be evicted, it is the
-    /// hard limit instead of maxmemory. Thread-safe.
+    /// The size of the data at which writes are refused; 0 if there is no limit. While keys can be evicted, the data
+    /// may exceed maxmemory, up to the hard limit that follows from the members' memory. Thread-safe.
     /// </summary>
     public long WriteLimit
     {
@@ -64,7 +64,10 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
 
     public HeapPressure Heap { get; } = new();
 
-    /// <summary>The heap that limits incoming data. Thread-safe.</summary>
+    /// <summary>
+    /// The heap size that limits data from a Redis, a backup or another group. During an upgrade, it is the smaller
+    /// heap of the earlier release, to which this node may be rolled back. Thread-safe.
+    /// </summary>
     public long HeapForCopies => options.Heap.EarlierBytesIn(context.Version) ?? NodeHeap.OfProcess.Bytes;
 
     /// <summary>Whether there are keys that the policy evicts. Thread-safe.</summary>
@@ -97,8 +100,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         IsOutOfMemory && MayJudgeOnArrival(client) && IsOutOfMemory;
 
     /// <summary>
-    /// Whether the present data may decide on a client's next write. It may not while an earlier write of that client,
-    /// such as DEL, has yet to be applied. Network thread only.
+    /// Whether a client's next write may be refused because of the memory in use now. It may not while an earlier write
+    /// of that client, such as DEL, has yet to be applied. Network thread only.
     /// </summary>
     public bool MayJudgeOnArrival(RequestQueue client)
     {

@@ -48,7 +48,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         Affinity.Require(ThreadRole.Apply);
         if (loop.IsStateIncomplete)
         {
-            read.Abandon(Loading);
+            read.ResolveUncounted(Loading);
             return true;
         }
 
@@ -59,7 +59,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         runner.Prepare(read.Payload, read.Command, read.Arguments, out PreparedRequest prepared);
         if (!prepared.IsQuick && isInline)
-            return DeferToApplyThread(queue);
+            return DeferToDedicatedThread(queue);
 
         if (runner.IsWritingFunction(prepared) && TryConvertToWrite(queue, read))
             return read.State == RequestState.Resolved; // it was refused instead of proposed
@@ -95,7 +95,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
         // The reply was discarded. Either it was too long for a network thread, or the read needs a log entry first.
         if (_context.Reply.ExceedsInlineLimit)
-            return DeferToApplyThread(queue);
+            return DeferToDedicatedThread(queue);
         byte[]? writeBack = _context.Request.NeedsWriteBack ? read.Payload.ToArray() : null;
         bool isWaiting = TryWaitForEntry(queue, read, writeBack);
         return !isWaiting; // a read that cannot wait runs again at once
@@ -143,7 +143,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     }
 
     /// <summary>Leaves the client's read to the dedicated apply thread. Always returns false (not answered).</summary>
-    private bool DeferToApplyThread(RequestQueue queue)
+    private bool DeferToDedicatedThread(RequestQueue queue)
     {
         responder.Unfinished = queue;
         return false;
@@ -193,6 +193,8 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         byte[] user = read.Payload.Span[..^request.Length].ToArray();
         read.MarkProposed();
         read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Script);
+
+        // Other nodes may have to keep the reply to a pop for this node, so its header names the RESP version.
         byte[]? header = read.ReplyHoldsRemovedData ? queue.HeaderOfPop(user, _context.Version) : user;
         submitter.ProposeAgain(queue, [.. header ?? [], .. request]);
         return true;
@@ -236,6 +238,8 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         _ticksInFlight--;
         bool isNextProposed = next.Length > 0 && fate == ProposalFate.Committed && TryTick(next);
         Wake(reads);
+
+        // Reads that get no tick run now, and judge expiry by cluster time.
         if (!isNextProposed)
             Wake(next);
     }

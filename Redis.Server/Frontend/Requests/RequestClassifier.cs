@@ -144,6 +144,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             bool isRead = script.IsRead(Scripts.Of(node.Engine), args);
             frame = LimitsPayload.Wrap(node.Capacity.ScriptLimits, frame);
             pipeline.Stage(isRead ? RequestKind.Read : RequestKind.Write, command, frame);
+
+            // The function of an FCALL may be replaced by one that writes before the call runs.
             if (isRead && script.IsReadStateDependent)
                 pipeline.HoldBackWrites();
         }

@@ -46,14 +46,14 @@ internal sealed class RequestPipeline
 
     // The next request may wait in the ArrivalOrder, for a pause or for other connections. This is the input position
     // of its end; 0 if it does not wait there.
-    private long _waitingEnd;
+    private long _waitingRequestEnd;
 
     // Until the input is parsed up to this position, the connection keeps its place in the ArrivalOrder even while it
     // waits for its own replies. 0 if it keeps none.
     private long _keepsPlaceThrough;
     private Lookahead? _lookahead;
 
-    private bool _mayWaitLong; // the reply to the latest request may take long
+    private bool _awaitsSlowReply; // the reply to the latest request may take long
     private bool _hasUsedData; // the connection has staged a read or a write
 
     // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
@@ -102,7 +102,7 @@ internal sealed class RequestPipeline
     /// <summary>Whether so much is in flight that the next batch must wait for the replies.</summary>
     public bool IsWindowFull => _requests.InFlight > _window.Size || _bytesParsed - _bytesAnswered > MaxInFlightBytes;
 
-    /// <summary>The position at which the input ends.</summary>
+    /// <summary>The position at which the input ends. Positions count bytes from the connection's start.</summary>
     private long Received => _bytesParsed + _socket.Length;
 
     /// <summary>Submits the next batch. Returns true if no complete request is left in the input.</summary>
@@ -110,7 +110,7 @@ internal sealed class RequestPipeline
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Network);
         _batchHasWrite = false;
-        _waitingEnd = 0;
+        _waitingRequestEnd = 0;
         bool needsInput = StageBatch();
         if (_requests.StagedCount > 0)
             Submit();
@@ -196,7 +196,7 @@ internal sealed class RequestPipeline
     {
         _client.NextDatabase = _requests.Database; // SELECT in a transaction, or RESET, may have changed it
         _bytesAnswered = _bytesParsed;
-        _mayWaitLong = false;
+        _awaitsSlowReply = false;
         _window.OnDrained(_requests.LastAnswered, _requests.RunningNanoseconds, _socket.Output.BytesAppended);
     }
 
@@ -205,6 +205,8 @@ internal sealed class RequestPipeline
     {
         if (_gate.Barrier.IsForClient)
             return _gate.Barrier.WaitForClientAsync();
+
+        // A client gets invalidations if others redirect theirs to it, or if it tracks keys without REDIRECT.
         bool getsInvalidations = _client.FetchInvalidationsAsync is not null || _requests.Tracking is { Redirect: 0 };
         if (getsInvalidations)
             return WaitForInvalidationsAsync();
@@ -230,15 +232,18 @@ internal sealed class RequestPipeline
     {
         ArrivalOrder order = _node.Clients.Order;
         ArrivalOrder.Place place = _client.Place;
-        if (_waitingEnd > 0 && !IsWindowFull)
+
+        // The next request waits for a pause or for other connections, so the connection stays in the queue.
+        if (_waitingRequestEnd > 0 && !IsWindowFull)
         {
-            order.Advance(place, _waitingEnd);
+            order.Advance(place, _waitingRequestEnd);
             return;
         }
 
-        // A place is kept only for what one Lookahead has found, so that a long pipeline cannot hold up other clients.
-        bool isSpent = _keepsPlaceThrough > 0 && _bytesParsed >= _keepsPlaceThrough;
-        if (place.IsQueued && !isSpent && TryHoldPlace())
+        // A place is kept only for the requests that TryHoldPlace found when it first looked ahead in the input.
+        // Otherwise a long pipeline could hold up other clients indefinitely.
+        bool hasParsedHeldInput = _keepsPlaceThrough > 0 && _bytesParsed >= _keepsPlaceThrough;
+        if (place.IsQueued && !hasParsedHeldInput && TryHoldPlace())
             return;
 
         order.Leave(place);
@@ -254,14 +259,14 @@ internal sealed class RequestPipeline
 
     /// <summary>
     /// Keeps this connection's place in the order of arrival while it waits briefly for its own replies or barrier, if
-    /// its input holds a request such as SUBSCRIBE. A write keeps the place only if nothing but a handshake came before
-    /// it. Otherwise each pipeline of transactions would delay all other clients.
+    /// its input holds a request such as SUBSCRIBE. A write in the input counts only if the connection has not read or
+    /// written data before. Otherwise each pipeline of transactions would delay all other clients.
     /// </summary>
     private bool TryHoldPlace()
     {
         if (_client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || _socket.Length == 0)
             return false;
-        bool waitsBriefly = !_mayWaitLong && !IsWindowFull && !_requests.IsBackedUp;
+        bool waitsBriefly = !_awaitsSlowReply && !IsWindowFull && !_requests.IsBackedUp;
         if (!waitsBriefly || _client.Session.ModulePort is not null || IsRoutedToOtherGroup)
             return false;
 
@@ -297,7 +302,7 @@ internal sealed class RequestPipeline
         IdentifyUser();
         _parser.IsAuthenticated = _client.Session.IsAuthenticated || _node.Users.AllowsAnonymous;
         _route = _node.Hooks.Router?.RouteOf(_client);
-        _gate.ForgetVerdict();
+        _gate.ForgetCachedChecks();
         bool mayHaveToWait = MayHoldRequests();
         while (_requests.StagedCount < _window.BatchSize)
         {
@@ -394,7 +399,7 @@ internal sealed class RequestPipeline
             reason = WaitReason.Turn;
 
         _client.WaitsFor = reason;
-        _waitingEnd = reason is WaitReason.Pause or WaitReason.Turn ? endInInput : 0;
+        _waitingRequestEnd = reason is WaitReason.Pause or WaitReason.Turn ? endInInput : 0;
         if (reason != WaitReason.None)
             return false;
 
@@ -406,8 +411,10 @@ internal sealed class RequestPipeline
         if (_client.WaitsFor == WaitReason.Barrier)
             return false;
 
-        _mayWaitLong = _client.WaitsFor == WaitReason.Replies && inner is not null
+        _awaitsSlowReply = _client.WaitsFor == WaitReason.Replies && inner is not null
             && !Lookahead.IsPrompt(inner, innerArgs);
+
+        // Later writes of all connections wait for a request such as SUBSCRIBE, so that its client sees them.
         if ((ordering & Ordering.Observer) != 0)
             order.BeginChange(place, _requests.LastStaged);
 

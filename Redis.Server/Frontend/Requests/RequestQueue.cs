@@ -97,7 +97,10 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// <summary>The request in flight with this number; null if it has been answered.</summary>
     public ClientRequest? Find(long number) => number > LastAnswered && number <= LastPublished ? this[number] : null;
 
-    /// <summary>The highest policy of consecutive requests.</summary>
+    /// <summary>
+    /// How consecutive requests are treated together in an outage: like the one that is most costly to give up on. For
+    /// example, a pop outranks a plain write.
+    /// </summary>
     public OutagePolicy PolicyOf(long first, int count)
     {
         OutagePolicy policy = OutagePolicy.Plain;
@@ -150,6 +153,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     public void Remove(ClientRequest request)
     {
         request.Assert(request.Number == _lastAnswered + 1, "requests are answered in order");
+
+        // CLIENT REPLY SKIP sets SkipNext. The request after it then runs under Skip, which drops one reply.
         if (ReplyMode is ReplyMode.SkipNext or ReplyMode.Skip)
             ReplyMode = ReplyMode == ReplyMode.SkipNext ? ReplyMode.Skip : ReplyMode.On;
 
@@ -164,35 +169,38 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
 
     /// <summary>
     /// Stores a reply that was produced elsewhere: the error for a refused write, another shard group's reply to a
-    /// relayed request, or a deferred reply. For a write, an empty reply means that it has reached no leader. Apply
-    /// thread only.
+    /// relayed request, or a deferred reply. Apply thread only.
     /// </summary>
     public void Resolve(long number, ReadOnlyMemory<byte> reply)
     {
-        // A relayed request may have been abandoned before its reply came (Responder.AdvanceTo).
+        // A relayed request may have been answered with an error before its reply came (Responder.AdvanceTo).
         ClientRequest? request = Find(number);
+
+        // Callers pass no reply for a write that has reached no leader, and so has certainly not run.
         Refusal? refusal = reply.IsEmpty ? Refusal.NoLeader : null;
         if (request?.State is RequestState.Proposed or RequestState.Relayed)
             request.Resolve(refusal?.Reply ?? reply, refusal);
         else if (request?.State is RequestState.Deferred)
-            request.Abandon(reply); // its call has been counted already
+            request.ResolveUncounted(reply); // its call has been counted already
     }
 
     /// <summary>
-    /// Fails one write whose outcome is unknown. The unanswered reads before it fail too: the write may still be
-    /// applied, and they must not see a write that the client sent after them. Apply thread only.
+    /// Ends a write that this node no longer expects to answer by applying its entry. The unanswered reads before it
+    /// fail: the write may take effect, and they must not see a write that was sent after them. Apply thread only.
     /// </summary>
     /// <param name="number">The write.</param>
-    /// <param name="reply">Its real reply, if a snapshot has brought that.</param>
-    public void FailInDoubtWrite(long number, ReadOnlyMemory<byte> reply = default)
+    /// <param name="replyFromSnapshot">Its real reply, if a snapshot has brought that; otherwise empty.</param>
+    public void ResolveLostWrite(long number, ReadOnlyMemory<byte> replyFromSnapshot = default)
     {
         if (Find(number) is not { } write)
             return;
 
         FailReads(number, includesConfirmed: true);
         write.Assert(write.State == RequestState.Proposed, "only a proposed request can lose its entry");
-        Refusal? refusal = reply.IsEmpty ? Refusal.InDoubt : null;
-        write.Abandon(refusal?.Reply ?? reply, refusal);
+
+        // Unlike a refused write, this one may have run. Without its reply, the outcome is therefore unknown.
+        Refusal? refusal = replyFromSnapshot.IsEmpty ? Refusal.InDoubt : null;
+        write.ResolveUncounted(refusal?.Reply ?? replyFromSnapshot, refusal);
     }
 
     /// <summary>Fails the reads up to a request number, and no other request. Apply thread only.</summary>
@@ -205,7 +213,7 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
             bool isUnanswered = request.Kind == RequestKind.Read
                 && request.State is RequestState.Confirming or RequestState.Ready or RequestState.Repeating;
             if (includesConfirmed ? isUnanswered : isUnconfirmed)
-                request.Abandon(Refusal.NoQuorum);
+                request.ResolveUncounted(Refusal.NoQuorum);
         }
     }
 

@@ -97,8 +97,10 @@ internal sealed class Responder
             "an entry answers the request that proposed it, once");
         while (queue.Head is { } request && request != write)
         {
+            // An earlier request may have been redirected to another shard group just as this write was submitted. Its
+            // reply must come first, but a committed entry cannot wait for it, so the request gets TIMEOUT.
             if (request.State == RequestState.Relayed)
-                request.Abandon(Refusal.NoReply);
+                request.ResolveUncounted(Refusal.NoReply);
 
             if (request.State == RequestState.Resolved)
             {
@@ -158,9 +160,12 @@ internal sealed class Responder
     public void Finish(RequestQueue queue, ClientRequest request, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
+
+        // A null reply tells the client that its blocking command has timed out. The engine also writes it for a wait
+        // that was cancelled, where it would mislead the client.
         bool isBlocking = request.MayBlock || request.State == RequestState.Blocked;
-        if (isBlocking && IsWithdrawn(queue) && reply.Head.SequenceEqual(queue.NullReply))
-            ReplaceWithdrawnReply(queue, reply);
+        if (isBlocking && IsWaitCancelled(queue) && reply.Head.SequenceEqual(queue.NullReply))
+            ReplaceFalseTimeout(queue, reply);
 
         // A reply that grew too long was dropped. Disconnect the client.
         if (reply.IsDropped)
@@ -199,11 +204,13 @@ internal sealed class Responder
     /// </remarks>
     public bool TryDelayNewPassword(RequestQueue queue, ClientRequest write, long entryTime)
     {
-        // Only EXEC (whose Command is null) and ACL SETUSER can set a password. The connection submits no further
-        // request until such a command is answered, so deferring the reply is safe. LockedAt is the timestamp of the
-        // entry that set the password.
+        // Only ACL SETUSER and EXEC (whose Command is null) can set a password. Their replies can be deferred, because
+        // the connection submits nothing more until they are answered. Any request that another node has relayed
+        // (IsProxied) has a null Command too. It is never deferred, because more writes may already follow it.
         bool mayChangeUsers = write.Command is null ? !queue.Client.IsProxied
             : write.Command.Form?.ClientCommand?.Has(CommandTraits.SetsUser) == true;
+
+        // LockedAt is the timestamp of the entry that set the password.
         if (!mayChangeUsers || ReplicatedUsers.Of(_context).LockedAt != entryTime)
             return false;
 
@@ -255,11 +262,10 @@ internal sealed class Responder
     }
 
     /// <summary>
-    /// A command that this node has withdrawn, or whose client has closed its sending side, must not seem to have timed
-    /// out. Its client sees the connection end, as in Redis. A node that has relayed it gets a refusal, and sends it
-    /// again.
+    /// Removes the null reply of a cancelled wait. The client sees its connection end instead, as in Redis. If another
+    /// node has relayed the command, that node gets a refusal, and sends the command again.
     /// </summary>
-    private static void ReplaceWithdrawnReply(RequestQueue queue, RespWriter reply)
+    private static void ReplaceFalseTimeout(RequestQueue queue, RespWriter reply)
     {
         reply.Clear();
         if (queue.Client.IsProxied)
@@ -272,7 +278,11 @@ internal sealed class Responder
         queue.Lifecycle.CloseIfGone();
     }
 
-    private static bool IsWithdrawn(RequestQueue queue) =>
+    /// <summary>
+    /// Whether the client's blocking commands end before their timeout. Either this node has withdrawn them (ended them
+    /// so that they are sent again elsewhere, as when it stops), or its own client has stopped sending.
+    /// </summary>
+    private static bool IsWaitCancelled(RequestQueue queue) =>
         queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsProxied);
 
     /// <summary>Answers the request at the head; false if it has to wait.</summary>

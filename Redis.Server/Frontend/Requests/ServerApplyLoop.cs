@@ -102,7 +102,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
 
     /// <summary>
-    /// How many requests since the last snapshot began shared the entry of an earlier request. Apply thread only.
+    /// The requests applied since the last snapshot began, not counting one for each entry. INFO adds them to the
+    /// number of entries, because pipelined writes share an entry. Apply thread only.
     /// </summary>
     public long JoinedRequests { get; private set; }
 
@@ -284,7 +285,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 break;
             case WorkKind.FailWrite:
                 // Here and for Resolve, Entry.Payload carries the reply.
-                work.Queue!.FailInDoubtWrite(work.Number, work.Entry.Payload);
+                work.Queue!.ResolveLostWrite(work.Number, work.Entry.Payload);
                 break;
             case WorkKind.Resolve:
                 work.Queue!.Resolve(work.Number, work.Entry.Payload);
@@ -339,6 +340,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (isInline && (_requestsInBatch >= MaxInlineRequests || IsSlowed))
             return false;
 
+        // If the command blocks, its waiter records this session, which identifies the proposing node's process.
         _context.State.Waiting.SessionId = work.Proposal.Session;
         AppliedProposalsPart.Of(_context).Add(work.Proposal.Session, work.Proposal.Sequence);
         if (work.Entry.Type == EntryType.Application)
@@ -418,8 +420,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             if (injectsFault)
                 Faults!.Raise(entry.Payload.Span);
 
-            // Once it is confirmed, the request can no longer be skipped. Only then may EndApply show its changes to
-            // waiters and Redis replicas.
+            // An operator may skip a request even while it runs, until ConfirmCommand. Only after that may EndApply
+            // show its changes to blocked commands and Redis replicas.
             ConfirmCommand(entry.Index, ordinal);
             bool hasBlocked = _context.State.Waiting.IsWaiting;
             if (hasBlocked)
@@ -559,13 +561,15 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             if (queue.Find(number) is not { } write)
                 continue;
 
-            // The snapshot brings no reply to a request with a token, so waiting for it would gain nothing. The
-            // entry is committed, but mayCommit: false makes the table treat it as one with no outcome to wait for.
+            // GiveUp only records what the client gets if no reply turns up. The write may still wait for one.
             write.GiveUp(OutageEvent.Snapshot);
+
+            // A pop waits for its reply in the snapshot. Replies to requests with an idempotency token are not among
+            // those, so mayCommit: false ends such a request now, although its entry is committed.
             if (OutageRules.Waits(OutageEvent.Snapshot, write.Policy, mayCommit: !write.HasToken))
                 _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
             else
-                queue.FailInDoubtWrite(number);
+                queue.ResolveLostWrite(number);
         }
 
         _next = default;

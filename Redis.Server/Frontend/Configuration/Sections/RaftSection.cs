@@ -179,12 +179,19 @@ internal sealed class RaftSection(OptionTable table)
             + "twice the memory of stored RAFT.ONCE replies is added. "
             + "auto: twice the latest snapshot, and at least 128000000, which CONFIG GET reports."));
 
-    /// <summary>The fixed limit of the log's size, or the lowest value of the automatic one.</summary>
-    public long LogMaxFileSize => _logMaxFileSize.IsDefault
-        ? Math.Min(Failures.LogAutoMinSize, LogBytesInMemory ?? long.MaxValue) : _logMaxFileSize.Value;
+    /// <summary>
+    /// The limit of the log's size before LogLimitAfter adds anything for a large snapshot. If raft.log-max-file-size
+    /// is a number, this is that number. With auto (the default), it is 128 MB, or TmpfsLogCap if that is less. The 128
+    /// MB come from a hidden option in Failures, so that tests can lower them.
+    /// </summary>
+    public long BaseLogLimit => _logMaxFileSize.IsDefault
+        ? Math.Min(Failures.LogAutoMinSize, TmpfsLogCap ?? long.MaxValue) : _logMaxFileSize.Value;
 
-    /// <summary>The highest automatic limit if the log counts against a memory limit, and otherwise null.</summary>
-    public long? LogBytesInMemory { get; set; }
+    /// <summary>
+    /// The most bytes that the automatic limit may reach if the log is on a tmpfs, where it counts against the
+    /// process's memory limit. Null if there is no such cap.
+    /// </summary>
+    public long? TmpfsLogCap { get; set; }
 
     /// <summary>The bytes by which the automatic limit may rise, given the limit of open files.</summary>
     public Func<long> MaxLogGrowth { get; set; } = static () => long.MaxValue;
@@ -196,9 +203,9 @@ internal sealed class RaftSection(OptionTable table)
     /// </summary>
     public long LogLimitAfter(long snapshotBytes)
     {
-        long wanted = Math.Min(2 * snapshotBytes, LogBytesInMemory ?? long.MaxValue);
-        return LogMaxFileSize
-            + (_logMaxFileSize.IsDefault ? Math.Clamp(wanted - LogMaxFileSize, 0, MaxLogGrowth()) : 0);
+        long wanted = Math.Min(2 * snapshotBytes, TmpfsLogCap ?? long.MaxValue);
+        return BaseLogLimit
+            + (_logMaxFileSize.IsDefault ? Math.Clamp(wanted - BaseLogLimit, 0, MaxLogGrowth()) : 0);
     }
 
     private readonly MemoryOption _logMaxCacheSize = table.Add(new MemoryOption(
@@ -294,6 +301,7 @@ internal sealed class RaftSection(OptionTable table)
 
     public bool TlsEnabled => _tlsEnabled.Value;
 
+    /// <summary>The hidden options with which tests inject faults and lower thresholds.</summary>
     public FaultInjectionSection Failures { get; } = new(table);
 
     private static (string, QuorumReads)[] QuorumReadNames =>

@@ -12,7 +12,8 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class BlockedRequests : IWaiterReplies
 {
     private readonly Dictionary<EntryPosition, RequestQueue> _queues = [];
-    // The replies to the clients in _queues that have a reservation.
+
+    // The replies that wait until this node has claimed their reserved elements. Their clients stay in _queues.
     private readonly Dictionary<EntryPosition, byte[]> _heldReplies = [];
     private readonly ServerApplyLoop _loop;
     private readonly CommandContext _context;
@@ -51,7 +52,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public int Count => _queues.Count - _heldReplies.Count;
 
     /// <summary>
-    /// The tick count before which this node claims no reservation, because it is about to be removed.
+    /// While this node expects its removal from the cluster, it claims no reservation before this Platform.TickCount.
     /// </summary>
     public long ClaimsResumeAt { get; set; }
 
@@ -84,6 +85,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (!_queues.TryGetValue(waiter, out RequestQueue? queue))
             return UnblockReason.Disconnected;
 
+        // See Withdraw. The waiter ends as if it had timed out, and Responder keeps that reply from the client.
         if (queue.Blocking.IsWithdrawn)
             return UnblockReason.TimedOut;
 
@@ -136,7 +138,9 @@ internal sealed class BlockedRequests : IWaiterReplies
         return true;
     }
 
-    /// <summary>Ends the client's present and future blocking commands without a result.</summary>
+    /// <summary>
+    /// Ends the client's present and future blocking commands without a result, so that they are sent again elsewhere.
+    /// </summary>
     public void Withdraw(RequestQueue queue)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -349,6 +353,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// </remarks>
     private void Resume(RequestQueue queue, ClientRequest request, BlockedClient waiter)
     {
+        // Other nodes may have to keep the reply to a pop for this node, so its header names the RESP version.
         byte[]? header = request.ReplyHoldsRemovedData
             ? queue.HeaderOfPop(queue.UserHeader, _context.Version) : queue.UserHeader;
         byte[] payload = [.. header ?? [], .. ResumedPayload.Build(waiter, _context.Version)];
@@ -364,8 +369,8 @@ internal sealed class BlockedRequests : IWaiterReplies
                 return;
             }
 
-            // A barrier fails after one timeout, whereas a blocked command waits until the outage has expired. A node
-            // that has relayed it can try another member instead.
+            // A barrier fails after one timeout, but a blocked command waits longer in an outage, so try again. A
+            // command that another node has relayed fails now, because that node can try another member.
             if (!queue.Client.IsProxied && OutageRules.MayRepeatRead(queue, _group))
             {
                 _readBarrier.BeginAcrossElections(OnBarrierEnded);

@@ -19,7 +19,9 @@ internal readonly record struct MissedWrite(
 [SuppressMessage("Design", "CA1001", Justification = "The writer's buffer lives as long as the engine.")]
 internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 {
-    /// <summary>The size of one generation of records. Each source keeps two generations.</summary>
+    /// <summary>
+    /// The size of one generation of records. Each source keeps two, and drops the older when the newer is full.
+    /// </summary>
     public const int KeptBytes = 1024 * 1024;
 
     private const string Field = "raft-pop-replies";
@@ -35,7 +37,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         new() { CanBeDropped = true, MayGrowTo = static length => length <= MaxReplyBytes };
 
     // The engine's own writer, while _reply takes its place from TryBeginReply to EndReply.
-    private RespWriter? _replaced;
+    private RespWriter? _engineWriter;
 
     // Built by the first search in the replies of a snapshot.
     private Dictionary<RecordId, ReadOnlyMemory<byte>>? _index;
@@ -66,7 +68,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 
         // A script writes its reply at its end, so OnScriptWaits can still unmute the writer in time.
         _reply.IsMuted = !mayBeMissed && request.Command is ScriptCommand;
-        _replaced = context.Reply;
+        _engineWriter = context.Reply;
         context.Reply = _reply;
         return true;
     }
@@ -88,8 +90,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             Add(RecordId.OfReply(id, entry, ordinal, _reply.Version), _reply.Written);
 
         _reply.Clear();
-        context.Reply = _replaced!;
-        _replaced = null;
+        context.Reply = _engineWriter!;
+        _engineWriter = null;
     }
 
     /// <summary>Records that a waiter's node has claimed its elements. That node holds the reply.</summary>
@@ -217,6 +219,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             ? new RecordId(id.Session, id.Sequence, (byte)ordinal, (byte)version)
             : new RecordId(-entry.Term, entry.Index, (byte)ordinal, (byte)version);
 
+        /// <summary>A claim has no reply. Its RESP version of 0 keeps its id apart from those of replies.</summary>
         public static RecordId OfClaim(long session, EntryPosition waiter) => new(session, waiter.Index, 0, Version: 0);
     }
 

@@ -16,14 +16,14 @@ namespace Redis.Server.Frontend.Requests;
 /// its orphans and proposes a confirmation (<see cref="SessionEndedPayload"/>). The confirmation resumes the waiters of
 /// the node's current session (this run of its process), and removes the waiters of its earlier sessions. The leader
 /// removes the waiters of nodes that do not answer.
-/// <para>A node also proposes the claim or release of each <see cref="Reservation"/> of its clients, again and again
-/// until the reservation is gone.</para>
+/// <para>A push only sets elements aside for a waiter, as a <see cref="Reservation"/>. The waiter's node claims them if
+/// the client is still there, and otherwise releases them. It repeats that until the reservation is gone.</para>
 /// </remarks>
 internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView group, IProposer proposer,
     CommandContext context, RaftSection options)
 {
     // The time between two checks, in milliseconds.
-    private const int Interval = 500;
+    private const int CheckInterval = 500;
 
     private readonly HashSet<EntryPosition> _beingRemoved = [];
     private readonly HashSet<EntryPosition> _beingClaimed = [];
@@ -47,11 +47,11 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         if (now < _nextCheck || applyLoop.WaiterCount == 0)
             return;
 
-        _nextCheck = now + Interval;
+        _nextCheck = now + CheckInterval;
         applyLoop.Post(() =>
         {
             if (group.Outage != OutageStage.None)
-                ReleaseClients();
+                FailWaitsInOutage();
 
             Reconcile();
             RemoveWaitersOfSilentNodes();
@@ -187,11 +187,11 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     }
 
     /// <summary>
-    /// In an outage, answers the blocked commands of clients that have left with an error. Only a log entry can remove
-    /// their waiters, but their connections must not stay open for the whole outage. Once the outage has expired,
-    /// relayed commands get the error too, and the relaying node then closes their clients.
+    /// In an outage, sends an error for each blocked command whose client has left. Only a log entry can remove its
+    /// waiter, but its connection must not stay open for the whole outage. Once the outage has lasted too long (the
+    /// stage Expired), relayed commands get the error too, and the relaying node then closes their clients.
     /// </summary>
-    private void ReleaseClients()
+    private void FailWaitsInOutage()
     {
         foreach ((EntryPosition id, RequestQueue queue) in Requests.Clients.ToArray())
         {

@@ -41,8 +41,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     public event Action? Waiting;
 
     /// <summary>
-    /// Raised on the apply thread each time a script has waited for raft.proxy-response-timeout. The script cannot end
-    /// without its answer, but no client may wait with it.
+    /// Raised on the apply thread each time a script has waited for raft.proxy-response-timeout. The script must keep
+    /// waiting for its answer, but the requests that it holds up can then time out.
     /// </summary>
     public event Action<OutageEvent>? Overdue;
 
@@ -104,7 +104,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             if (Find(entry, number) is null)
                 LiftLimit();
 
-            // The timer watches only this wait, whose id is 1. It starts again after each timeout.
+            // A StallTimer tells waits apart by an id. This one sees a single wait, so the id is always 1. It starts
+            // again after each timeout.
             timer ??= new StallTimer(Platform.Time);
             bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
             scriptMonitor.ServeOtherClients(isOverdue);

@@ -20,10 +20,16 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// <summary>Whether a queued command needs a log entry.</summary>
     public bool HasWrite { get; set; }
 
-    /// <summary>The highest policy of the queued commands.</summary>
+    /// <summary>
+    /// How EXEC is treated in an outage: like the queued command that is most costly to give up on. For example, a pop
+    /// outranks a plain write. RequestClassifier updates this after each Add, because it depends on the arguments.
+    /// </summary>
     public OutagePolicy Policy { get; set; }
 
-    /// <summary>Whether a queued command changes which writes the client observes.</summary>
+    /// <summary>
+    /// Whether a queued command, such as SUBSCRIBE or CLIENT TRACKING, changes which messages the client gets about
+    /// other clients' writes.
+    /// </summary>
     public bool ChangesObserver => _frames.Exists(static one => one.Command is LocalCommand { ChangesObserver: true });
 
     /// <summary>Whether a queued command changes keys, so that a read-only cluster must refuse it.</summary>

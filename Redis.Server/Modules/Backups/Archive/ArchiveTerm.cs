@@ -339,7 +339,7 @@ internal sealed class ArchiveTerm : IDisposable
         long unarchivedEntries = status.Cursors.Committed - _writer.Position.Index;
         long logEntries = status.LastEntry.Index - status.LogBase.Index + 1;
         double unarchivedBytes = (double)unarchivedEntries * _node.Group.Statistics.LogBytes / logEntries;
-        return unarchivedBytes > Math.Min(MaxBacklogBytes, _node.Options.Raft.LogMaxFileSize / 16);
+        return unarchivedBytes > Math.Min(MaxBacklogBytes, _node.Options.Raft.BaseLogLimit / 16);
     }
 
     /// <summary>
