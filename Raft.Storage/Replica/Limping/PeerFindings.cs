@@ -6,13 +6,8 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// If all links lose packets, the busiest member is late most often, although it is no worse than the others. Such a
-/// shared loss shows as latency spikes on the links to the other voters. The more spikes those have, the more they
-/// excuse the peer:
-/// <list type="bullet">
-/// <item>After one spike, the peer is Slow only if it is mostly late, or starved. It can still be OftenLate.</item>
-/// <item>After several, the peer is worse than such a voter only if it is nearly always late.</item>
-/// <item>After many, the peer is never worse than such a voter.</item>
-/// </list>
+/// shared loss shows as latency spikes on the links to the other voters. Where those have spikes, stronger evidence
+/// is needed against the peer.
 /// </remarks>
 internal static class PeerFindings
 {
@@ -30,43 +25,41 @@ internal static class PeerFindings
         return Finding.Answers;
     }
 
+    /// <summary>This finding may depose a leader, so even a hint of a shared loss prevents it.</summary>
     private static bool IsSlow(EchoPeer peer, EchoPeers peers) =>
         peer.Late.IsPersistent
         && IsWorseThanOthers(peer, peers, peer.Late.StreakLength)
         && IsLightLossRuledOut(peer, peers);
 
-    /// <summary>Compares the shares of late answers among the given number of the newest echoes.</summary>
+    /// <summary>Whether the peer is worse than enough of the other voters.</summary>
     private static bool IsWorseThanOthers(EchoPeer peer, EchoPeers peers, int echoes)
     {
-        double share = peer.Late.ShareOf(echoes);
         int betterVoters = 0;
         foreach (EchoPeer other in peers.All)
         {
-            if (other != peer && other.Member.IsVoter && IsClearlyBetter(other, share, echoes))
+            if (other != peer && other.Member.IsVoter && IsWorseThan(peer, other, echoes))
                 betterVoters++;
         }
 
         return betterVoters >= peers.BetterVotersNeeded;
     }
 
-    /// <summary>Whether a voter is clearly better than a peer with the given share of late answers.</summary>
-    private static bool IsClearlyBetter(EchoPeer voter, double peersShare, int echoes)
+    /// <summary>Compares the shares of late answers among the given number of the newest echoes.</summary>
+    private static bool IsWorseThan(EchoPeer peer, EchoPeer other, int echoes)
     {
-        LateEchoes late = voter.Late;
-        if (voter.HasStoppedAnswering || late.LatencySpikes > Thresholds.ManySpikes)
+        // A very bad link is no standard.
+        if (other.HasStoppedAnswering || other.Late.LatencySpikes > Thresholds.ManySpikes)
             return false;
 
-        if (MayBeHeavySharedLoss(voter, peersShare))
+        // If the other link loses packets too, the peer must be late more often than any loss explains.
+        double share = peer.Late.ShareOf(echoes);
+        if (other.Late.LatencySpikes > Thresholds.SeveralSpikes && share < Thresholds.NearlyAlwaysLate)
             return false;
 
-        // Even a lossy link has lucky seconds, so the voter's average counts as well.
-        double votersShare = Math.Max(late.ShareOf(echoes), late.AverageShare);
-        return peersShare >= Thresholds.LateShareFactor * votersShare;
+        // Even a lossy link has lucky seconds, so its average counts as well.
+        double otherShare = Math.Max(other.Late.ShareOf(echoes), other.Late.AverageShare);
+        return share >= Thresholds.LateShareFactor * otherShare;
     }
-
-    /// <summary>Whether the voter's link loses packets too, and such a loss could explain the peer's share.</summary>
-    private static bool MayBeHeavySharedLoss(EchoPeer voter, double peersShare) =>
-        voter.Late.LatencySpikes > Thresholds.SeveralSpikes && peersShare < Thresholds.NearlyAlwaysLate;
 
     /// <summary>
     /// Whether a light loss on all links cannot explain the peer's streak. Followers send each other few packets, so
