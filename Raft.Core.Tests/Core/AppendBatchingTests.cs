@@ -169,6 +169,74 @@ public sealed class AppendBatchingTests
         Assert.That(NextOfNode2(leader), Is.EqualTo(synced + 6));
     }
 
+    [Test]
+    public void EntriesAheadOfASync_AreNotSentToAWipedFollower()
+    {
+        LoneServer leader = ReplicatingLeader();
+        leader.Server.SetMaxUnsyncedBytes(2, 1000);
+        long next = NextOfNode2(leader);
+        leader.Server.Receive(2, new AppendReply(leader.Server.Term, false, 0, default, 0, StoreId: 99));
+        CommitWithoutNode2(leader);
+
+        Assert.That(NextOfNode2(leader), Is.EqualTo(next));
+    }
+
+    [Test]
+    public void EntriesAheadOfASync_AreNotSentToAWitness()
+    {
+        LoneServer leader = new(1, 0);
+        ClusterConfiguration members = leader.Server.Configuration;
+        members = members.With(members.Find(2)! with { Role = MemberRole.Witness });
+        leader.Append(1, leader.Last, 2, new LogEntry(new EntryId(1, 2), EntryType.Configuration, 0, members.Encode()));
+        leader.PassElectionTimeout();
+        leader.BecomeLeader();
+        leader.Sync();
+        Acknowledge(leader, leader.Last.Index, node: 3);
+        Acknowledge(leader, leader.Last.Index);
+        leader.Server.SetMaxUnsyncedBytes(2, 1000);
+        long next = NextOfNode2(leader);
+        CommitWithoutNode2(leader);
+
+        Assert.That(NextOfNode2(leader), Is.EqualTo(next));
+    }
+
+    [Test]
+    public void EntriesAheadOfASync_WaitWhileManyRoundsAreUnconfirmed()
+    {
+        LoneServer leader = ReplicatingLeader();
+        leader.Server.SetMaxUnsyncedBytes(2, 1000);
+        leader.Server.Options = new RaftOptions { MaxAppendsInFlight = 1 };
+        CommitWithoutNode2(leader);
+        long next = NextOfNode2(leader);
+        for (int i = 0; i < 200; i++)
+            leader.Server.BeginRound();
+
+        CommitWithoutNode2(leader);
+        Assert.That(NextOfNode2(leader), Is.EqualTo(next));
+    }
+
+    [Test]
+    public void EntriesAheadOfASync_GiveWayToASnapshotIfTheyAreCompacted()
+    {
+        LoneServer leader = ReplicatingLeader();
+        leader.Server.Options = new RaftOptions { MaxAppendsInFlight = 1 };
+        for (int i = 0; i < 2; i++)
+        {
+            Propose(leader, 1);
+            leader.Sync();
+            Acknowledge(leader, leader.Last.Index, node: 3);
+        }
+
+        leader.Server.EntriesApplied(leader.Last.Index);
+        leader.Server.SnapshotTaken(new SnapshotId(leader.Last, Size: 10, Checksum: 0));
+        leader.Server.CompactLog(leader.Last.Index);
+        leader.Server.SetMaxUnsyncedBytes(2, 1000);
+        leader.Sent.Clear();
+        leader.Server.TellCommitted(2);
+
+        Assert.That(leader.Take<SnapshotRequest>(), Has.Count.EqualTo(1));
+    }
+
     private static void CommitWithoutNode2(LoneServer leader)
     {
         Propose(leader, 1);

@@ -86,6 +86,21 @@ public sealed class ElectionTests
     }
 
     [Test]
+    public void ALateVote_ElectsNoServerWhileItsDiskIsStalled()
+    {
+        LoneServer server = new(2, 0);
+        server.BecomeCandidate();
+        server.PassElectionTimeout();
+        server.Server.DiskStalled("a sync hangs");
+        server.Server.Receive(3, new VoteReply(3, IsPreVote: false, Granted: true, 3));
+        Assert.That(server.Server.Role, Is.Not.EqualTo(RaftRole.Leader));
+
+        server.Sync();
+        server.Server.Receive(2, new VoteReply(3, IsPreVote: false, Granted: true, 2));
+        Assert.That(server.Server.Role, Is.EqualTo(RaftRole.Leader));
+    }
+
+    [Test]
     public void TheVotesOfAnEarlierCampaign_DoNotAddToALateOne()
     {
         LoneServer server = new(2, 0);

@@ -11,6 +11,8 @@ internal sealed class FakeNode : IRaftNode<long>
 
     public RaftStatus? Status { get; init; }
 
+    public bool ConfirmsReads { get; init; }
+
     public int NodeId => 1;
 
     public bool IsLeader => true;
@@ -24,9 +26,8 @@ internal sealed class FakeNode : IRaftNode<long>
     public Task<long> ProposeAsync(ReadOnlyMemory<byte> payload, Guid token, CancellationToken cancellationToken) =>
         throw new NotSupportedException();
 
-    /// <summary>Reads are never confirmed.</summary>
     public Task<T> ReadAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
-        new TaskCompletionSource<T>().Task.WaitAsync(cancellationToken);
+        ConfirmsReads ? Task.FromResult(read()) : new TaskCompletionSource<T>().Task.WaitAsync(cancellationToken);
 
     public Task<T> ReadLocalAsync<T>(Func<T> read, CancellationToken cancellationToken = default) =>
         Task.FromResult(read());

@@ -6,10 +6,10 @@ using Raft.Storage;
 namespace Raft.Core.Tests.Storage.Hosting;
 
 /// <summary>The readiness and liveness checks of a hosted node.</summary>
-[Category("Long")]
 public sealed class HealthCheckTests
 {
     [Test]
+    [Category("Long")]
     public async Task ANode_IsReady_WhenALeaderAnswersIt()
     {
         await using TestCluster cluster = new(3);
@@ -30,6 +30,7 @@ public sealed class HealthCheckTests
 
     [TestCase("slow")]
     [TestCase("nearly full")]
+    [Category("Long")]
     public async Task ANodeThatServes_IsDegradedByItsDisk(string fault)
     {
         using TemporaryDirectory directory = new();
@@ -48,6 +49,65 @@ public sealed class HealthCheckTests
         Assert.That(async () => await new RaftHealthCheck<long>(node).CheckHealthAsync(context),
             Has.Property("Status").EqualTo(HealthStatus.Degraded)
                 .And.Property("Description").Contains($"The disk is {fault}").After(5000, 10));
+    }
+
+    [Test]
+    public async Task ATestDoubleThatServes_IsHealthy()
+    {
+        RaftHealthCheck<long> check = new(new FakeNode { ConfirmsReads = true });
+        HealthCheckResult health = await check.CheckHealthAsync(new HealthCheckContext());
+        Assert.That(health.Status, Is.EqualTo(HealthStatus.Healthy));
+    }
+
+    [Test]
+    public void ANodeWithoutACluster_NamesTheMemberThatItAwaits()
+    {
+        using SimulatedNodes<long> cluster = new(2, _ => new TestCounters());
+        cluster[1].Start();
+        cluster.RunUntil(() => cluster[1].Node.Membership.WaitReason is not null);
+
+        Assert.That(DescriptionOf(cluster[1]), Does.Contain("no cluster yet").And.Contain(cluster[2].Address));
+    }
+
+    [Test]
+    public void ADamagedFile_IsReportedUntilItIsReplaced()
+    {
+        ScriptedMachine machine = new() { Captures = true, OnSave = _ => Platform.Sleep(2000) };
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(1, _ => machine);
+        cluster[1].Propose(1);
+        cluster[1].Call(node => node.TakeSnapshotAsync());
+        cluster[1].Disk["/data/raft.snapshot"].Corrupt(40);
+        cluster.RunUntil(() => cluster[1].Node.Member.Replica.Scrubber.DamagedFiles > 0);
+        Assert.That(DescriptionOf(cluster[1]), Does.Contain("A damaged file"));
+
+        cluster.RunUntil(() => cluster[1].Node.Member.Replica.Scrubber.DamagedFiles == 0);
+        Assert.That(DescriptionOf(cluster[1]), Is.Null);
+    }
+
+    [Test]
+    public void AClockThatWasSetBack_IsReportedByTheLeader()
+    {
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(1, _ => new ScriptedMachine());
+        cluster[1].Propose(1);
+        cluster[1].ClockSkew = TimeSpan.FromHours(-1);
+        cluster.RunFor(1000);
+
+        Assert.That(DescriptionOf(cluster[1]), Does.Match(@"Cluster time is 3\d{3} s ahead"));
+    }
+
+    [Test]
+    public void AForeignCluster_IsReported()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new TestCounters());
+        cluster[1].Run(() => cluster[1].Node.Membership.ReportForeignCluster("x", "other:1"));
+
+        Assert.That(DescriptionOf(cluster[1]), Does.Contain("other:1 belongs to another cluster"));
+    }
+
+    private static string? DescriptionOf<TResult>(SimulatedRaftNode<TResult> machine)
+    {
+        HealthCheckContext context = new() { Registration = new("raft", _ => null!, null, null) };
+        return machine.Call(node => new RaftHealthCheck<TResult>(node).CheckHealthAsync(context)).Description;
     }
 
     /// <summary>Runs the readiness check and the liveness check.</summary>

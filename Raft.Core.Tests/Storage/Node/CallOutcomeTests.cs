@@ -1,5 +1,6 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Node;
 
@@ -121,6 +122,36 @@ public sealed class CallOutcomeTests
             Throws.InstanceOf<RaftUnavailableException>().With.Message.Contains("still in Apply for entry"));
 
         cluster[1].Stop();
+    }
+
+    [Test]
+    public void AQueuedProposal_IsEitherWithdrawnOrAdmitted([Values] bool isWithdrawn)
+    {
+        using SimulatedNodes<byte[]> cluster = Start(1);
+        NodeMember member = cluster[1].Node.Member;
+        Request request = new Request<byte[]>();
+        if (isWithdrawn)
+            Assert.That(request.TryWithdraw());
+
+        ProposalRefusal refusal = cluster[1].Begin(_ => member.Inspect(Admit, ProposalRefusal.Deferred));
+
+        Assert.That(refusal, Is.EqualTo(isWithdrawn ? ProposalRefusal.Aborted : ProposalRefusal.None));
+        if (!isWithdrawn)
+            Assert.That(request.TryWithdraw(), Is.False);
+
+        ProposalRefusal Admit(RaftServer server) =>
+            ((IProposalAdmission<Request>)member).Admit(server, member.Replica.Files!.Log!, request);
+    }
+
+    [Test]
+    public void ALostReadWithoutACaller_StopsNoNode()
+    {
+        using SimulatedNodes<byte[]> cluster = Start(1);
+        ReadRequest<bool> probe = new(static () => true); // with such a read, a follower probes its idle leader
+        cluster[1].Run(probe.Lose);
+
+        Assert.That(probe.Verdict, Is.EqualTo(Verdict.Unknown));
+        Assert.That(cluster[1].Propose(1), Is.EqualTo(new byte[] { 1 }));
     }
 
     private static SimulatedNodes<byte[]> Start(int nodes) => SimulatedNodes.Start(nodes, _ => new ScriptedMachine());

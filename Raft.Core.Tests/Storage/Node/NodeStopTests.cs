@@ -140,6 +140,22 @@ public sealed class NodeStopTests
         Assert.That(() => cluster.Await(read), Throws.InstanceOf<OperationCanceledException>());
     }
 
+    [Test]
+    public void AStop_WaitsForTheSlowSaveOfABackup()
+    {
+        using SimulatedNodes<byte[]> cluster =
+            SimulatedNodes.Start(1, _ => new ScriptedMachine { OnSave = _ => Platform.Sleep(100_000) });
+        cluster[1].Propose(1);
+        _ = cluster[1].Begin(node => node.BackupAsync(Stream.Null));
+        cluster.RunFor(1000);
+        Task stop = cluster[1].Begin(node => node.DisposeAsync().AsTask());
+        cluster.RunFor(90_000);
+        Assert.That(stop.IsCompleted, Is.False);
+
+        cluster.Await(stop);
+        Assert.That(cluster[1].Node.HasReleasedStateMachine);
+    }
+
     /// <summary>Nothing times out, so only the end of the calls can end a wait.</summary>
     private static SimulatedNodes<long> Start() =>
         SimulatedNodes.Start(3, _ => new TestCounters(), TestCluster.Patient);

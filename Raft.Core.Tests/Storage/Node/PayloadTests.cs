@@ -100,4 +100,16 @@ public sealed class PayloadTests
         for (int node = 0; node < 3; node++)
             Assert.That(await cluster[node].ProposeAsync("12"u8.ToArray()), Is.EqualTo(BitConverter.GetBytes(12L)));
     }
+
+    [Test]
+    public void TheTokenMarker_IsNotAppendedWhileAMemberOfThePreviousReleaseIsDown()
+    {
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(3, _ => new ScriptedMachine(),
+            options => options with { AllowDowngrade = options.Address == options.Members[2] });
+        cluster[3].Stop();
+        cluster.RunFor(100);
+
+        Assert.That(() => cluster[1].Propose([.. TokenMarker, .. Filler]), Throws.TypeOf<RaftUnavailableException>());
+        Assert.That(cluster[1].Propose(Filler), Is.EqualTo(Filler));
+    }
 }

@@ -167,6 +167,38 @@ public sealed class VersionCoordinatorTests
         Assert.That((reports.Own.RetiresBefore, retirement.NeedsSnapshot), Is.EqualTo((3, false)));
     }
 
+    [TestCase(0, ExpectedResult = false)]
+    [TestCase(NodeCodec.ReportsVersion - 1, ExpectedResult = true)]
+    [TestCase(NodeCodec.ReportsVersion, ExpectedResult = false)]
+    public bool AnEarlierRelease_IsRecognizedOnlyWhileItIsConnected(int protocol)
+    {
+        LoneMember lone = new();
+        return new VersionReports(lone.Options, lone, _ => protocol).IsEarlierRelease(2);
+    }
+
+    [Test]
+    public void EachAwaitedMember_IsLoggedOnce_AndNamedAsTheObstacle([Values] bool awaitsReplay)
+    {
+        LoneMember lone = new();
+        lone.Lead();
+        using LogLines log = new();
+        RaftNodeOptions options = lone.Options with { ApplicationVersion = 2, OldestApplicationVersion = 2 };
+        VersionReports reports = new(options, lone, _ => NodeCodec.Version) { Own = new VersionReport(2, 0, 0) };
+        VersionState state = new(options, _ => { }, NullLogger.Instance);
+        VersionCoordinator versions =
+            new(options, state, id => awaitsReplay ? 2 : reports.Of(id).Replayed, reports, log);
+        Assert.That(versions.Obstacle, Is.Null);
+
+        for (int member = 2; member <= 3; member++)
+        {
+            lone.Replica.Step(server => versions.FindNext(server, NodeCodec.Version));
+            lone.Replica.Step(server => versions.FindNext(server, NodeCodec.Version));
+            Assert.That(log.Lines, Has.One.Contains($"node {member}"));
+            Assert.That(versions.Obstacle, Does.Contain($"node {member}"));
+            lone.Replica.Step(_ => reports.Receive(member, reports.Own));
+        }
+    }
+
     private static VersionCoordinator Coordinator(LoneMember lone, int own, Func<int, int?> offerOf)
     {
         RaftNodeOptions options = lone.Options with { ApplicationVersion = own };

@@ -281,6 +281,75 @@ internal sealed class VersionDeployTests
         cluster[2].Call(node => node.RetireVersionsBeforeAsync(2));
     }
 
+    [Test]
+    public void AFullDisk_DelaysTheVersion_ButNoRead()
+    {
+        using SimulatedNodes<long> cluster = Start(1);
+        cluster[1].Disk.ReportedFreeBytes = 200_000;
+        Restart(cluster[1], offer: 2);
+        Assert.That(cluster[1].Read(() => cluster[1].Node.ActiveVersion), Is.EqualTo(1));
+        long term = cluster[1].Node.Member.State.Term;
+
+        cluster[1].Disk.ReportedFreeBytes = null;
+        cluster.RunUntil(() => cluster[1].Node.ActiveVersion == 2);
+        Assert.That(cluster[1].Node.Member.State.Term, Is.EqualTo(term));
+    }
+
+    [Test]
+    public void ARetirement_ReportsTheFailureOfItsNode()
+    {
+        using SimulatedNodes<long> cluster = Start(2);
+        Deploy(cluster[2], offer: 2);
+        Task retirement = cluster[2].Begin(node => node.RetireVersionsBeforeAsync(2));
+        cluster.RunFor(1000);
+        IOException failure = new("The disk has failed.");
+        cluster[2].MayFail = true;
+        cluster[2].Run(() => cluster[2].Node.Member.Fail(failure));
+
+        Assert.That(() => cluster.Await(retirement),
+            Throws.TypeOf<RaftUnavailableException>().With.InnerException.SameAs(failure));
+    }
+
+    [Test]
+    public void ARetirement_RemovesAllEntries_IfTheOneThatRaisedTheVersionIsDamaged([Values] bool isDamaged)
+    {
+        using SimulatedNodes<long> cluster = Start(1);
+        SimulatedRaftNode<long> node = cluster[1];
+        node.SegmentBytes = RaftLogOptions.MinSegmentBytes;
+        Deploy(node, offer: 2);
+
+        // After more segments and a restart, the entry is no longer in memory.
+        for (int i = 0; i < 10; i++)
+            node.Propose(new byte[8000]);
+
+        Deploy(node, offer: 2);
+        foreach (string path in node.Disk.Paths)
+        {
+            int offset = node.Disk[path].Content().AsSpan().IndexOf(TokenEntry.ForVersion(2));
+            if (isDamaged && offset >= 0)
+                node.Disk[path].Corrupt(offset);
+        }
+
+        long last = node.OpenFiles!.Log!.Last.Index;
+        node.Call(one => one.RetireVersionsBeforeAsync(2));
+        Assert.That(node.OpenFiles.Log.Base.Index, isDamaged ? Is.EqualTo(last) : Is.LessThan(last));
+    }
+
+    [Test]
+    public void ARestartedNode_AwaitsNoListedAddressBeforeItChoosesTheFormOfCommands()
+    {
+        using SimulatedNodes<long> cluster =
+            SimulatedNodes.Start(3, _ => new Till(), options => options with { AllowDowngrade = true });
+        cluster[3].Stop();
+        cluster.AddNode(); // it is listed in Members from now on, but never starts
+        Deploy(cluster[2], offer: 0);
+        Deploy(cluster[1], offer: 0);
+        Assert.That(cluster[1].Begin(node => node.Member.Upgrades.ExpectsImages));
+
+        cluster.RunFor(2000);
+        Assert.That(cluster[1].Begin(node => node.Member.Upgrades.ExpectsImages), Is.False);
+    }
+
     /// <summary>Starts a cluster in version 1, in which all nodes have applied one payment.</summary>
     private static SimulatedNodes<long> Start(int nodes)
     {

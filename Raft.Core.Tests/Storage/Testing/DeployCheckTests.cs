@@ -1,6 +1,7 @@
 using System.Text.Json;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Testing;
 
 namespace Raft.Core.Tests.Storage.Testing;
 
@@ -120,6 +121,90 @@ public sealed class DeployCheckTests
         Assert.That(Warnings, deploys ? Has.One.Contains("NoState has no digest") : Is.Empty);
     }
 
+    [Test]
+    public async Task PlainStateMachines_AreComparedThroughASnapshot([Values(1, 2)] int step)
+    {
+        RaftTestCluster<int> cluster = await StartAndCountAsync(() => new Counter());
+        await DeployAsync(cluster, () => new Counter(step) { DigestVersion = 1 });
+
+        Assert.That(await DisposeAsync(cluster), step == 1 ? Is.Null : Does.Contain("differs from a replay"));
+    }
+
+    [Test]
+    public async Task AStateThatCannotBeSaved_GivesOnlyThatWarning()
+    {
+        RaftTestCluster<int> cluster = await StartAndCountAsync(() => new Counter { CanSave = false });
+        await DeployAsync(cluster, () => new Counter { DigestVersion = 1 });
+
+        Assert.That(await DisposeAsync(cluster), Is.Null);
+        Assert.That(Warnings, Has.One.Contains("cannot save its state").And.Not.Contains("cannot restore"));
+    }
+
+    [Test]
+    public async Task TheReplayAfterARetirement_IgnoresStatesBeforeTheLastRetiredEntry()
+    {
+        RaftTestCluster<int> cluster = await StartAndCountAsync(() => new Counter());
+        await cluster.RestartAsync(0, _ => new Counter());
+        await cluster[0].ProposeAsync(new byte[1]);
+        await DeployAsync(cluster, () => new Counter());
+        await cluster[0].RetireVersionsBeforeAsync(2);
+        await DeployAsync(cluster, () => new Counter(step: 2), oldest: 2);
+
+        Assert.That(await DisposeAsync(cluster), Is.Null);
+        Assert.That(Warnings, Is.Empty);
+    }
+
+    [TestCase(false, "no state was saved")]
+    [TestCase(true, "cannot restore the snapshot")]
+    public async Task TheReplayAfterARetirement_WarnsWithoutAStateToBeginWith(bool canSave, string warning)
+    {
+        RaftTestCluster<int> cluster = await StartAndCountAsync(() => new Counter { CanSave = canSave, Format = 1 });
+        Counter second = await DeployAsync(cluster, () => new Counter());
+        await cluster[0].RetireVersionsBeforeAsync(2);
+        second.CanSave = canSave;
+        await DeployAsync(cluster, () => new Counter { CanSave = canSave }, oldest: 2);
+
+        Assert.That(await DisposeAsync(cluster), Is.Null);
+        Assert.That(Warnings, Has.One.Contains(warning));
+    }
+
+    [Test]
+    public async Task ATimersCommand_MayBeEncodedDifferentlyByTheNextBuild([Values(1, 2)] int hours)
+    {
+        Alarm first = null!;
+        RaftTestCluster<int> cluster = await StartEmptyAsync(() => first = new Alarm(format: 1, hours: 1));
+        await first.ProposeAsync("ring");
+        await DeployAsync(cluster, () => new Alarm(format: 2, hours));
+
+        Assert.That(await DisposeAsync(cluster), hours == 1 ? Is.Null : Does.Contain("differs from a replay"));
+        Assert.That(Warnings, Is.Empty);
+    }
+
+    [TestCase(true, "a node has SkippedEntries")]
+    [TestCase(false, "a recovery has replaced entries")]
+    public void ALogThatNotAllNodesHaveApplied_GivesAWarning(bool skips, string warning)
+    {
+        DeterminismCheck<int> check = new();
+        RaftNodeOptions options =
+            new() { Directory = "/data", Address = "node:1", LoggerFactory = _log, SkippedEntries = skips ? [5] : [] };
+        for (int term = 1; term <= 2; term++)
+            check.Observe(new Counter(), options)?.Invoke(LoneServer.Entry(term, index: 5));
+
+        check.OnDeploy(0);
+        check.Verify(isEnabled: true);
+        Assert.That(Warnings, Has.One.Contains(warning));
+    }
+
+    [Test]
+    public async Task ABuildThatStopsGivingADigest_GivesAWarning()
+    {
+        RaftTestCluster<int> cluster = await StartAndCountAsync(() => new Counter(step: 2));
+        await DeployAsync(cluster, () => new Counter { DigestVersion = 1, MaxDigestedCount = 1 });
+
+        Assert.That(await DisposeAsync(cluster), Is.Null);
+        Assert.That(Warnings, Has.One.Contains("gives no digest"));
+    }
+
     /// <returns>The message with which the check has failed, or null.</returns>
     private static async Task<string?> DisposeAsync(RaftTestCluster<int> cluster)
     {
@@ -155,13 +240,23 @@ public sealed class DeployCheckTests
         where TBoard : IBoard, new()
     {
         Jobs<TBoard> machine = null!;
-        RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(1, _ => machine = create(), options =>
-            options with { ApplicationVersion = 1, LoggerFactory = _log, Timeout = TimeSpan.FromMinutes(1) });
+        RaftTestCluster<int> cluster = await StartEmptyAsync(() => machine = create());
         for (int job = 0; job < jobs; job++)
             await machine.ProposeAsync("mail");
 
         return cluster;
     }
+
+    private async Task<RaftTestCluster<int>> StartAndCountAsync(Func<Counter> create)
+    {
+        RaftTestCluster<int> cluster = await StartEmptyAsync(create);
+        await cluster[0].ProposeAsync(new byte[1]);
+        return cluster;
+    }
+
+    private Task<RaftTestCluster<int>> StartEmptyAsync(Func<IStateMachine<int>> create) =>
+        RaftTestCluster.StartAsync(1, _ => create(), options =>
+            options with { ApplicationVersion = 1, LoggerFactory = _log, Timeout = TimeSpan.FromMinutes(1) });
 
     private sealed class Jobs<TBoard>(int uniqueFrom, bool hasDigest = true, long assembly = 0)
         : RaftStateMachine<TBoard, string, int>(new(), JsonSerializerOptions.Default)
@@ -202,5 +297,65 @@ public sealed class DeployCheckTests
         private readonly List<string> _names = [];
 
         public List<string> GetNames() => _names;
+    }
+
+    private sealed class Counter(int step = 1) : IStateMachine<int>
+    {
+        private int _count;
+
+        public int ActiveVersion { get; set; }
+
+        public long DigestVersion { get; init; }
+
+        public byte Format { get; init; }
+
+        public int MaxDigestedCount { get; init; } = int.MaxValue;
+
+        public bool CanSave { get; set; } = true;
+
+        public int Apply(in LogEntry entry) => _count += step;
+
+        public Action<Stream>? CaptureDigest()
+        {
+            byte count = (byte)_count;
+            return count > MaxDigestedCount ? null : digest => digest.WriteByte(count);
+        }
+
+        public void Save(Stream snapshot)
+        {
+            if (!CanSave)
+                throw new NotSupportedException();
+
+            snapshot.Write([Format, (byte)_count]);
+        }
+
+        public void Restore(Stream snapshot) =>
+            _count = snapshot.ReadByte() == Format ? snapshot.ReadByte() : throw new FormatException();
+    }
+
+    private sealed class Alarm(byte format, int hours) : RaftStateMachine<int, string, int>(0, new TaggedJson(format))
+    {
+        protected override long DigestVersion => format;
+
+        protected override int Apply(string command)
+        {
+            SetTimer("alarm", TimeSpan.FromHours(hours), command);
+            return 0;
+        }
+
+        protected override Action<Stream>? CaptureDigest() => static digest => digest.WriteByte(0);
+    }
+
+    /// <summary>Writes its own tag, and reads any.</summary>
+    private sealed class TaggedJson(byte tag) : IRaftSerializer
+    {
+        public void Serialize<T>(Stream destination, T value)
+        {
+            destination.WriteByte(tag);
+            JsonSerializer.Serialize(destination, value);
+        }
+
+        public T Deserialize<T>(Stream source) =>
+            source.ReadByte() > 0 ? JsonSerializer.Deserialize<T>(source)! : throw new FormatException();
     }
 }
