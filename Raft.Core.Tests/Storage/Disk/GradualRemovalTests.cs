@@ -95,6 +95,13 @@ internal sealed class GradualRemovalTests
         Assert.That(new FileInfo(Snapshot + ".kept").Length, Is.EqualTo(Length));
     }
 
+    [Test]
+    public void AnotherFileAtThePathOfTheLink_IsNotTakenForIt()
+    {
+        File.WriteAllText(Former, "other");
+        Assert.That(GradualRemoval.Begin(Snapshot, Former), Is.Null);
+    }
+
     private bool Remove()
     {
         GradualRemoval removal = GradualRemoval.Begin(Snapshot, Former)!;

@@ -280,4 +280,14 @@ internal sealed class RaftDriverTests
     [Test]
     public void ATruncatedTableOfAppliedProposals_IsRefused([Values(8, 31)] int length) =>
         Assert.Throws<FormatException>(() => new AppliedProposals().Restore(new byte[length]));
+
+    [Test]
+    public void AReplyOfAMemberWithoutALink_Counts()
+    {
+        _node.Lead();
+        LoneDriver.Wire wire = new();
+        PeerCodec.Write(wire, new AppendReply(9, false, 0, default, 0, 3), 0, PeerStatusFlags.None);
+        _node.Driver.Steps.Receive(3, wire.Frames.Single(), new PeerFrameContext());
+        Assert.That(_node.Term, Is.EqualTo(9));
+    }
 }

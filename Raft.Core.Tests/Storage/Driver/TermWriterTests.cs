@@ -96,6 +96,16 @@ internal sealed class TermWriterTests : IDisposable
         }
     });
 
+    [Test]
+    public void AMessageForARemovedMember_DoesNotHoldUpTheOthers() => Run(writer =>
+    {
+        writer.BeginSave(10, 0);
+        PeerCodec.Write(writer.DelayFor(4), new TimeoutNow(10, 1));
+        Send(writer);
+        Platform.Sleep(1100);
+        Assert.That(_member.Sent, Has.Count.EqualTo(1));
+    });
+
     private static void Send(TermWriter writer, int number = 0) =>
         PeerCodec.Write(writer.DelayFor(2), new TimeoutNow(number, 1));
 

@@ -109,6 +109,26 @@ internal sealed class LeaderReplacementTests
         Assert.That(GapsBetweenAttempts(), Is.EqualTo((int[])[11, 21, 41]));
     }
 
+    [TestCase(5, true)]
+    [TestCase(15, false)]
+    public void AnElectionLongAfterASuspicion_IsNoChangeThatHasFailed(int seconds, bool isInCooldown)
+    {
+        _handsOver = false;
+        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(seconds);
+        Elect(2);
+        Pass(TimeToVerdict, LimpCause.Processor);
+        Assert.That(_replacement.IsInCooldown, Is.EqualTo(isInCooldown));
+    }
+
+    [Test]
+    public void ANewLeaderThatIsAlreadyFoundSlow_GetsTimeToProveItself()
+    {
+        _slowFor = TimeToVerdict;
+        Pass(TimeToVerdict, LimpCause.Processor);
+        Assert.That(_attempts.Single(), Is.EqualTo(Thresholds.MinStreak.TotalSeconds));
+    }
+
     private IEnumerable<int> GapsBetweenAttempts() => _attempts.Zip(_attempts.Skip(1), (one, next) => next - one);
 
     private void Elect(int leader)

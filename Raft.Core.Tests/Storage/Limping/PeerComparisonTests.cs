@@ -122,6 +122,44 @@ internal sealed class PeerComparisonTests
         }
     }
 
+    [Test]
+    public void AReplyToAnEarlierRunWithALaterClock_IsIgnored()
+    {
+        _comparison.OnReply(Second, new Echo(_now + TimeSpan.FromHours(1), IsPadded: false), _now);
+        Assert.That(Second.Distance.OwnMinimum, Is.EqualTo(TimeSpan.FromMilliseconds(1)));
+    }
+
+    [Test]
+    public void ASecondReply_DoesNotChangeTheRoundTrip()
+    {
+        int slot = _comparison.Begin(_now, out _);
+        Second.OnEcho(slot, isSent: true, isRunning: true);
+        _comparison.OnReply(Second, new Echo(_now, IsPadded: false), _now + TimeSpan.FromMilliseconds(1));
+        _comparison.OnReply(Second, new Echo(_now, IsPadded: false), _now + TimeSpan.FromMilliseconds(90));
+        Assert.That(Second.RoundTrip(slot), Is.EqualTo(TimeSpan.FromMilliseconds(1)));
+    }
+
+    [Test]
+    public void AFullRingOfUnansweredEchoes_FreesItsOldestSlot()
+    {
+        for (int i = 0; i < EchoPeer.Slots; i++)
+            Second.OnEcho(_comparison.Begin(_now, out _), isSent: true, isRunning: true);
+
+        _comparison.Judge(_now);
+        Assert.That(() => _comparison.Begin(_now, out _), Throws.Nothing);
+    }
+
+    [Test]
+    public void AVoterThatHasStoppedAnswering_MakesNoOtherLookSlow()
+    {
+        Exchange(echoes: 60, second: 90, third: 1);
+        Assert.That(Second.Finding, Is.EqualTo(Finding.Slow));
+        for (int slot = 0; slot < EchoPeer.Slots; slot++)
+            _peers.Find(3)!.OnEcho(slot, isSent: true, isRunning: true);
+
+        Assert.That(PeerFindings.Of(Second, _peers), Is.EqualTo(Finding.Answers));
+    }
+
     private void Configure(string secondAddress) => _peers.Configure(
         ClusterConfiguration.Empty.With(new Member(1, true, "a")).With(new Member(2, true, secondAddress))
             .With(new Member(3, true, "c")), self: 1);

@@ -114,6 +114,19 @@ internal sealed class TlsTransportTests
         await Assert.ThrowsAsync<ObjectDisposedException>(() => server.Output.WriteAsync(new byte[1]).AsTask());
     }
 
+    [Test]
+    public async Task AWriteOfSeveralRecords_ArrivesWhole()
+    {
+        await using SslStream client = NewClient();
+        Transport server = await ShakeHandsAsync(client);
+        byte[] sent = new byte[70_000];
+        new Random(1).NextBytes(sent);
+        byte[] received = new byte[sent.Length];
+        await Task.WhenAll(server.SendAsync(sent).AsTask(), client.ReadExactlyAsync(received).AsTask())
+            .WaitAsync(MaxWait);
+        Assert.That(received.AsSpan().SequenceEqual(sent));
+    }
+
     private SslStream NewClient() =>
         new(new NetworkStream(_client), leaveInnerStreamOpen: false, (_, shown, _, _) => _certificate.Equals(shown));
 

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Log;
 
 namespace Raft.Core.Tests.Storage.LostFiles;
 
@@ -214,6 +215,77 @@ internal sealed class LossCheckTests
         FaultyDisk disk = OfEarlierRelease(entries: 5);
         disk.Put($"/data/copy.000000000{segment}", disk[$"/data/log.000000000{segment}"].Content());
         Assert.That(() => Start(disk), Throws.Nothing);
+    }
+
+    [Test]
+    public void AcceptingOldMetadata_RaisesItsTermToThatOfTheLog()
+    {
+        FaultyDisk disk = new();
+        ReplicaFiles files = StartWithEntries(disk, 1);
+        files.SaveTermAndVote(1, votedFor: 3);
+        byte[] older = disk[Meta].Content();
+        files.SaveTermAndVote(4, votedFor: 2);
+        Append(files.Log!, 1, term: 4);
+        disk.Restart();
+        disk.Put(Meta, older);
+        AssertRefused(disk, "is older than the node's other files");
+
+        disk.Restart();
+        Metadata saved = Open(disk).Identity;
+        Assert.That((saved.Term, saved.VotedFor), Is.EqualTo((4, 0)));
+    }
+
+    [Test]
+    public void AcceptingALossOnIntactFiles_KeepsTheVote_AndExcusesNoLaterLoss()
+    {
+        FaultyDisk disk = new();
+        using (ReplicaFiles files = StartWithEntries(disk, 2))
+            files.SaveTermAndVote(1, votedFor: 3);
+
+        using (ReplicaFiles files = Open(disk))
+        {
+            Assert.That(files.AcceptLoss(), Is.Null);
+            Assert.That(files.Identity.VotedFor, Is.EqualTo(3));
+        }
+
+        disk.Put(First, disk[First].Content()[..5000]);
+        AssertRefused(disk, "The end of the log is missing");
+    }
+
+    [Test]
+    public void AcceptingALossInAnEmptyDirectory_CreatesNoLog()
+    {
+        FaultyDisk disk = new();
+        using ReplicaFiles files = Open(disk);
+        Assert.That(files.AcceptLoss(), Is.Null);
+        Assert.That(disk.Exists(First), Is.False);
+    }
+
+    [Test]
+    public void AcceptingALossWithAnOpenLog_Throws()
+    {
+        using ReplicaFiles files = Start(new FaultyDisk());
+        Assert.That(files.AcceptLoss, Throws.InvalidOperationException);
+    }
+
+    [Test]
+    public void ASnapshotOfALaterTermThanTheMetadata_IsRefused()
+    {
+        using ReplicaFiles files = StartWithEntries(new FaultyDisk(), 1);
+        RaftSnapshot snapshot = new(new SnapshotId(new EntryId(2, 5), 1, 0), 0, ClusterConfiguration.Empty);
+        Assert.That(() => files.Restart(snapshot), Throws.TypeOf<SnapshotDamagedException>());
+        files.SaveTermAndVote(2, votedFor: 0);
+        Assert.That(() => files.Restart(snapshot), Throws.Nothing);
+    }
+
+    [Test]
+    public void ASegmentCutToItsHeader_IsNamedWithItsOwnOffset()
+    {
+        const string second = "/data/log.0000000002";
+        FaultyDisk disk = new();
+        StartWithEntries(disk, 4).Dispose();
+        disk.Put(second, disk[second].Content()[..SegmentFile.HeaderSize]);
+        AssertRefused(disk, $"no valid record at offset {SegmentFile.HeaderSize}");
     }
 
     private static ReplicaFiles Open(FaultyDisk disk) => new("/data", "log", "snapshot", disk);

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Links;
 using Raft.Storage.Node;
 
 namespace Raft.Core.Tests.Storage.Membership;
@@ -197,6 +198,34 @@ internal sealed class SlowLeaderTests : IDisposable
         Assert.That(work.IsCanceled);
 
         RaftOptions? OptionsOfRaft() => _cluster[1].Node.Member.Inspect<RaftOptions?>(server => server.Options, null);
+    }
+
+    [Test]
+    public void AStrangerOrAVoterThatAcceptsTheLeader_IsNoSuccessor([Values(2, 9)] int id)
+    {
+        Start();
+        RaftReplica leader = _cluster[1].Node.Member.Replica;
+        Assert.That(leader.Read(_ => leader.Limping.IsSuccessor(id), true), Is.False);
+    }
+
+    [Test]
+    [LongInGate]
+    public void AnIgnoredLeader_CannotAssertItsRole_ButStillVotes()
+    {
+        Start();
+        _cluster.Limp(_cluster[1], "narrow 800");
+        _cluster.RunUntil(
+            () => _cluster[2].Messages[^1].Contains("has not handed over", StringComparison.Ordinal),
+            TimeSpan.FromSeconds(15));
+
+        RaftReplica follower = _cluster[2].Node.Member.Replica;
+        PeerFrame[] dropped =
+            [PeerFrame.AppendRequest, PeerFrame.SnapshotRequest, PeerFrame.ReadIndexReply, PeerFrame.VoteRequest];
+        Assert.That(dropped.Where(IsAdmitted), Is.Empty);
+        Assert.That(IsAdmitted(PeerFrame.VoteReply));
+        Assert.That(follower.Read(_ => follower.Limping.AdmitPart(1, length: 100), true), Is.False);
+
+        bool IsAdmitted(PeerFrame kind) => follower.Read(_ => follower.Limping.Admit(1, kind, length: 100), false);
     }
 
     private void Start(Func<RaftNodeOptions, RaftNodeOptions>? options = null)

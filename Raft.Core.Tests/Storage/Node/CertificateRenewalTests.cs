@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using NUnit.Framework;
 using Raft.Storage;
@@ -99,6 +100,23 @@ public sealed class CertificateRenewalTests : IDisposable
             Assert.That((await link.Input.ReadAsync(limit.Token)).Buffer.Length, Is.EqualTo(1));
             link.Close();
         }
+    }
+
+    [TestCase("1.3.101.112", 32, "Ed25519")]
+    [TestCase("1.3.101.113", 57, "Ed448")]
+    public void ARenewalWithAnUnsupportedKey_IsRefusedByName(string algorithm, int keyBytes, string name)
+    {
+        NodeTls tls = new(Host().ToNodeOptions(_log));
+        using ECDsa signer = ECDsa.Create();
+        X500DistinguishedName subject = new("CN=new");
+        PublicKey key = new(new Oid(algorithm), parameters: null, new AsnEncodedData(new byte[keyBytes]));
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        using X509Certificate2 certificate = new CertificateRequest(subject, key, HashAlgorithmName.SHA256)
+            .Create(subject, X509SignatureGenerator.CreateForECDsa(signer), now, now.AddDays(1), [1]);
+        File.WriteAllText(_directory["node.crt"], certificate.ExportCertificatePem());
+
+        Assert.That(PollThrice(tls), Is.EqualTo(("CN=old", "CN=old")));
+        Assert.That(_log.Lines.Single(), Does.Contain($"has an {name} key").And.Not.Contain("is not its key"));
     }
 
     private RaftHostOptions Host() => new()

@@ -197,6 +197,82 @@ internal sealed class SlowDiskTests
         Assert.That(cluster[1].IsLeader);
     }
 
+    [Test]
+    public void ALeaderWhoseSlowDiskIsOnlyALittleSlower_Stays()
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness: false);
+        long term = TermOf(cluster[1]);
+        cluster[1].SyncTime = TimeSpan.FromSeconds(8);
+        cluster[2].SyncTime = TimeSpan.FromSeconds(6);
+        cluster[3].SyncTime = TimeSpan.FromSeconds(6);
+        cluster[1].Propose(Increment);
+        cluster.RunFor(3000);
+        Assert.That((cluster[1].IsLeader, TermOf(cluster[1])), Is.EqualTo((true, term)));
+    }
+
+    [Test]
+    public void ASecondTransfer_IsRefused_WhileTheFirstWaitsForADisk()
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness: false);
+        cluster[2].SyncTime = TimeSpan.FromMilliseconds(100);
+        cluster[1].Propose(Increment);
+        Task<string?> first = BeginTransfer(cluster, to: 2);
+        cluster.RunFor(20);
+        Assert.That(cluster.Await(BeginTransfer(cluster, to: 3)), Is.EqualTo("transfer already in progress"));
+        Assert.That(cluster.Await(first), Is.Null);
+    }
+
+    [Test]
+    public void IfOnlyAWitnessHasAWorkingDisk_NoTransferBegins()
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness: true);
+        cluster[2].SyncTime = Timeout.InfiniteTimeSpan;
+        cluster[1].Propose(Increment);
+        cluster.RunFor(5000);
+        Assert.That(cluster[1].Call(node => node.Membership.TransferLeadershipAsync(0)), Does.Contain("is no voter"));
+    }
+
+    [Test]
+    public void ALeaderWithAWrongClock_Stays_IfNoMajorityCouldSaveItsVotes()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(4, _ => new TestCounters());
+        cluster[3].SyncTime = Timeout.InfiniteTimeSpan;
+        cluster[4].SyncTime = Timeout.InfiniteTimeSpan;
+        _ = cluster[1].Begin(node => node.ProposeAsync(Increment));
+        cluster.RunFor(5000);
+        cluster[1].ClockSkew = TimeSpan.FromHours(1);
+        cluster.RunFor(8000);
+        Assert.That(cluster[1].Messages, Has.Some.Contains("No other node can lead now"));
+        Assert.That(cluster[1].IsLeader);
+    }
+
+    [Test]
+    [LongInGate]
+    public void AVoterThatReceivesALongSnapshot_DoesNotCountAsStalled()
+    {
+        using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(
+            3, _ => new ScriptedMachine { OnSave = snapshot => snapshot.Write(new byte[1_000_000]) },
+            options => options with
+            {
+                Timeout = TimeSpan.FromSeconds(40),
+                Raft = options.Raft with { MaxSnapshotChunkBytes = 1024 },
+            });
+        cluster[3].Crash();
+        cluster[1].Propose(1);
+        cluster[1].Call(node => node.Member.Replica.Snapshots.TakeAsync(keepsTail: false));
+        cluster.Network.Throttle(1, 3, bytesPerSecond: 80_000);
+        cluster[3].Start();
+        cluster.RunFor(2000);
+
+        cluster[2].MayFail = true; // as a removed node does
+        TimeSpan began = cluster.Now;
+        cluster[1].Call(node => node.RemoveAsync(cluster[2].Node.NodeId));
+        Assert.That((cluster.Now - began).TotalSeconds, Is.GreaterThan(8), "the snapshot outlasts a check of disks");
+    }
+
+    private static Task<string?> BeginTransfer(SimulatedNodes<long> cluster, int to) =>
+        cluster[1].Begin(node => node.Membership.TransferLeadershipAsync(cluster[to].Node.NodeId));
+
     private static SimulatedNodes<long> StartWithSmallQueues(int snapshotInterval) => SimulatedNodes.Start(
         3, _ => new TestCounters(), options => options with
         {

@@ -164,6 +164,14 @@ internal sealed class ReplayCostTests
         }
     }
 
+    [Test]
+    public void ASnapshotThatTheHostRequests_MayBeEmpty()
+    {
+        using SimulatedNodes<int> cluster = SimulatedNodes.Start(1, _ => new UnsavedMachine(SaveFault.WritesNothing));
+        cluster[1].Node.Member.Replica.Snapshots.IsRequested = static () => true;
+        Assert.That(SnapshotIndexAfter(cluster, seconds: 0), Is.Positive);
+    }
+
     /// <summary>Threads wake at once, so a snapshot costs exactly the time that Save takes.</summary>
     private static SimulatedNodes<int> Start(int saveSeconds, long interval = 1 << 20) => SimulatedNodes.Start(
         1, _ => new SlowMachine(saveSeconds),

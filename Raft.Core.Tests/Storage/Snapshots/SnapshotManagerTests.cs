@@ -120,6 +120,45 @@ internal sealed class SnapshotManagerTests
         Assert.That(machine.Disk["/data/snapshot"].Content(), Is.EqualTo(new byte[] { 9 }));
     }
 
+    [TestCase(50_000, false)]
+    [TestCase(70_000, true)]
+    public void ALogFarOverItsLimit_DoesNotWaitForItsTurn(int bytes, bool takes)
+    {
+        using Machine machine = new() { MaxLogBytes = 40_000 };
+        machine.Lead();
+        machine.Write(bytes);
+        Assert.That(machine.TakesIfDue(Nobody), Is.EqualTo(takes));
+    }
+
+    [TestCase("none", 30_000, true)]
+    [TestCase("transfer", 1000, false)]
+    [TestCase("reader", 1000, true)]
+    [TestCase("reader", 30_000, false)]
+    public void AnOptionalSnapshot_WaitsForATransfer_OrAReaderThatWouldLoseEntries(string other, int bytes, bool takes)
+    {
+        using Machine machine = new() { MaxLogBytes = 40_000 };
+        machine.Lead();
+        machine.Take();
+        if (other == "transfer")
+            machine.Node.Step(static server => server.SendSnapshot(3));
+
+        machine.Node.Snapshots.RetainAfter = () => other == "reader" ? 2 : long.MaxValue;
+        machine.Write(bytes);
+        machine.Node.Snapshots.IsRequested = static () => true;
+        Assert.That(machine.TakesIfDue(Everybody), Is.EqualTo(takes));
+    }
+
+    [Test]
+    public void AnOptionalSnapshot_WaitsAfterAFailureOfARegularOne()
+    {
+        using Machine machine = new();
+        machine.Lead();
+        machine.Disk.FailAt = machine.Disk.Steps + 1;
+        Assert.That(machine.Take(), Is.Not.Null);
+        machine.Node.Snapshots.IsRequested = static () => true;
+        Assert.That(machine.TakesIfDue(Everybody), Is.False);
+    }
+
     private readonly record struct Item(Action Run);
 
     private sealed class SmallDisk(Machine machine) : DelegatingDisk(machine.Disk)
