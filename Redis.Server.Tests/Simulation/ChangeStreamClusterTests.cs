@@ -1,6 +1,7 @@
 using System.Text;
 using NUnit.Framework;
 using Redis.Server.Engine.Formats;
+using Redis.Server.Tests.Modules.Sharding;
 
 namespace Redis.Server.Tests.Simulation;
 
@@ -56,6 +57,20 @@ internal sealed class ChangeStreamClusterTests() : FreshSimulation("--change-str
         Assert.That(Cluster[1].Call("CONFIG SET raft.sharding yes"), Does.Contain("is for a single group"));
         Assert.That(Cluster[1].Call("CONFIG SET change-stream \"\" raft.sharding yes"), Is.EqualTo("OK"));
         Assert.That(Cluster[1].Call("CONFIG SET change-stream changes"), Does.Contain("is for a single group"));
+    }
+
+    [Test]
+    public void AGroupWithAPartOfTheSlots_RefusesTheOption_AlsoWithoutTheOptionsOfSharding()
+    {
+        using SimulatedShards shards = new(new ClusterSettings { Nodes = 1 }, "0:8191", "8192:16383");
+        shards.LinkAll();
+        SimulatedNode node = shards[0].Nodes[0];
+        node.Arguments = ["--raft.sharding", "no"];
+        node.Restart();
+        shards.Cluster.RunFor(3000);
+
+        Assert.That(node.Call("CONFIG GET raft.sharding"), Is.EqualTo("[raft.sharding, no]"));
+        Assert.That(node.Call("CONFIG SET change-stream changes"), Does.EndWith("cannot be used with sharding"));
     }
 
     [Test]

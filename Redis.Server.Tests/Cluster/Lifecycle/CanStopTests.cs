@@ -46,6 +46,14 @@ internal sealed class CanStopTests : FreshSimulation
     }
 
     [Test]
+    public void OneOfAtMostTwoVoters_NeedNotWait([Values(1, 2)] int voters)
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = voters });
+
+        Expect(1, "can be stopped: a cluster of one or two voters is unavailable whenever one of them stops");
+    }
+
+    [Test]
     public void ANodeWithoutACluster_NeedNotWait()
     {
         Cluster = new SimulatedCluster(new ClusterSettings());

@@ -161,6 +161,16 @@ internal sealed class RemainingMajorityTests : FreshSimulation
         Assert.That(client.Read(), Does.Contain("OK 3 usable"));
     }
 
+    [Test]
+    public void SentinelsQuorum_ExcludesALearner()
+    {
+        Assert.That(Cluster[1].Call("RAFT.NODE ROLE 3 LEARNER"), Is.EqualTo("OK"));
+        Cluster.Converge();
+
+        Assert.That(Cluster.Nodes.Select(node => node.Call("SENTINEL CKQUORUM mymaster")),
+            Is.All.StartWith("OK 2 usable"));
+    }
+
     [TestCase(0, "+raft.node")]
     [TestCase(5000, "-raft.node")]
     public void TheStatusTool_FindsAHungDisk_AlsoWithoutTheNodesVerdict(int milliseconds, string permission)

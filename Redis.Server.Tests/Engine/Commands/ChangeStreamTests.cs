@@ -257,15 +257,20 @@ internal sealed class ChangeStreamTests
     [TestCase("RPUSH changes x; SET a 1; DEL changes; SET b 1", "reset stream, 0 b set")]
     [TestCase("SELECT 1; XADD changes 1-1 a b", "1 changes xadd")]
     [TestCase("RPUSH l x; RPOPLPUSH l changes; DEL changes", "reset stream")]
+    [TestCase("XADD changes:eu 1-1 a b; SET a changes", "0 changes:eu xadd, 0 a set")]
     public void CommandsOfAnUpstreamRedis_AreRecorded_AndNeverFailOverTheStreamsKey(string commands, string events)
     {
-        _node.Context.Step.BeginEntry(new EntryPosition(1, 5), _node.Now);
-        ReplicationSource after = new SourceCommands(_node.Context).Run(new ReplicationSource(1, "redis", 6379),
-            [.. commands.Split("; ").SelectMany(command => RespClient.Request(command.Split(' ')))]);
-        _node.Context.Step.EndEntry(maxExpiries: 0);
+        RunUpstream(commands);
 
-        Assert.That(after.StopReason, Is.Empty);
         Assert.That(Follow(), Is.EqualTo(events));
+    }
+
+    [Test]
+    public void AnUpstreamValueUnderTheStreamsName_SurvivesItsSecondWrite()
+    {
+        RunUpstream("RPUSH changes x; RPUSH changes y");
+
+        Assert.That(Run("LLEN changes").AsString, Is.EqualTo("2"));
     }
 
     [TestCase("SET a 1")]
@@ -295,9 +300,10 @@ internal sealed class ChangeStreamTests
     [Test]
     public void TheNodesThatASnapshotHasYetToWrite_AreNotReused()
     {
-        string events = $"EVAL \"for i = 1, 1500 do redis.call('SET', '{new string('k', 1000)}', i) end\" 0";
+        string events = $"EVAL \"for i = 1, 1500 do redis.call('SET', '{new string('k', 960)}', i) end\" 0";
         Configure(On with { MaxLength = 1500 });
         Run(events);
+        AssertNodesAreReusable();
         Digest before = Digest.Of(_node.Databases);
         SnapshotSink sink = new(long.MaxValue);
         using SnapshotView view = SnapshotView.Begin(_node.Databases, [], sink, compress: false);
@@ -305,6 +311,49 @@ internal sealed class ChangeStreamTests
         Run(events.Replace('k', 'n'));
 
         Assert.That(DigestOf(view, sink), Is.EqualTo(before));
+    }
+
+    [Test]
+    public void TheNodesThatACopyShares_AreNotReused()
+    {
+        Configure(On with { MaxLength = 1000 });
+        Run(ManyEvents, ManyEvents, "COPY changes copy");
+        AssertNodesAreReusable();
+        Run("XRANGE copy - +");
+        byte[] before = _node.Writer.Written.ToArray();
+
+        Run(ManyEvents.Replace("counter", "another", StringComparison.Ordinal), ManyEvents, "XRANGE copy - +");
+
+        Assert.That(_node.Writer.Written.SequenceEqual(before));
+    }
+
+    [TestCase("DEL a", false)]
+    [TestCase("EXPIRE changes 100", false)]
+    [TestCase("SET a 1", true)]
+    [TestCase("SET changes mine", true)]
+    [TestCase("SET changes mine EX 100", true)]
+    [TestCase("COPY changes changes DB 1", true)]
+    public void ASnapshot_HasUserData_UnlessItsOnlyKeyIsTheStream(string request, bool expected)
+    {
+        Run(request);
+        RdbExtras extras = [];
+        new DataOptionsPart(_node.Context).Save(extras);
+        SnapshotSink sink = new(long.MaxValue);
+        using SnapshotView view = SnapshotView.Begin(_node.Databases, extras, sink, compress: false);
+        using MemoryStream file = Finish(view, sink);
+
+        Assert.That(new RdbReader(file, new DataOptions()).FindUserData(), Is.EqualTo(expected));
+    }
+
+    [TestCase(RdbType.StreamListPacks)]
+    [TestCase(RdbType.StreamListPacks2)]
+    [TestCase(RdbType.StreamListPacks3)]
+    [TestCase(RdbType.StreamListPacks4)]
+    [TestCase(RdbType.StreamListPacks5)]
+    public void AStreamInAnyFormat_IsUserData_OnlyUnderAnotherName(RdbType type)
+    {
+        Assert.That(UserData.Includes(_node.Options, 0, "changes"u8, type), Is.False);
+        Assert.That(UserData.Includes(_node.Options, 0, "orders"u8, type));
     }
 
     [Test]
@@ -405,16 +454,38 @@ internal sealed class ChangeStreamTests
 
     private static Digest DigestOf(SnapshotView view, SnapshotSink sink)
     {
+        using MemoryStream file = Finish(view, sink);
+        Databases loaded = new();
+        new RdbReader(file, new DataOptions()).Load(loaded);
+        return Digest.Of(loaded);
+    }
+
+    private static MemoryStream Finish(SnapshotView view, SnapshotSink sink)
+    {
         while (!view.Step(100_000))
         {
         }
 
-        using MemoryStream file = new();
+        MemoryStream file = new();
         sink.WriteTo(file);
         file.Position = 0;
-        Databases loaded = new();
-        new RdbReader(file, new DataOptions()).Load(loaded);
-        return Digest.Of(loaded);
+        return file;
+    }
+
+    // A node that its events do not nearly fill moves to a smaller array, which is never reused.
+    private void AssertNodesAreReusable()
+    {
+        StreamNode second = Stream.Nodes.ValueAt(Stream.Nodes.Next(Stream.Nodes.First));
+        Assert.That(second.Pack.BackingArray, Has.Length.EqualTo(NodeBlocks.DefaultNodeSize));
+    }
+
+    private void RunUpstream(string commands)
+    {
+        _node.Context.Step.BeginEntry(new EntryPosition(1, 5), _node.Now);
+        ReplicationSource after = new SourceCommands(_node.Context).Run(new ReplicationSource(1, "redis", 6379),
+            [.. commands.Split("; ").SelectMany(command => RespClient.Request(command.Split(' ')))]);
+        _node.Context.Step.EndEntry(maxExpiries: 0);
+        Assert.That(after.StopReason, Is.Empty);
     }
 
     private void Configure(ChangeStreamOptions? changes, DataOptions? others = null) => _node.ApplyPayload(

@@ -28,6 +28,14 @@ internal sealed class SubscribersOfAnyNodeTests() : FreshSimulation("--notify-ke
     }
 
     [Test]
+    public void TheLastFieldsOfAHash_AreNamed_AlsoWhileChangesAreRecorded()
+    {
+        Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Is.EqualTo("OK"));
+
+        TheLastFieldsOfAHash_AreNamed_IfAWriteFindsThemExpired("DEL h");
+    }
+
+    [Test]
     public void EachNode_DeliversToItsSubscribers_InLogOrder([Values("no", "yes")] string followerProxy)
     {
         List<SimulatedClient> subscribers = [];

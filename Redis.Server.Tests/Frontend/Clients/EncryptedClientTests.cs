@@ -1,6 +1,11 @@
+using System.Reflection;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Redis.Server.Frontend.Clients;
+using Redis.Server.Frontend.Connections;
+using Redis.Server.Frontend.Eviction;
+using Redis.Server.Frontend.Hosting;
+using Redis.Server.Frontend.Memory;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Clients;
@@ -65,6 +70,67 @@ internal sealed class EncryptedClientTests : FreshSimulation
         Cluster.RunFor(100);
 
         Assert.That((client.IsClosed, Clients.EncryptedCount), Is.EqualTo((true, 0)));
+    }
+
+    [Test]
+    public void WithoutMemory_OnlyNewTlsClientsAreRefused()
+    {
+        LimitMemory().ReleaseFor(0);
+        using SimulatedClient client = Cluster[1].Connect();
+        client.Socket!.Peer.Tls = (true, false);
+
+        Assert.That(client.Call("PING"), Is.EqualTo("-ERR max number of clients reached"));
+        Assert.That(Cluster[1].Call("PING"), Is.EqualTo("PONG"));
+    }
+
+    [TestCase("PING", true, true)]
+    [TestCase("PING", false, false)]
+    [TestCase("CLIENT NO-EVICT ON", true, false)]
+    public void WithoutMemory_AGrowingClientIsEvicted_UnlessPlainOrExempt(string first, bool hasTls, bool isEvicted)
+    {
+        ResidentLimit limit = LimitMemory();
+        SimulatedClient client = Connect(first, hasTls);
+        Assert.That(client.Call($"SET key {new string('v', 30_000)}"), Is.EqualTo("OK"));
+
+        limit.ReleaseFor(0);
+        client.Send("GET key");
+        Cluster.RunFor(100);
+
+        Assert.That(client.IsClosed, Is.EqualTo(isEvicted));
+        Assert.That(Cluster[1].Call("INFO stats"), Does.Contain($"evicted_clients:{(isEvicted ? 1 : 0)}"));
+    }
+
+    [Test]
+    public void OnlyTheCurrentLeaderOfACache_MayEvictKeysForItsClients()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--maxmemory 900000" });
+
+        Assert.That(LimitsAfter("CONFIG SET maxmemory-policy allkeys-lru"), Is.EqualTo([900_000, 0, 0]));
+        Assert.That(LimitsAfter("RAFT.TRANSFER_LEADER 2"), Is.EqualTo([0, 900_000, 0]));
+        Assert.That(LimitsAfter("CONFIG SET maxmemory-policy noeviction"), Is.All.Zero);
+
+        long[] LimitsAfter(string request)
+        {
+            Assert.That(cluster[1].Call(request), Is.EqualTo("OK"));
+            cluster.RunFor(300);
+            return [.. cluster.Nodes.Select(node => PartOf<Evictor>(PartOf<NodeFrontend>(node.Server)).OwnLimit ?? 0)];
+        }
+    }
+
+    private static T PartOf<T>(object owner) => (T)FieldOf<T>(owner).GetValue(owner)!;
+
+    private static FieldInfo FieldOf<T>(object owner) => owner.GetType()
+        .GetFields(BindingFlags.Instance | BindingFlags.NonPublic).Single(one => one.FieldType == typeof(T));
+
+    /// <summary>Puts the node into a container that turns out to be full at the first release of memory.</summary>
+    private ResidentLimit LimitMemory()
+    {
+        const long container = 256 << 20;
+        ResidentLimit limit = new(container, measure: () => container, release: () => { });
+        TlsMemory memory = new(limit, countClients: () => 1000, closeClients: _ => 0, NullLogger.Instance);
+        ClientAcceptor acceptor = PartOf<ClientAcceptor>(PartOf<NodeFrontend>(Cluster[1].Server).Listener);
+        FieldOf<TlsMemory>(acceptor).SetValue(acceptor, memory);
+        return limit;
     }
 
     private SimulatedClient Connect(string request, bool isEncrypted = true)

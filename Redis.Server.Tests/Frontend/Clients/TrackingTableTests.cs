@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using NUnit.Framework;
 using Redis.Server.Frontend.Memory;
 using Redis.Server.Tests.Simulation;
@@ -62,6 +63,21 @@ internal sealed class TrackingTableTests : FreshSimulation
 
         Assert.That(TableBytes, Is.AtMost(OwnShare));
         Poll("all invalidations", () => Figure("keys") + invalidated == keys);
+    }
+
+    [Test]
+    public void TheTable_DoesNotBorrowWhatAnIncomingCopyUses()
+    {
+        Node.Call("SETRANGE data 100000 x");
+        Node.Compact();
+        using SimulatedClient client = Node.Connect();
+        string id = client.Call("RAFT.RESTORE BEGIN REPLACE");
+        Func<long> spareBytes = Node.Server.Observers.Invalidations.SpareBytes;
+        long before = spareBytes();
+
+        client.Send(new Request("RAFT.RESTORE", "PIECE", id, "0", Encoding.Latin1.GetString(Node.ReadSnapshot())));
+
+        Poll("half of the copy's size to be deducted", () => before - spareBytes() >= 50_000);
     }
 
     [Test]

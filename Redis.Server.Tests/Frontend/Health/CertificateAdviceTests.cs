@@ -1,10 +1,13 @@
+using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Frontend.Hosting;
 using Redis.Server.Frontend.Security;
+using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Health;
 
@@ -118,6 +121,52 @@ internal sealed class CertificateAdviceTests : IDisposable
         Assert.That(() => Node.Check(given), !fails ? Throws.Nothing
             : Throws.Exception.With.Message.Contains("clientAuth").And.Message.Contains("tls-client-cert-file"));
         Assert.That(() => new TlsEndpoint(given, NullLogger.Instance).Dispose(), Throws.Nothing, "the node starts");
+    }
+
+    [Test]
+    public void WithoutClientAuth_TheOptionIsNamed_OnlyWhileALinkIsDown([Values("tls", "tls-client")] string prefix)
+    {
+        _authority.IssueFaulty("server only").Write(_directory["faulty"]);
+        ServerOptions options = Options(_authority.Issue("node"), "--tls-cluster", "yes",
+            $"--{prefix}-cert-file", _directory["faulty.crt"], $"--{prefix}-key-file", _directory["faulty.key"]);
+        using TlsEndpoint tls = new(options, NullLogger.Instance);
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        ModuleContext node = cluster[1].Server.Parts with { Tls = tls };
+        cluster.RunFor(1000);
+        Assert.That(Measurements.LinkRefusals(node).Value, Is.Zero);
+
+        cluster[3].Crash();
+        cluster.RunFor(1000);
+
+        Assert.That(Measurements.LinkRefusals(node).Text, Does.Contain($"certificate of {prefix}-cert-file lacks"));
+    }
+
+    [TestCase("ca.pem", 1)]
+    [TestCase("ca.crt", 1)]
+    [TestCase("ca.cer", 1)]
+    [TestCase("5ed36f99.0", 1)]
+    [TestCase("5ed36f99.9", 1)]
+    [TestCase("ca.pem.old", 0)]
+    [TestCase("ca.pem.2025", 0)]
+    [TestCase("ca.x", 0)]
+    [TestCase("ca.-", 0)]
+    [TestCase("ca", 0)]
+    public void AnAuthorityInTheDirectory_IsTrusted_OnlyWithACertificatesExtension(string name, int trusted)
+    {
+        string all = Directory.CreateDirectory(_directory["all"]).FullName;
+        File.WriteAllText(Path.Combine(all, name), _authority.Root);
+        ServerOptions options = CommandLine.Parse(ModuleList.All, ["--tls-ca-cert-dir", all], TextReader.Null);
+
+        Assert.That(new TrustedAuthorities(options).Certificates, Has.Count.EqualTo(trusted));
+    }
+
+    [Test]
+    public void ACertificateOfAnotherHost_GetsNoAdviceOnKeyUsages()
+    {
+        using X509Certificate2 certificate = X509Certificate2.CreateFromPem(_authority.Issue("node").Certificates);
+
+        Assert.That(CertificateCheck.DescribeError(certificate, null, SslPolicyErrors.RemoteCertificateNameMismatch),
+            Does.EndWith("will not do: RemoteCertificateNameMismatch"));
     }
 
     [Test]

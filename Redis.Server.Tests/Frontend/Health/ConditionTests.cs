@@ -131,6 +131,49 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         }
     }
 
+    [TestCase("node 2 is slow", 86_400)]
+    [TestCase("node 1 is silent", 60)]
+    public void ALastingCondition_IsLoggedAgainDaily_OrSoonIfItsWordsChange(string text, int seconds)
+    {
+        List<string> lines = [];
+        ConditionLog log = new(new ListLogger(lines));
+        log.OnPresent(Conditions.ArchiveLate, "node 1 is slow", TimeSpan.Zero);
+
+        log.OnPresent(Conditions.ArchiveLate, text, TimeSpan.FromSeconds(seconds - 1));
+        Assert.That(lines, Has.Count.EqualTo(1));
+
+        log.OnPresent(Conditions.ArchiveLate, text, TimeSpan.FromSeconds(seconds));
+        Assert.That(lines, Has.Count.EqualTo(2));
+    }
+
+    [Test]
+    [LongInGate]
+    public void TwoConditionsOfOneField_AreBothReported()
+    {
+        Cluster = SimulatedCluster.Start(new ClusterSettings { Options = Archive });
+        CaseOf("ArchiveGap").Cause();
+        Await("the gap", () => Reports("has a gap"));
+
+        CaseOf("ArchiveLate").Cause();
+
+        Await("both warnings", () => Reports("overdue.*; .*has a gap"));
+
+        bool Reports(string pattern) => Regex.IsMatch(Cluster[1].Info().Field("raft_archive_warning"), pattern);
+    }
+
+    [Test]
+    public void IfNoMemberAnswers_NoClockIsWrong() => Assert.That(ClockComparison.WrongClocks([]), Is.Empty);
+
+    [TestCase(59, "59 B", "59s")]
+    [TestCase(5120, "5.00 KB", "1h 25m")]
+    [TestCase(102_400, "100.00 KB", "1d 4h")]
+    public void AReading_IsShownInAFittingUnit(int value, string bytes, string duration)
+    {
+        ReadingTerms terms = new(new Reading(value), "node 1");
+
+        Assert.That((terms.Bytes, terms.Duration), Is.EqualTo((bytes, duration)));
+    }
+
     [Test]
     public void ASilentMember_IsLoggedOnce()
     {

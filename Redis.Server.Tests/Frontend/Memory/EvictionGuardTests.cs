@@ -104,6 +104,17 @@ internal sealed class EvictionGuardTests()
     }
 
     [Test]
+    public void ForgettingAWriteThatNeverWaited_KeepsTheDeferredOne()
+    {
+        DeferredWrites writes = new(Cluster[1].Server.Context);
+        After(0, () => writes.TryAdmit(default, NoSpace, 1, "large"u8));
+
+        writes.Forget("other"u8);
+
+        Assert.That((writes.Target, writes.IsDeferring), Is.EqualTo((NoSpace, true)));
+    }
+
+    [Test]
     public void AfterABrokenConnection_ReadsAreReportedAgain()
     {
         Cluster[1].Call("SET key value");

@@ -89,6 +89,29 @@ internal sealed class HeapShareTests
         Assert.That(ConfigRewrite.Rewrite("", options.Table), Does.Not.Contain("periodic"));
     }
 
+    [Test]
+    public void ALogInMemory_KeepsItsUsualSize_WithoutAHeapLimit()
+    {
+        ServerOptions options = CommandLine.Parse(ModuleList.All, [], TextReader.Null);
+        options.Heap = new NodeHeap(Limit, IsLimited: false);
+        long usual = options.Raft.LogLimitAfter(Limit);
+
+        MemoryDirectory.Apply(options, 32 << 20);
+
+        Assert.That(options.Raft.LogLimitAfter(Limit), Is.EqualTo(usual));
+    }
+
+    [Test]
+    [LongInGate] // it collects the heap of all tests
+    public void ALoad_IsEnded_BeforeItTakesTheLastOfTheHeap()
+    {
+        HeapGuard guard = new();
+
+        Assert.That(() => guard.OnAllocating(1 << 20), Throws.Nothing);
+        Assert.That(() => guard.OnAllocating(NodeHeap.OfProcess.Bytes - (1 << 20)),
+            Throws.TypeOf<InsufficientMemoryException>());
+    }
+
     private static ServerOptions Started(params string[] arguments)
     {
         ServerOptions options = CommandLine.Parse(ModuleList.All, arguments, TextReader.Null);

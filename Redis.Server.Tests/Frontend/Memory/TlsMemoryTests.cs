@@ -34,6 +34,20 @@ internal sealed class TlsMemoryTests
         Assert.That(process.Memory.DataLimit, Is.AtLeast(MaxData));
     }
 
+    [Test]
+    public void ACache_EvictsAgain_WhenTheProcessGrowsWithoutNewClients()
+    {
+        Process process = new() { IsCache = true };
+        Assert.That(process.Connect(600), Is.EqualTo(600));
+        long data = process.Data;
+
+        process.OtherBytes += 12 << 20;
+        process.Run(10);
+
+        Assert.That(process.Data, Is.LessThan(data - (10 << 20)));
+        Assert.That(process.Clients, Is.EqualTo(600));
+    }
+
     [TestCase(true, 63, 900)]
     [TestCase(false, 126, 400)]
     public void WhenNoMoreMayBeEvicted_NewClientsAreRefused_UntilOthersLeave(bool isCache, int megabytes, int least)

@@ -153,6 +153,13 @@ internal sealed class TimeTests : FreshSimulation
     }
 
     [Test]
+    public void InGroupVersion8_ReadsBeginAtTheFullMillisecond()
+    {
+        for (long now = 1; now <= 10; now++)
+            Assert.That(ScriptClock.FirstOfRead(now, GroupVersion.SpacedScriptTime - 1), Is.EqualTo(now * 1000));
+    }
+
+    [Test]
     public void AfterSnapshotsAndARestartOfAllNodes_TimeContinues()
     {
         // While cluster time is ahead, a new leader's first entries repeat the last timestamp.
