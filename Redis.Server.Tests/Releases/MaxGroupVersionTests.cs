@@ -53,6 +53,25 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
         AssertVersion(GroupVersion.Newest);
     }
 
+    [Test]
+    public void AnUpgradeThatAFullDiskRefuses_IsProposedAgain()
+    {
+        Form(Previous);
+        foreach (SimulatedNode node in Cluster.Nodes)
+            node.FillDisk(190_000); // too little even for entries that add no data
+
+        Cluster.RunFor(1500);
+        Assert.That(Cluster.Leader.Call($"CONFIG SET {Option} 0"), Is.EqualTo("OK"));
+        AssertVersion(Previous);
+        long before = SettledIndex();
+
+        foreach (SimulatedNode node in Cluster.Nodes)
+            node.FreeDisk();
+
+        Cluster.RunUntil(() => Cluster.Leader.AppliedIndex > before);
+        AssertVersion(GroupVersion.Newest);
+    }
+
     [TestCase(1, Previous - 1)]
     [TestCase(Previous, Previous)]
     [TestCase(GroupVersion.Newest + 1, GroupVersion.Newest)]

@@ -1,6 +1,8 @@
 using System.Text;
 using NUnit.Framework;
 using Raft.Core.Tests.Harness;
+using Raft.Storage;
+using Raft.Storage.Log;
 using Redis.Server.Frontend.Configuration;
 using Redis.Server.Modules.Backups;
 using Redis.Server.Tests.Simulation;
@@ -39,11 +41,121 @@ internal sealed class DamagedSurvivorTests : IDisposable
         string output = Run(ExitCode.Success, "recover", "--yes", "--dir", _directory.Path);
 
         Assert.That(output, Does.Contain("WARNING").And.Not.Contain("recovering"));
-        string snapshot = File.ReadAllText(_directory["dump.rdb"], Encoding.Latin1);
-        Assert.That(Enumerable.Range(1, Writes).Where(i => snapshot.Contains(KeyOf(i), StringComparison.Ordinal)),
-            Is.EqualTo(Enumerable.Range(1, kept)));
-        Assert.That(snapshot, Does.Not.Contain("overwritten"));
-        Run(ExitCode.Success, "log", "verify", _directory.Path);
+        AssertRecovered(kept);
+    }
+
+    [LongInGate]
+    [TestCase(true, true, Writes)]
+    [TestCase(true, false, Writes - 1)]
+    [TestCase(false, true, Writes - 1)]
+    public void Recover_SalvagesOnlyTheNodesOwnSegments(bool isOfCluster, bool isOfNode, int kept)
+    {
+        CopySurvivor();
+        Inflict("no metadata");
+        string path = SegmentOf(Writes);
+        Assert.That(SegmentFile.TryReadHeader(new PosixDisk(), path, out SegmentHeader header));
+        RaftLogOptions owner = new()
+        {
+            ClusterId = isOfCluster ? header.ClusterId : new string('f', 32),
+            NodeId = isOfNode ? header.NodeId : 9,
+            SegmentBytes = RaftLogOptions.MinSegmentBytes,
+        };
+        using TemporaryDirectory other = new();
+        using DataDirectory otherFiles = DataDirectory.Open(other.Path, new PosixDisk());
+        using SegmentFile template = SegmentFile.Create(otherFiles, owner, header.Sequence);
+        byte[] content = File.ReadAllBytes(path);
+        template.File.Read(content.AsSpan(0, SegmentFile.HeaderSize), 0);
+        File.WriteAllBytes(path, content);
+
+        Recover();
+
+        AssertRecovered(kept);
+    }
+
+    [Test]
+    [LongInGate]
+    public void Recover_WithoutMetadata_IgnoresAnEmptyFirstSegment_AndAnOldOneUnderALaterNumber()
+    {
+        CopySurvivor();
+        Inflict("no metadata");
+        File.WriteAllBytes(_directory["redisraft.db.0000000001"], []);
+        File.Copy(SegmentOf(8), _directory["redisraft.db.0000000099"]);
+
+        Recover();
+
+        AssertRecovered(Writes);
+    }
+
+    [LongInGate]
+    [TestCase("no middle segment", "after a gap", "no intact snapshot")]
+    [TestCase("empty snapshot", "no intact snapshot", "after a gap")]
+    public void Recover_NamesOnlyWhatIsLost(string fault, string said, string notSaid)
+    {
+        CopySurvivor();
+        Inflict(fault);
+
+        Assert.That(Recover(), Does.Contain(said).And.Not.Contain(notSaid));
+    }
+
+    [Test]
+    [LongInGate]
+    public void Recover_NamesTheNewLogLikeTheLostOne()
+    {
+        CopySurvivor();
+        Inflict("no log");
+        File.WriteAllText(_directory["raft.owner"], "6379\nown.db\ndump.rdb\n");
+
+        Recover();
+
+        Assert.That(LogTool.LogsIn(_directory.Path).Single(), Is.EqualTo("own.db"));
+    }
+
+    [Test]
+    [LongInGate]
+    public void Recover_WithAnUncommittedEntryThatThrows_ChangesNothing()
+    {
+        using (SimulatedCluster cluster = SimulatedCluster.Start())
+        {
+            cluster.Network.Partition([1]);
+            cluster[1].Connect().Send("SET fatal:throw x");
+            cluster.RunFor(50);
+            CopyFiles(cluster[1]);
+        }
+
+        string[] before = Directory.GetFileSystemEntries(_directory.Path);
+
+        string output = Run(ExitCode.DataDamaged,
+            "recover", "--yes", "--dir", _directory.Path, "--raft.fail-keys", FatalEntries.Prefix);
+
+        Assert.That(output, Does.Contain("The state could not be restored"));
+        Assert.That(Directory.GetFileSystemEntries(_directory.Path), Is.EquivalentTo(before));
+    }
+
+    [Test]
+    [LongInGate]
+    public void Verify_AcceptsAnOlderCopyOfTheLog()
+    {
+        CopySurvivor();
+        File.Copy(_directory["redisraft.db.0000000001"], _directory["older.db.0000000001"]);
+
+        Assert.That(Run(ExitCode.Success, "log", "verify", _directory.Path), Does.Contain("directory is sound"));
+    }
+
+    [Test]
+    [LongInGate]
+    public void Verify_OfASharedDirectory_ChecksAllNodesOrTheNamedOne([Values] bool isFirstDamaged)
+    {
+        CopySurvivor();
+        string second = Directory.CreateDirectory(_directory["raft.node.2.db"]).FullName;
+        foreach (string path in Directory.GetFiles(_directory.Path))
+            File.Copy(path, Path.Combine(second, Path.GetFileName(path)));
+
+        File.Move(Path.Combine(second, "dump.rdb"), Path.Combine(second, "2.rdb"));
+        File.WriteAllText(Path.Combine(second, "raft.owner"), "2\n2.db\n2.rdb\n");
+        File.Delete(Path.Combine(isFirstDamaged ? _directory.Path : second, "raft.meta"));
+
+        Run(ExitCode.DataDamaged, "log", "verify", _directory.Path);
+        Run(ExitCode.Success, "log", "verify", _directory.Path, "--dbfilename", isFirstDamaged ? "2.rdb" : "dump.rdb");
     }
 
     [Test]
@@ -95,6 +207,17 @@ internal sealed class DamagedSurvivorTests : IDisposable
         return $"{output}";
     }
 
+    private string Recover() => Run(ExitCode.Success, "recover", "--yes", "--dir", _directory.Path);
+
+    private void AssertRecovered(int kept)
+    {
+        string snapshot = File.ReadAllText(_directory["dump.rdb"], Encoding.Latin1);
+        Assert.That(Enumerable.Range(1, Writes).Where(i => snapshot.Contains(KeyOf(i), StringComparison.Ordinal)),
+            Is.EqualTo(Enumerable.Range(1, kept)));
+        Assert.That(snapshot, Does.Not.Contain("overwritten"));
+        Run(ExitCode.Success, "log", "verify", _directory.Path);
+    }
+
     /// <summary>Each write has a segment of its own. The log is whole, and has an entry that was truncated.</summary>
     private void CopySurvivor()
     {
@@ -113,6 +236,11 @@ internal sealed class DamagedSurvivorTests : IDisposable
         }
 
         cluster.RunFor(1000);
+        CopyFiles(node);
+    }
+
+    private void CopyFiles(SimulatedNode node)
+    {
         foreach (string path in node.Disk.Paths)
             File.WriteAllBytes(_directory[Path.GetFileName(path)], node.Disk[path].Content());
 

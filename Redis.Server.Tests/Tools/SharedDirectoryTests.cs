@@ -63,6 +63,46 @@ internal sealed class SharedDirectoryTests : IDisposable
         Assert.That(files.Snapshots.Exists, Is.True);
     }
 
+    [Test]
+    public void SnapshotOfTheFirstNode_IsNeverImported([Values] bool hasNote)
+    {
+        File.WriteAllText(_directory["1.rdb"], "REDIS");
+        File.Delete(Path.Combine(_directory[Second], "2.db.0000000001"));
+        if (!hasNote)
+            File.Delete(_directory[OwnerNote.FileName]);
+
+        using ReplicaFiles files = NodeFiles.Open(OptionsOf(2, "2.db", "1.rdb"));
+
+        Assert.That(files.Path, Does.EndWith(Second));
+        Assert.That(_directory["1.rdb"], Does.Exist);
+    }
+
+    [Test]
+    public void NodeWithALogOrASnapshot_ImportsNothing([Values] bool hasLog)
+    {
+        File.WriteAllText(_directory["2.rdb"], "REDIS");
+        if (!hasLog)
+            File.Move(Path.Combine(_directory[Second], "2.db.0000000001"), Path.Combine(_directory[Second], "2.rdb"));
+
+        using ReplicaFiles files = NodeFiles.Open(OptionsOf(2, "2.db", "2.rdb"));
+
+        Assert.That(_directory["2.rdb"], Does.Exist);
+    }
+
+    [Test]
+    public void EmptySubdirectory_IsFoundOnlyByItsLogName()
+    {
+        Directory.CreateDirectory(_directory["raft.node.3.db"]);
+
+        Assert.That(Choose(3, "3.db", "dump.rdb"), Is.EqualTo("raft.node.3.db"));
+        Assert.That(Choose(4, "4.db", "4.rdb"), Is.EqualTo("raft.node.4.db"));
+        Assert.That(SharedDirectory.Find(_directory.Path, logName: null, snapshotName: null, port: null), Is.Null);
+    }
+
+    [Test]
+    public void MissingDirectory_HasNoFurtherNodes() =>
+        Assert.That(SharedDirectory.NodesIn(_directory["missing"]), Has.Length.EqualTo(1));
+
     private string Choose(int port, string log, string snapshot) =>
         Path.GetRelativePath(_directory.Path, SharedDirectory.Choose(OptionsOf(port, log, snapshot)));
 

@@ -1,5 +1,7 @@
 using NUnit.Framework;
 using Raft.Storage;
+using Raft.Storage.Log;
+using Redis.Server.Replica;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Cluster.DataFiles;
@@ -71,6 +73,44 @@ internal sealed class FileNameTests : FreshSimulation
         node.Call("SET key value");
 
         AssertServes(node, "--raft.log-filename new.db", "value");
+    }
+
+    [TestCase('a', 1, true, true)]
+    [TestCase('a', 2, true, false)]
+    [TestCase('b', 1, true, false)]
+    [TestCase('b', 2, false, true)]
+    public void LogUnderAnotherName_IsAdvisedOnlyIfItMayBeTheNodes(char cluster, int id, bool isMember, bool isAdvised)
+    {
+        using TemporaryDirectory directory = new();
+        using ReplicaFiles files = new(directory.Path, "own.db", "dump.rdb", new FaultyDisk());
+        if (isMember)
+            files.SaveIdentity(new string('a', 32), nodeId: 1, isFounding: false);
+
+        RaftLogOptions other = new() { ClusterId = new string(cluster, 32), NodeId = id, FileName = "other.db" };
+        SegmentFile.Create(files.Directory, other with { SegmentBytes = RaftLogOptions.MinSegmentBytes }, 1).Dispose();
+
+        Assert.That(() => FileNameCheck.CheckLog(files),
+            isAdvised ? Throws.Exception.With.Message.Contains("raft.log-filename other.db") : Throws.Nothing);
+    }
+
+    [Test]
+    [LongInGate]
+    [Platform(Exclude = "Win", Reason = "Symbolic links need a privilege there.")]
+    public void SearchForASnapshot_FollowsNoLink()
+    {
+        using TemporaryDirectory directory = new();
+        Cluster[1].Compact();
+        File.WriteAllBytes(directory["outside.rdb"], Cluster[1].ReadSnapshot());
+        string clusterId = Cluster[1].Server.Host.Self.ClusterId;
+        Stop();
+        using ReplicaFiles files = new(directory["node"], "own.db", "dump.rdb");
+        files.SaveIdentity(clusterId, nodeId: 1, isFounding: false);
+
+        File.CreateSymbolicLink(files.Directory.PathOf("link.rdb"), directory["outside.rdb"]);
+        Assert.That(FileNameCheck.FindNewerSnapshot(files), Is.Null);
+
+        File.Copy(directory["outside.rdb"], files.Directory.PathOf("plain.rdb"));
+        Assert.That(FileNameCheck.FindNewerSnapshot(files)?.Message, Does.Contain("dbfilename plain.rdb"));
     }
 
     private static void Copy(SimulatedNode node, string from, string to)

@@ -1,5 +1,7 @@
 using NUnit.Framework;
+using Redis.Server.Frontend.Configuration;
 using Redis.Server.Runtime;
+using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Cluster.Failover;
 
@@ -15,5 +17,25 @@ internal sealed class HangWatchdogTests
             for (TimeSpan blocked = default; blocked.TotalSeconds < blockedSeconds; blocked += HangWatchdog.Interval)
                 Assert.That(watchdog.Check(ticks, blocked, TimeSpan.FromSeconds(stopSeconds)), Is.Null);
         }
+    }
+
+    [Test]
+    [LongInGate]
+    public void AStopOnAHungDisk_IsReported_SoThatClientsCanBeDisconnected()
+    {
+        using SimulatedCluster cluster = SimulatedCluster.Start();
+        using HangWatchdog watchdog = new();
+        SimulatedNode node = cluster[2];
+        using SimulatedClient client = node.Connect();
+        ServerOptions options = CommandLine.Parse(ModuleList.All, [], TextReader.Null);
+        node.Post(() => watchdog.Start(node.Server, options, _ => node.Server.Disconnect()));
+        node.SyncTime = Timeout.InfiniteTimeSpan;
+        cluster[1].Call("SET k v");
+        watchdog.OnStopping();
+
+        cluster.RunFor(5000);
+        Assert.That(client.IsClosed, Is.False);
+
+        cluster.RunUntil(() => client.IsClosed, TimeSpan.FromSeconds(15));
     }
 }

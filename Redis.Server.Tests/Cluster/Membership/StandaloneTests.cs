@@ -45,6 +45,20 @@ public sealed class StandaloneTests
         Assert.That(node.Warnings, Has.One.Contains("are missing"));
     }
 
+    [Test]
+    public void ARemovedNode_FormsNoClusterOfItsOwn()
+    {
+        using TemporaryDirectory directory = new();
+        Directory.CreateDirectory(directory["removed-node-2"]);
+        using SimulatedCluster cluster = new(Unformed);
+        SimulatedNode node = cluster.AddNode();
+        node.Arguments = ["--dir", directory.Path];
+
+        node.Start();
+
+        Assert.That(FirstCall(cluster, node, "INCR a"), Does.StartWith("-NOCLUSTER"));
+    }
+
     [TestCase("", "waiting for RAFT.CLUSTER INIT")]
     [TestCase(Seeds, "looking for the nodes of raft.bootstrap")]
     [TestCase($"--raft.bootstrap {SimulatedNameServers.AllNodes}:6379/3", "looking for the nodes of raft.bootstrap")]

@@ -111,6 +111,8 @@ internal sealed class CertificateAdviceTests : IDisposable
     [TestCase("--tls-cluster yes --tls-client-cert-file CLIENT.crt --tls-client-key-file CLIENT.key", false)]
     [TestCase("--tls-cluster yes --raft.standalone yes", false)]
     [TestCase("--tls-cluster yes --raft.bootstrap a:1", false)]
+    [TestCase("--tls-cluster yes --raft.bootstrap a:1/1", false)]
+    [TestCase("--tls-cluster yes --raft.bootstrap a:1/3", true)]
     [TestCase("--tls-cluster no", false)]
     public void WithoutClientAuth_TheCheckFails_OnlyWhereNoClusterForms(string options, bool fails)
     {

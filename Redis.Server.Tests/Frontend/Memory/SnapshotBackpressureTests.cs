@@ -155,6 +155,56 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
         Assert.That((Backpressure.IsActive, Cluster[1].Server.Host.ApplyLoop.IsSlowed), Is.EqualTo((false, false)));
     }
 
+    [Test]
+    [LongInGate]
+    public void AHeapThatFillsDuringASnapshot_DelaysOnlyAFollower_FromTheSecondBatch([Values(1, 2)] int id)
+    {
+        SimulatedNode node = StartStalledSnapshot(id);
+        node.Server.Host.SnapshotFormat.MeasurePace = static _ => 1;
+
+        Cluster[1].Call("SETRANGE first 70000 x");
+        Assert.That(TimeOfRead(node) + TimeOfRead(node), Is.LessThan(100));
+        Assert.That(node.Server.Host.ApplyLoop.IsSlowed);
+
+        Cluster[1].Call("PUBLISH news text");
+        Assert.That(TimeOfRead(node) + TimeOfRead(node), node.IsLeader ? Is.LessThan(100) : Is.InRange(200, 400));
+    }
+
+    [Test]
+    [LongInGate]
+    public void FinishingASnapshot_BlocksTheApplyLoop_OnlyUntilItsEnd()
+    {
+        SimulatedNode node = StartStalledSnapshot(1);
+        var host = node.Server.Host;
+        bool hasReturned = false;
+        node.Post(() => host.ApplyLoop.Post(() =>
+        {
+            host.SnapshotFormat.Finish();
+            hasReturned = true;
+        }));
+        Cluster.RunFor(100);
+        Assert.That(hasReturned, Is.False);
+
+        node.StallSnapshotWriting(false);
+
+        Cluster.RunUntil(() => hasReturned, TimeSpan.FromSeconds(2));
+        Assert.That(host.SnapshotFormat.IsCapturing, Is.False);
+    }
+
+    private SimulatedNode StartStalledSnapshot(int id)
+    {
+        Start();
+        Assert.That(Cluster[1].Call("SETRANGE filler 9000000 x"), Is.EqualTo("9000001"), "more than is queued");
+        Cluster.Converge();
+        SimulatedNode node = Cluster[id];
+        node.Server.Host.SnapshotFormat.MeasurePace = static _ => 0;
+        node.StallSnapshotWriting();
+        Assert.That(node.Call("BGSAVE"), Does.StartWith("Background saving"));
+        Cluster.RunFor(200);
+        Assert.That(node.Server.Host.SnapshotFormat.IsCapturing);
+        return node;
+    }
+
     private void Start(string policy = "noeviction") => Cluster = SimulatedCluster.Start(
         new ClusterSettings { Memory = Heap, Options = $"--maxmemory 60mb --maxmemory-policy {policy}" });
 
