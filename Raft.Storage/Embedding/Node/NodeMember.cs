@@ -354,13 +354,8 @@ internal sealed class NodeMember
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
         Upgrades.DefersProposals ? ProposalRefusal.Deferred : CheckAdmission(payload.Length);
 
-    ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter)
-    {
-        if (IsBootstrapping || Upgrades.DefersProposals)
-            return ProposalRefusal.Deferred;
-
-        return waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
-    }
+    ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter) =>
+        waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
 
     public NodeAnswer Admit(in Greeting greeting) => NodeGate.Admit(greeting, this);
 

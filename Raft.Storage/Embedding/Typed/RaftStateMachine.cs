@@ -370,8 +370,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     // For the test cluster: a digest that is the same whichever build wrote the restored snapshot.
     Action<Stream>? INodeBound<TResult>.CaptureDeployDigest(bool coversAllFields)
     {
-        if (_serializer is JsonRaftSerializer json)
-            return coversAllFields && json.HasNoReferences ? _states.TryCaptureDigest(State, long.MaxValue) : null;
+        if (_serializer is JsonRaftSerializer)
+            return coversAllFields ? _states.TryCaptureDigest(State, long.MaxValue) : null;
 
         // Leave out the timers' commands, because they are still encoded as the earlier build wrote them.
         return CaptureDigest() is { } writeState ? _timers.Capture(static _ => []) + writeState : null;

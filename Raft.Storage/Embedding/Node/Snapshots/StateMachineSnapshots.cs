@@ -53,8 +53,7 @@ internal sealed class StateMachineSnapshots<TResult>(
 
         // If the program has left Save empty, a snapshot would lose the state. A snapshot that is taken only to shorten
         // the replay at a restart is optional. It therefore fails if nothing is written, and the log is kept.
-        bool rejectsEmptyState = !isBackup && replica().Snapshots.IsOnlyForReplay
-            && machine is not (NoState or WitnessStateMachine<TResult>);
+        bool rejectsEmptyState = !isBackup && replica().Snapshots.IsOnlyForReplay && machine is not NoState;
         return new SnapshotCapture(
             WriteFile, IsConcurrent: writeFrozen is not null, Release: staging is null ? null : staging.Dispose);
 
