@@ -60,6 +60,7 @@ internal sealed class ChangeStreamClusterTests() : FreshSimulation("--change-str
     }
 
     [Test]
+    [LongInGate]
     public void AGroupWithAPartOfTheSlots_RefusesTheOption_AlsoWithoutTheOptionsOfSharding()
     {
         using SimulatedShards shards = new(new ClusterSettings { Nodes = 1 }, "0:8191", "8192:16383");

@@ -52,6 +52,7 @@ internal sealed class ScriptedStatusTests : FreshSimulation
     }
 
     [Test]
+    [LongInGate]
     public void ANodeWithoutACluster_IsNotWarnedOfAMissingLeader()
     {
         using ScriptedNode seed = Member(1);

@@ -84,7 +84,9 @@ internal sealed class SharedDirectoryTests : IDisposable
         if (!hasLog)
             File.Move(Path.Combine(_directory[Second], "2.db.0000000001"), Path.Combine(_directory[Second], "2.rdb"));
 
-        using ReplicaFiles files = NodeFiles.Open(OptionsOf(2, "2.db", "2.rdb"));
+        // The log lacks its metadata, which is noticed only after the import.
+        Assert.That(() => NodeFiles.Open(OptionsOf(2, "2.db", "2.rdb")).Dispose(),
+            hasLog ? Throws.Exception.With.Message.Contains("no 'raft.meta'") : Throws.Nothing);
 
         Assert.That(_directory["2.rdb"], Does.Exist);
     }

@@ -9,6 +9,8 @@ internal sealed class ScriptedMachine : IStateMachine<byte[]>, IResultFormat<byt
 
     public Action<Stream> OnSave { get; set; } = _ => { };
 
+    public Action OnRestore { get; init; } = () => { };
+
     /// <summary>Whether snapshots are written on another thread.</summary>
     public bool Captures { get; set; }
 
@@ -21,7 +23,11 @@ internal sealed class ScriptedMachine : IStateMachine<byte[]>, IResultFormat<byt
 
     public void Save(Stream snapshot) => OnSave(snapshot);
 
-    public void Restore(Stream snapshot) => snapshot.ReadExactly(Restored = new byte[snapshot.Length]);
+    public void Restore(Stream snapshot)
+    {
+        OnRestore();
+        snapshot.ReadExactly(Restored = new byte[snapshot.Length]);
+    }
 
     public byte[] Write(byte[] result) => result;
 

@@ -28,6 +28,7 @@ internal sealed class MemberDiskTests : IDisposable
 
     [TestCase(1, true)]
     [TestCase(60, false)]
+    [LongInGate]
     public void ReportsWithoutProgress_ShowAStall_UnlessTheyAreFarApart(int seconds, bool isStalled)
     {
         for (int i = 0; i < 6; i++)
@@ -66,6 +67,7 @@ internal sealed class MemberDiskTests : IDisposable
     [TestCase(false, DiskState.Healthy, true)]
     [TestCase(true, DiskState.Healthy, false)]
     [TestCase(false, DiskState.Stalled, false)]
+    [LongInGate]
     public void AFullLeader_HandsOverOnlyToAHealthyMajority(bool isThirdFull, DiskState followers, bool handsOver)
     {
         FillDisk();
@@ -86,6 +88,7 @@ internal sealed class MemberDiskTests : IDisposable
 
     [TestCase(2, 1, DiskState.Stalled)]
     [TestCase(3, 0, DiskState.Healthy)]
+    [LongInGate]
     public void AReportOfTheDisks_CountsOnlyFromThePresentLeader(int from, int replies, DiskState expected)
     {
         FollowSecond();
@@ -112,6 +115,7 @@ internal sealed class MemberDiskTests : IDisposable
     });
 
     [Test]
+    [LongInGate]
     public void ASurveyWithoutALeader_EndsAtOnce()
     {
         Replica.Step(static server => server.Receive(2, new AppendReply(server.Term + 1, false, 0, default, 0, 2)));
@@ -119,6 +123,7 @@ internal sealed class MemberDiskTests : IDisposable
     }
 
     [Test]
+    [LongInGate]
     public void TheDefaultAdmission_AppendsNothingToAFullDisk([Values] bool isFull)
     {
         if (isFull)
@@ -128,6 +133,7 @@ internal sealed class MemberDiskTests : IDisposable
     }
 
     [Test]
+    [LongInGate]
     public void TheDefaultAdmission_WaitsForALaggingDisk()
     {
         for (int i = 0; i < 30; i++)

@@ -97,6 +97,7 @@ internal sealed class TermWriterTests : IDisposable
     });
 
     [Test]
+    [LongInGate]
     public void AMessageForARemovedMember_DoesNotHoldUpTheOthers() => Run(writer =>
     {
         writer.BeginSave(10, 0);

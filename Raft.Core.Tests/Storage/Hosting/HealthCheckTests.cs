@@ -85,6 +85,7 @@ public sealed class HealthCheckTests
     }
 
     [Test]
+    [LongInGate]
     public void AClockThatWasSetBack_IsReportedByTheLeader()
     {
         using SimulatedNodes<byte[]> cluster = SimulatedNodes.Start(1, _ => new ScriptedMachine());
@@ -102,6 +103,33 @@ public sealed class HealthCheckTests
         cluster[1].Run(() => cluster[1].Node.Membership.ReportForeignCluster("x", "other:1"));
 
         Assert.That(DescriptionOf(cluster[1]), Does.Contain("other:1 belongs to another cluster"));
+    }
+
+    [Test]
+    [LongInGate]
+    public void ARemovedNode_SaysSo_UntilItHasJoinedAgain()
+    {
+        using TemporaryDirectory directory = new();
+        Directory.CreateDirectory(directory["removed-node-2"]);
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new TestCounters());
+        SimulatedRaftNode<long> removed = cluster.AddNode();
+        removed.ConfigureNode = options => options with { Directory = directory.Path };
+        removed.Start();
+        cluster.RunFor(1000);
+        Assert.That(DescriptionOf(removed), Does.Contain("was removed from its cluster"));
+
+        Assert.That(removed.Call(node => node.Membership.JoinAsync([cluster[1].Address])), Is.Null);
+        Assert.That(removed.Node.Membership.WaitReason, Is.Null);
+    }
+
+    [Test]
+    public void ATestDoubleWithoutACluster_GetsAGeneralReason()
+    {
+        using SimulatedNodes<long> cluster = SimulatedNodes.Start(1, _ => new TestCounters());
+        HealthCheckContext context = new() { Registration = new("raft", _ => null!, null, null) };
+        RaftHealthCheck<long> check = new(new FakeNode());
+        HealthCheckResult health = cluster[1].Call(_ => check.CheckHealthAsync(context));
+        Assert.That(health.Description, Does.Contain("not all first members are up"));
     }
 
     private static string? DescriptionOf<TResult>(SimulatedRaftNode<TResult> machine)

@@ -9,6 +9,7 @@ internal sealed class LimpDetectorTests
 {
     [TestCase(2, 1)]
     [TestCase(9, 0)]
+    [LongInGate]
     public void AnEcho_IsAnsweredOnlyOverALink(int from, int replies)
     {
         using LoneMember member = new();

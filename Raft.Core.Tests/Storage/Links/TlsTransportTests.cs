@@ -115,6 +115,7 @@ internal sealed class TlsTransportTests
     }
 
     [Test]
+    [LongInGate]
     public async Task AWriteOfSeveralRecords_ArrivesWhole()
     {
         await using SslStream client = NewClient();

@@ -204,8 +204,7 @@ internal sealed class SlowLeaderTests : IDisposable
     public void AStrangerOrAVoterThatAcceptsTheLeader_IsNoSuccessor([Values(2, 9)] int id)
     {
         Start();
-        RaftReplica leader = _cluster[1].Node.Member.Replica;
-        Assert.That(leader.Read(_ => leader.Limping.IsSuccessor(id), true), Is.False);
+        Assert.That(IsSuccessor(id), Is.False);
     }
 
     [Test]
@@ -226,6 +225,124 @@ internal sealed class SlowLeaderTests : IDisposable
         Assert.That(follower.Read(_ => follower.Limping.AdmitPart(1, length: 100), true), Is.False);
 
         bool IsAdmitted(PeerFrame kind) => follower.Read(_ => follower.Limping.Admit(1, kind, length: 100), false);
+    }
+
+    [Test]
+    [LongInGate]
+    public void ALeaderThatRecoversWhileItsWorkEnds_Stays_AndWorksAgainOnlyAfterTheAttempt()
+    {
+        Completion ended = StartWithPendingHandOver();
+        _cluster.EndLimps();
+        _cluster.RunUntil(() => !IsSuccessor(2) && !IsSuccessor(3));
+        _cluster[1].Run(ended.SetResult);
+
+        using CancellationTokenSource stop = new();
+        Task next = BeginWork(TimeSpan.FromMilliseconds(1), stop);
+        _cluster.RunFor(500);
+        Assert.That(next.IsCompleted, Is.False);
+
+        _cluster.Await(next);
+        Assert.That((next.Status, Elections), Is.EqualTo((TaskStatus.RanToCompletion, 0)));
+    }
+
+    [Test]
+    [LongInGate]
+    public void ALeaderThatIsDeposedWhileItsWorkEnds_EndsThePause_WithoutAnotherElection()
+    {
+        Completion ended = StartWithPendingHandOver();
+        _cluster[1].Run(() => _cluster[1].Node.Member.Step(static server => server.TransferLeadership(2)));
+        _cluster.RunFor(1500);
+        _cluster[1].Run(ended.SetResult);
+
+        using CancellationTokenSource stop = new();
+        Task next = BeginWork(TimeSpan.FromMilliseconds(1), stop);
+        _cluster.RunFor(1000);
+        Assert.That((next.Status, Elections), Is.EqualTo((TaskStatus.RanToCompletion, 1)));
+    }
+
+    [TestCase(2, 3)]
+    [TestCase(3, 2)]
+    [LongInGate]
+    public void AWipedVoter_IsPassedOver(int wiped, int successor)
+    {
+        Completion ended = StartWithPendingHandOver();
+        _cluster[1].Run(() => _cluster[1].Node.Member.Step(
+            server => server.Receive(wiped, new AppendReply(server.Term, false, 0, default, 0, StoreId: 99))));
+        _cluster[1].Run(ended.SetResult);
+        _cluster.RunFor(1500);
+
+        Assert.That(_cluster.Leader.Node.NodeId, Is.EqualTo(successor));
+    }
+
+    [Test]
+    [LongInGate]
+    public void AWitnessThatFindsTheLeaderSlow_IsNoSuccessor()
+    {
+        StartWithPendingHandOver(options => options with
+        {
+            Role = options.Address == options.Members[2] ? MemberRole.Witness : MemberRole.Voter,
+            Members = [.. options.Members.Take(2)],
+        });
+
+        Assert.That(_cluster.Nodes.Select(node => IsSuccessor(node.Node.NodeId)), Is.EqualTo([false, true, false]));
+    }
+
+    [Test]
+    [LongInGate]
+    public void ASlowPreferredLeader_TakesOver_OnlyWithTheOptionOff([Values] bool replacesSlowLeader)
+    {
+        Start(options => options with { ReplaceSlowLeader = replacesSlowLeader });
+        _cluster.Limp(_cluster[3], "delay 30");
+        RaftNode<byte[]> leader = _cluster[1].Node;
+        _cluster.RunUntil(() => leader.Member.Replica.Limping.Members.Count > 0);
+        leader.Membership.Options = leader.Membership.Options with { PreferredLeader = _cluster[3].Address };
+        _cluster.RunFor(6000);
+
+        Assert.That(Elections, Is.EqualTo(replacesSlowLeader ? 0 : 1));
+    }
+
+    [Test]
+    [LongInGate]
+    public void TheStartOfALongFrame_IsNoContactWithAnIgnoredLeader([Values] bool isIgnored)
+    {
+        // Without leases, Raft itself disregards a suspected leader.
+        Start(options => options with { Raft = options.Raft with { LeaseReads = true } });
+        if (isIgnored)
+        {
+            _cluster.Limp(_cluster[1], "narrow 800");
+            _cluster.RunUntil(() => _cluster[2].Messages[^1].Contains("has not handed over", StringComparison.Ordinal));
+            _cluster.RunFor(200);
+        }
+
+        RaftReplica follower = _cluster[2].Node.Member.Replica;
+        byte[] start = new byte[PeerCodec.HeaderSize + sizeof(long)];
+        PeerCodec.Begin(start, PeerFrame.AppendRequest).Put(_firstTerm).End();
+        _cluster[2].Run(() => follower.Receiving(1, start));
+
+        TimeSpan silence = follower.Read(static server => server.Status().LeaderSilence, TimeSpan.Zero);
+        Assert.That(silence > TimeSpan.Zero, Is.EqualTo(isIgnored));
+    }
+
+    /// <summary>Slows node 1 down until it is to hand over. Its work goes on until the result is completed.</summary>
+    private Completion StartWithPendingHandOver(Func<RaftNodeOptions, RaftNodeOptions>? options = null)
+    {
+        Start(options);
+        Completion ended = _cluster[1].Begin(_ => new Completion());
+        _ = _cluster[1].Begin(async node =>
+        {
+            using CancellationTokenSource stop = new();
+            await node.Member.Leadership.Work.RunAsync(() => ended.Task, stop).ConfigureAwait(false);
+        });
+        _cluster.Limp(_cluster[1], "delay 100");
+        _cluster.RunUntil(() => _cluster[1].Node.Member.Replica.Limping.IsHandOverDue);
+        _cluster.RunFor(300);
+        return ended;
+    }
+
+    private bool IsSuccessor(int id)
+    {
+        RaftReplica leader = _cluster[1].Node.Member.Replica;
+        return leader.Read(_ => leader.Limping.IsSuccessor(id), true);
     }
 
     private void Start(Func<RaftNodeOptions, RaftNodeOptions>? options = null)

@@ -129,7 +129,7 @@ public sealed class CallOutcomeTests
     {
         using SimulatedNodes<byte[]> cluster = Start(1);
         NodeMember member = cluster[1].Node.Member;
-        Request request = new Request<byte[]>();
+        Request<byte[]> request = new();
         if (isWithdrawn)
             Assert.That(request.TryWithdraw());
 

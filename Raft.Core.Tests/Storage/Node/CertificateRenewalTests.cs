@@ -104,6 +104,8 @@ public sealed class CertificateRenewalTests : IDisposable
 
     [TestCase("1.3.101.112", 32, "Ed25519")]
     [TestCase("1.3.101.113", 57, "Ed448")]
+    [TestCase("1.2.840.113549.1.1.10", 270, "RSA-PSS")]
+    [LongInGate]
     public void ARenewalWithAnUnsupportedKey_IsRefusedByName(string algorithm, int keyBytes, string name)
     {
         NodeTls tls = new(Host().ToNodeOptions(_log));

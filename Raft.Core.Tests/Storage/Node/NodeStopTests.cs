@@ -156,6 +156,25 @@ public sealed class NodeStopTests
         Assert.That(cluster[1].Node.HasReleasedStateMachine);
     }
 
+    [Test]
+    [LongInGate]
+    public void AStop_WaitsForTheSlowRestoreOfASnapshot()
+    {
+        using SimulatedNodes<byte[]> cluster =
+            SimulatedNodes.Start(3, _ => new ScriptedMachine { OnRestore = () => Platform.Sleep(100_000) });
+        cluster[3].Crash();
+        cluster[1].Propose(1);
+        cluster[1].Call(node => node.Member.Replica.Snapshots.TakeAsync(keepsTail: false));
+        cluster[3].Start();
+        cluster.RunFor(3000);
+        Task stop = cluster[3].Begin(node => node.DisposeAsync().AsTask());
+        cluster.RunFor(90_000);
+        Assert.That(stop.IsCompleted, Is.False);
+
+        cluster.Await(stop);
+        Assert.That(cluster[3].Node.HasReleasedStateMachine);
+    }
+
     /// <summary>Nothing times out, so only the end of the calls can end a wait.</summary>
     private static SimulatedNodes<long> Start() =>
         SimulatedNodes.Start(3, _ => new TestCounters(), TestCluster.Patient);

@@ -233,6 +233,7 @@ internal sealed class SlowDiskTests
     }
 
     [Test]
+    [LongInGate]
     public void ALeaderWithAWrongClock_Stays_IfNoMajorityCouldSaveItsVotes()
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(4, _ => new TestCounters());
@@ -268,6 +269,20 @@ internal sealed class SlowDiskTests
         TimeSpan began = cluster.Now;
         cluster[1].Call(node => node.RemoveAsync(cluster[2].Node.NodeId));
         Assert.That((cluster.Now - began).TotalSeconds, Is.GreaterThan(8), "the snapshot outlasts a check of disks");
+    }
+
+    [Test]
+    public void AFullLeader_Stays_IfOnlyAWitnessHasAWorkingDisk([Values] bool isVoterStalled)
+    {
+        using SimulatedNodes<long> cluster = Start(hasWitness: true);
+        cluster[2].SyncTime = isVoterStalled ? Timeout.InfiniteTimeSpan : TimeSpan.Zero;
+        cluster[1].Propose(Increment);
+        cluster.RunFor(6000);
+        cluster[1].Disk.ReportedFreeBytes = 0;
+        cluster.RunFor(10_000);
+
+        Assert.That(cluster[1].IsLeader, Is.EqualTo(isVoterStalled));
+        Assert.That(cluster[1].Messages, Has.Exactly(isVoterStalled ? 0 : 1).Contains("has room on its disk"));
     }
 
     private static Task<string?> BeginTransfer(SimulatedNodes<long> cluster, int to) =>

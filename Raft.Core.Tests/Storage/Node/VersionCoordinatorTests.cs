@@ -177,6 +177,7 @@ public sealed class VersionCoordinatorTests
     }
 
     [Test]
+    [LongInGate]
     public void EachAwaitedMember_IsLoggedOnce_AndNamedAsTheObstacle([Values] bool awaitsReplay)
     {
         LoneMember lone = new();

@@ -141,6 +141,7 @@ public sealed class DeployCheckTests
     }
 
     [Test]
+    [LongInGate]
     public async Task TheReplayAfterARetirement_IgnoresStatesBeforeTheLastRetiredEntry()
     {
         RaftTestCluster<int> cluster = await StartAndCountAsync(() => new Counter());
@@ -156,6 +157,7 @@ public sealed class DeployCheckTests
 
     [TestCase(false, "no state was saved")]
     [TestCase(true, "cannot restore the snapshot")]
+    [LongInGate]
     public async Task TheReplayAfterARetirement_WarnsWithoutAStateToBeginWith(bool canSave, string warning)
     {
         RaftTestCluster<int> cluster = await StartAndCountAsync(() => new Counter { CanSave = canSave, Format = 1 });
@@ -169,6 +171,7 @@ public sealed class DeployCheckTests
     }
 
     [Test]
+    [LongInGate]
     public async Task ATimersCommand_MayBeEncodedDifferentlyByTheNextBuild([Values(1, 2)] int hours)
     {
         Alarm first = null!;

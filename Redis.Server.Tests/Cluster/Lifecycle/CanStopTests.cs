@@ -46,6 +46,7 @@ internal sealed class CanStopTests : FreshSimulation
     }
 
     [Test]
+    [LongInGate]
     public void OneOfAtMostTwoVoters_NeedNotWait([Values(1, 2)] int voters)
     {
         Cluster = SimulatedCluster.Start(new ClusterSettings { Nodes = voters });

@@ -162,6 +162,7 @@ internal sealed class RemainingMajorityTests : FreshSimulation
     }
 
     [Test]
+    [LongInGate]
     public void SentinelsQuorum_ExcludesALearner()
     {
         Assert.That(Cluster[1].Call("RAFT.NODE ROLE 3 LEARNER"), Is.EqualTo("OK"));

@@ -28,6 +28,7 @@ internal sealed class SubscribersOfAnyNodeTests() : FreshSimulation("--notify-ke
     }
 
     [Test]
+    [LongInGate]
     public void TheLastFieldsOfAHash_AreNamed_AlsoWhileChangesAreRecorded()
     {
         Assert.That(Cluster[2].Call("CONFIG SET change-stream changes"), Is.EqualTo("OK"));

@@ -86,6 +86,7 @@ internal sealed class EncryptedClientTests : FreshSimulation
     [TestCase("PING", true, true)]
     [TestCase("PING", false, false)]
     [TestCase("CLIENT NO-EVICT ON", true, false)]
+    [LongInGate]
     public void WithoutMemory_AGrowingClientIsEvicted_UnlessPlainOrExempt(string first, bool hasTls, bool isEvicted)
     {
         ResidentLimit limit = LimitMemory();
@@ -101,9 +102,11 @@ internal sealed class EncryptedClientTests : FreshSimulation
     }
 
     [Test]
+    [LongInGate]
     public void OnlyTheCurrentLeaderOfACache_MayEvictKeysForItsClients()
     {
         using SimulatedCluster cluster = SimulatedCluster.Start(new ClusterSettings { Options = "--maxmemory 900000" });
+        cluster[1].Call("SET evictable x");
 
         Assert.That(LimitsAfter("CONFIG SET maxmemory-policy allkeys-lru"), Is.EqualTo([900_000, 0, 0]));
         Assert.That(LimitsAfter("RAFT.TRANSFER_LEADER 2"), Is.EqualTo([0, 900_000, 0]));
@@ -115,6 +118,24 @@ internal sealed class EncryptedClientTests : FreshSimulation
             cluster.RunFor(300);
             return [.. cluster.Nodes.Select(node => PartOf<Evictor>(PartOf<NodeFrontend>(node.Server)).OwnLimit ?? 0)];
         }
+    }
+
+    [Test]
+    [LongInGate]
+    public void WithoutMemory_AReplicaMayStillGrow()
+    {
+        ResidentLimit limit = LimitMemory();
+        using SimulatedClient replica = Cluster[1].Connect();
+        replica.Socket!.Peer.Tls = (true, false);
+        replica.Send("PSYNC ? -1");
+        Cluster.RunUntil(() => Clients.InAnyOrder.Any(client => client.IsReplica));
+
+        limit.ReleaseFor(0);
+        bool mayGrow = false;
+        Cluster[1].Post(() => mayGrow = Clients.InAnyOrder.Single(client => client.IsReplica).Socket.MayGrow!());
+        Cluster.RunFor(100);
+
+        Assert.That(mayGrow);
     }
 
     private static T PartOf<T>(object owner) => (T)FieldOf<T>(owner).GetValue(owner)!;

@@ -66,6 +66,7 @@ internal sealed class TrackingTableTests : FreshSimulation
     }
 
     [Test]
+    [LongInGate]
     public void TheTable_DoesNotBorrowWhatAnIncomingCopyUses()
     {
         Node.Call("SETRANGE data 100000 x");

@@ -126,6 +126,7 @@ internal sealed class CertificateAdviceTests : IDisposable
     }
 
     [Test]
+    [LongInGate]
     public void WithoutClientAuth_TheOptionIsNamed_OnlyWhileALinkIsDown([Values("tls", "tls-client")] string prefix)
     {
         _authority.IssueFaulty("server only").Write(_directory["faulty"]);
@@ -153,6 +154,7 @@ internal sealed class CertificateAdviceTests : IDisposable
     [TestCase("ca.x", 0)]
     [TestCase("ca.-", 0)]
     [TestCase("ca", 0)]
+    [LongInGate]
     public void AnAuthorityInTheDirectory_IsTrusted_OnlyWithACertificatesExtension(string name, int trusted)
     {
         string all = Directory.CreateDirectory(_directory["all"]).FullName;
@@ -163,6 +165,7 @@ internal sealed class CertificateAdviceTests : IDisposable
     }
 
     [Test]
+    [LongInGate]
     public void ACertificateOfAnotherHost_GetsNoAdviceOnKeyUsages()
     {
         using X509Certificate2 certificate = X509Certificate2.CreateFromPem(_authority.Issue("node").Certificates);

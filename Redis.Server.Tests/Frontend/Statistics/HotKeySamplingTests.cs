@@ -8,6 +8,7 @@ namespace Redis.Server.Tests.Frontend.Statistics;
 internal sealed class HotKeySamplingTests : FreshSimulation
 {
     [Test]
+    [LongInGate]
     public void ASampleOfOneInFour_CountsAboutAQuarterOfTheBytes() =>
         Assert.That(CountBytes(ratio: 4) / CountBytes(ratio: 1), Is.InRange(0.1, 0.4));
 
