@@ -15,14 +15,16 @@ internal enum Ordering : byte
 
 /// <summary>Keeps the order in which requests arrive across a node's connections. Thread-safe.</summary>
 /// <remarks>
-/// Writes are proposed as they arrive, so they are normally in order without this class. It prevents two faults. First,
-/// a request that changes what its client observes, such as SUBSCRIBE, runs on the apply thread, where a later PUBLISH
-/// could overtake it. Writes therefore wait until such a change has run or is proposed, which takes no round trip.
-/// Second, connections that have waited would resume in any order. They therefore queue here, and later ones queue
-/// after them.
+/// Writes are proposed as they arrive, so they are normally in order without this class. It prevents two faults.
 /// <para>
-/// A <i>place</i> is the state of one connection. The queue holds <i>tickets</i>, each of which covers a connection's
-/// input up to a position, in bytes from the connection's start. Later input gets a later ticket.
+/// A <i>change</i> is a request that alters what its client observes, such as SUBSCRIBE. It runs on the apply thread,
+/// where a later PUBLISH could overtake it. Writes therefore wait until every change has run or is proposed.
+/// </para>
+/// <para>
+/// Connections that have waited would resume in any order, so they queue here, and later ones queue after them. The
+/// queue holds <i>tickets</i>, each of which covers a connection's input up to a position, in bytes from its start.
+/// A connection's state is its <i>place</i>. A queued connection waits for one of three things: its <i>turn</i>, the
+/// end of a pause (it is <i>parked</i>), or its own replies or barrier (its place is <i>held</i>).
 /// </para>
 /// </remarks>
 internal sealed class ArrivalOrder
@@ -36,7 +38,7 @@ internal sealed class ArrivalOrder
     // The connections with a pending change, such as SUBSCRIBE, for which writes wait.
     private readonly HashSet<Place> _changing = [];
 
-    // How many connections have a ticket, and how many of those are parked, which means waiting for a pause.
+    // How many connections have a ticket, and how many of those are parked.
     private int _queuedPlaces;
     private int _parkedPlaces;
     private bool _isResuming;
@@ -48,28 +50,24 @@ internal sealed class ArrivalOrder
     /// <summary>Without a leader, writes get their error without waiting for changes such as SUBSCRIBE.</summary>
     public Func<bool> HasLeader { private get; set; } = static () => true;
 
-    /// <summary>If false, a write need not call <see cref="TryPass"/>.</summary>
+    /// <summary>Whether there is any ticket or pending change. If not, no request needs TryPass.</summary>
     public bool IsBusy => _isBusy;
 
-    /// <summary>Whether a connection's next request may begin. If not, the connection is queued.</summary>
-    /// <param name="place">The connection.</param>
-    /// <param name="ordering">The kind of the request.</param>
-    /// <param name="end">Where the request ends.</param>
-    /// <param name="received">Where the input ends.</param>
-    public bool TryPass(Place place, Ordering ordering, long end, long received)
+    /// <summary>Lets a connection's next request begin, or else queues the connection for its turn.</summary>
+    public bool TryPass(Place place, Ordering ordering, long requestEnd, long received)
     {
         lock (_lock)
         {
             SetParked(place, false);
-            place.Ordering = ordering;
+            place.NextOrdering = ordering;
             place.HeldSince = null;
 
             // A queued connection needs a ticket for its new input even if this request passes.
             if (place.IsQueued)
                 CoverInput(place, received);
 
-            Ticket? first = First();
-            bool isNext = first is null || (first.Place == place && end <= first.Through);
+            Ticket? next = NextTicket();
+            bool isNext = next is null || (next.Place == place && requestEnd <= next.Through);
             if (isNext && !WaitsForChanges(place))
                 return true;
 
@@ -78,21 +76,27 @@ internal sealed class ArrivalOrder
         }
     }
 
-    /// <summary>Queues a connection that waits for something else. Later requests wait with it.</summary>
-    /// <param name="place">The connection.</param>
-    /// <param name="received">Where its input ends.</param>
-    /// <param name="isParked">Whether it waits for a pause. Requests that the pause allows may overtake it.</param>
-    public void Hold(Place place, long received, bool isParked)
+    /// <summary>Queues a connection that waits for a pause. Requests that the pause allows may overtake it.</summary>
+    public void Park(Place place, long received)
     {
         lock (_lock)
         {
             CoverInput(place, received);
-            SetParked(place, isParked);
-            if (isParked)
-                place.HeldSince = null;
-            else
-                place.HeldSince ??= Platform.TickCount;
-            ResumeSoon();
+            SetParked(place, true);
+            place.HeldSince = null;
+            OnUpdated();
+        }
+    }
+
+    /// <summary>Queues a connection that waits for its own replies or barrier. Later requests wait with it.</summary>
+    public void Hold(Place place, long received)
+    {
+        lock (_lock)
+        {
+            CoverInput(place, received);
+            SetParked(place, false);
+            place.HeldSince ??= Platform.TickCount;
+            OnUpdated();
         }
     }
 
@@ -106,16 +110,15 @@ internal sealed class ArrivalOrder
         }
     }
 
-    /// <summary>Drops the tickets that end before a connection's next request does.</summary>
-    public void Advance(Place place, long end)
+    public void DropTicketsBefore(Place place, long requestEnd)
     {
         lock (_lock)
         {
             // The last ticket stays until the connection leaves the queue.
-            while (place.Tickets.Count > 1 && place.Tickets.Peek().Value.Through < end)
+            while (place.Tickets.Count > 1 && place.Tickets.Peek().Value.Through < requestEnd)
                 _queue.Remove(place.Tickets.Dequeue());
 
-            ResumeSoon();
+            OnUpdated();
         }
     }
 
@@ -126,7 +129,7 @@ internal sealed class ArrivalOrder
         {
             place.Turn = new TaskCompletionSource();
             Task turn = place.Turn.Task;
-            ResumeSoon();
+            OnUpdated();
             return turn;
         }
     }
@@ -141,7 +144,7 @@ internal sealed class ArrivalOrder
             Dequeue(place);
     }
 
-    /// <summary>Holds back later writes for a request of <see cref="Ordering.Observer"/> that is staged.</summary>
+    /// <summary>Makes later writes wait for a change, which has just been staged with this request number.</summary>
     public void BeginChange(Place place, long number)
     {
         lock (_lock)
@@ -184,18 +187,18 @@ internal sealed class ArrivalOrder
             foreach (Place place in _changing.Where(one => one.IsBackedUp || one.ChangingSince < overdue).ToArray())
                 StopWaitingForChanges(place);
 
-            while (First()?.Place is { HeldSince: { } since } first && (first.IsBackedUp || since < overdue))
-                Dequeue(first);
+            while (NextTicket()?.Place is { HeldSince: { } since } held && (held.IsBackedUp || since < overdue))
+                Dequeue(held);
 
-            ResumeSoon();
+            OnUpdated();
         }
     }
 
     private bool WaitsForChanges(Place place) =>
-        (place.Ordering & Ordering.Write) != 0 && _changing.Count > 0 && HasLeader();
+        (place.NextOrdering & Ordering.Write) != 0 && _changing.Count > 0 && HasLeader();
 
-    /// <summary>The ticket that is next. During a pause, those of parked connections are skipped.</summary>
-    private Ticket? First()
+    /// <summary>During a pause, the tickets of parked connections are skipped.</summary>
+    private Ticket? NextTicket()
     {
         if (_parkedPlaces == 0 || !IsAnyPauseActive())
             return _queue.First?.Value;
@@ -205,22 +208,22 @@ internal sealed class ArrivalOrder
     }
 
     private Place? NextToResume() =>
-        First()?.Place is { Turn: not null } first && !WaitsForChanges(first) ? first : null;
+        NextTicket()?.Place is { Turn: not null } next && !WaitsForChanges(next) ? next : null;
 
     /// <summary>Extends the connection's last ticket to the received input, or queues a new ticket for it.</summary>
     private void CoverInput(Place place, long received)
     {
         // Extending the ticket at the end of the queue overtakes no other connection.
-        if (place.Last is { } last && (last.Next is null || place.Tickets.Count == MaxTicketsOfPlace))
+        if (place.LastTicket is { } last && (last.Next is null || place.Tickets.Count == MaxTicketsOfPlace))
         {
             last.Value.Through = received;
         }
-        else if (place.Last?.Value.Through != received)
+        else if (place.LastTicket?.Value.Through != received)
         {
             if (!place.IsQueued)
                 _queuedPlaces++;
-            place.Last = _queue.AddLast(new Ticket(place) { Through = received });
-            place.Tickets.Enqueue(place.Last);
+            place.LastTicket = _queue.AddLast(new Ticket(place) { Through = received });
+            place.Tickets.Enqueue(place.LastTicket);
         }
 
         _isBusy = true;
@@ -234,10 +237,10 @@ internal sealed class ArrivalOrder
         while (place.Tickets.TryDequeue(out LinkedListNode<Ticket>? ticket))
             _queue.Remove(ticket);
 
-        place.Last = null;
+        place.LastTicket = null;
         place.Turn = null;
         place.HeldSince = null;
-        ResumeSoon();
+        OnUpdated();
     }
 
     private void SetParked(Place place, bool isParked)
@@ -251,11 +254,11 @@ internal sealed class ArrivalOrder
     {
         place.LastChange = 0;
         _changing.Remove(place);
-        ResumeSoon();
+        OnUpdated();
     }
 
-    /// <summary>Updates IsBusy after a change, and schedules the next connection if it may continue.</summary>
-    private void ResumeSoon()
+    /// <summary>Refreshes IsBusy, and schedules the next connection if it may continue.</summary>
+    private void OnUpdated()
     {
         _isBusy = _queue.Count + _changing.Count > 0;
         if (!_isResuming && NextToResume() is not null)
@@ -301,30 +304,29 @@ internal sealed class ArrivalOrder
     /// <summary>A connection's state in the order, which only <see cref="ArrivalOrder"/> changes.</summary>
     internal sealed class Place(RequestQueue requests)
     {
-        /// <summary>Only the connection's own loop makes it true.</summary>
-        public bool IsQueued => Last is not null;
+        /// <summary>Only the connection's own loop makes it true, so Leave can test it without the lock.</summary>
+        public bool IsQueued => LastTicket is not null;
 
         public bool IsBackedUp => requests.IsBackedUp;
 
         public Queue<LinkedListNode<Ticket>> Tickets => field ??= [];
 
-        public LinkedListNode<Ticket>? Last { get; set; }
+        public LinkedListNode<Ticket>? LastTicket { get; set; }
 
-        /// <summary>
-        /// The tick count since which the connection has waited for its own replies or barrier; otherwise null.
-        /// </summary>
+        /// <summary>The tick count since which the place is held; null if it is not.</summary>
         public long? HeldSince { get; set; }
 
         public bool IsParked { get; set; }
 
-        public Ordering Ordering { get; set; }
+        /// <summary>The ordering of the request that last tried to pass.</summary>
+        public Ordering NextOrdering { get; set; }
 
         /// <summary>
         /// Set while the connection waits to be first in the queue. Completing it resumes the connection.
         /// </summary>
         public TaskCompletionSource? Turn { get; set; }
 
-        /// <summary>The number of the last request for which writes wait; 0 if there is none.</summary>
+        /// <summary>The request number of the connection's last pending change; 0 if there is none.</summary>
         public long LastChange { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
         public long ChangingSince { get; set; }

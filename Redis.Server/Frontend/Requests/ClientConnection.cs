@@ -14,7 +14,7 @@ internal enum WaitReason : byte
     /// <summary>An earlier request, such as AUTH, may change the meaning of the next one.</summary>
     Replies,
 
-    /// <summary>This node must first apply what has been acknowledged elsewhere.</summary>
+    /// <summary>This node must first catch up (RequestBarrier), or a client must block (UnblockBarrier).</summary>
     Barrier,
 
     /// <summary>CLIENT PAUSE, or an election.</summary>
@@ -46,9 +46,8 @@ internal sealed class ClientConnection
     private volatile WaitReason _waitsFor;
     private volatile TaskCompletionSource? _drained;
 
-    // When SampleIdleTime first saw that the client's exemption from the timeout had ended; null while it lasts.
-    // It starts in the distant past, because a new client has never been exempt.
-    private long? _exemptUntil = long.MinValue;
+    // Since when SampleIdleTime has found MayTimeOut true; null while it is false. For a new client it always was true.
+    private long? _mayTimeOutSince = long.MinValue;
 
     // The start time and the number of the request whose latency is being sampled. The number is 0 if there is none.
     private long _timedSince;
@@ -194,10 +193,11 @@ internal sealed class ClientConnection
     public long SampleIdleTime(long now)
     {
         if (MayTimeOut)
-            _exemptUntil ??= now;
+            _mayTimeOutSince ??= now;
         else
-            _exemptUntil = null;
-        return now - Math.Max(_exemptUntil ?? now, Session.LastActiveAt);
+            _mayTimeOutSince = null;
+        long idleSince = Math.Max(_mayTimeOutSince ?? now, Session.LastActiveAt);
+        return now - idleSince;
     }
 
     /// <summary>Completes when all requests in flight are answered.</summary>
@@ -207,13 +207,13 @@ internal sealed class ClientConnection
         if (Requests.InFlight == 0)
             return Task.CompletedTask;
 
+        // A Completion runs its continuation asynchronously, through a Task property that hides its base class's.
         TaskCompletionSource drained = continuesInline ? new TaskCompletionSource() : new Completion();
         _drained = drained;
         Interlocked.MemoryBarrier(); // pairs with the one in RequestQueue.Remove
         if (Requests.InFlight == 0)
             drained.TrySetResult();
 
-        // Completion hides the Task property of its base class.
         return drained is Completion completion ? completion.Task : drained.Task;
     }
 
@@ -233,19 +233,22 @@ internal sealed class ClientConnection
             Volatile.Write(ref _timedRequest, 0);
         }
 
-        // Read the waiter first. It was set after its requests were published, so InFlight then covers them. In the
-        // other order, it could be the waiter of a request that the network thread has submitted in between.
+        // Read _drained before InFlight. It was set after its requests were published, so InFlight then covers them. In
+        // the other order, it could belong to a request that the network thread has submitted in between.
         TaskCompletionSource? drained = _drained;
         if (Requests.InFlight > 0)
             return;
 
-        // A count of -1 means that no EXEC was in flight.
+        // Reset the size of the EXEC that was in flight. A count of -1 stands for none.
         if (Transaction.InFlight.Count >= 0)
             Transaction.InFlight = (-1, 0); // nothing is staged after an EXEC in flight
 
-        if (drained is null)
-            return;
+        if (drained is not null)
+            EndDrain(drained);
+    }
 
+    private void EndDrain(TaskCompletionSource drained)
+    {
         // If no input is buffered, resume the connection inline. The connection is then already reading when the reply
         // goes out, so the client's next request is not overtaken by later requests of other clients. If input is
         // buffered, resume the connection on another thread, so that the apply thread does not parse requests.
@@ -269,15 +272,18 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Moves the connection to a state on the way to its end. The states are ordered. Retiring, Stopping, Quiescing and
-    /// Dismissed wait until the connection is idle, and only the apply thread may request them. Any thread may request
-    /// the later ones: Lingering, Closing, Muted and Killed.
+    /// Moves the connection to a state on the way to its end. Only the apply thread may request those before Lingering.
     /// </summary>
+    /// <remarks>
+    /// In their order: Retiring and Stopping (the node stops) end the connection once no reply is owed. Quiescing also
+    /// lets no request begin, and Dismissed (sent to another node) owes fewer replies. Lingering has written all of
+    /// them. Closing answers the requests in flight, Muted drops their replies, and Killed aborts the socket.
+    /// </remarks>
     public void End(ConnectionState next)
     {
         Lifecycle.TryBecome(next);
         if (next == ConnectionState.Dismissed)
-            _node.ApplyLoop.Blocked.Withdraw(Requests);
+            _node.ApplyLoop.Blocked.Withdraw(Requests); // ends its blocked command
 
         if (next < ConnectionState.Lingering)
         {
@@ -327,14 +333,10 @@ internal sealed class ClientConnection
         if (state < ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes))
             return;
 
-        // Make sure that no further request begins. On a node that stops, its pause has already done so.
+        // No further request may begin. On a node that stops, its pause already ensures that.
         if (state != ConnectionState.Stopping)
         {
-            // After the memory barrier, either the network thread sees the new state, or this thread sees IsSubmitting.
-            // In the second case, the network thread posts another call of this method after its batch.
-            Lifecycle.TryBecome(ConnectionState.Quiescing);
-            Interlocked.MemoryBarrierProcessWide();
-            if (Requests.IsSubmitting || OwesReply(state) || !Lifecycle.TryBecome(ConnectionState.Lingering))
+            if (!TryQuiesce(state) || !Lifecycle.TryBecome(ConnectionState.Lingering))
                 return;
 
             _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
@@ -343,9 +345,19 @@ internal sealed class ClientConnection
         Lifecycle.EndStream(state); // only ends the stream, since that state has been reached or passed
     }
 
+    /// <summary>Lets no further request begin. Returns false if one may have begun just before.</summary>
+    private bool TryQuiesce(ConnectionState state)
+    {
+        // After the memory barrier, either the network thread sees the new state, or this thread sees IsSubmitting.
+        // In the second case, the network thread posts EndIfIdle again after its batch.
+        Lifecycle.TryBecome(ConnectionState.Quiescing);
+        Interlocked.MemoryBarrierProcessWide();
+        return !Requests.IsSubmitting && !OwesReply(state);
+    }
+
     /// <summary>
-    /// Whether the connection must stay for a reply. A dismissed client (one that is sent away to try another node) is
-    /// owed only the replies that OutageRules names, because a request such as WAIT could keep it forever.
+    /// Whether the connection must stay for a reply. A dismissed client is owed only the replies that OutageRules
+    /// names, because a request such as WAIT could keep it forever.
     /// </summary>
     private bool OwesReply(ConnectionState state) => state != ConnectionState.Dismissed
         ? Requests.InFlight > 0

@@ -94,8 +94,8 @@ internal sealed class ClientRequest
     public Command? Command { get; private set; }
 
     /// <summary>
-    /// The request in the format of a log entry. The payload of a staged write still lies in the connection's input
-    /// buffer, and lacks <see cref="Header"/> and <see cref="Database"/>; <see cref="CopyTo"/> adds them.
+    /// The request in the format of a log entry, normally with its headers. A staged write is the exception: it still
+    /// lies in the connection's input, and <see cref="CopyTo"/> adds <see cref="Header"/> and <see cref="Database"/>.
     /// </summary>
     public ReadOnlyMemory<byte> Payload { get; private set; }
 
@@ -117,20 +117,21 @@ internal sealed class ClientRequest
     /// <summary>Whether it is a blocking command. No later request is staged until it is answered.</summary>
     public bool MayBlock { get; set; }
 
-    /// <summary>
-    /// How the request is protected in an outage. From least to most: Plain, CloseInsteadOfError, Script, Pop.
-    /// </summary>
+    /// <summary>How costly it would be to give up on the request in an outage. Classify sets it.</summary>
     public OutagePolicy Policy { get; private set; }
 
-    /// <summary>Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>).</summary>
+    /// <summary>
+    /// Whether its reply may be the only copy of what it removes (<see cref="PopReplies"/>). With a token, the reply is
+    /// also stored for a retry.
+    /// </summary>
     public bool ReplyHoldsRemovedData => MayPop && !HasToken;
 
-    // A script counts too, because it may contain a pop.
+    // The two highest policies are Script and Pop. A script may contain a pop.
     private bool MayPop => Policy >= OutagePolicy.Script;
 
     /// <summary>
-    /// What the client gets if the request fails in an outage. Once this is no longer Wait, the request is not sent to
-    /// a new leader.
+    /// What the client gets if the request fails in an outage. It is Wait until GiveUp decides otherwise, and the
+    /// request is sent to a new leader only until then.
     /// </summary>
     public OutageAction Action { get; private set; }
 
@@ -146,9 +147,7 @@ internal sealed class ClientRequest
     /// </summary>
     public bool UsesClusterTime { get; set; }
 
-    /// <summary>
-    /// Whether an error in <see cref="Reply"/> counts as a failed call in INFO, not as a rejected one.
-    /// </summary>
+    /// <summary>Whether INFO commandstats counts an error in Reply under failed_calls, not rejected_calls.</summary>
     public bool IsFailedCall { get; set; }
 
     /// <summary>Whether <see cref="Reply"/> comes from another shard group.</summary>
@@ -179,15 +178,12 @@ internal sealed class ClientRequest
         else if (kind == RequestKind.Reply)
             Reply = bytes;
         else
-            Keep(header, database, bytes.Span);
+            CopyIntoSlot(header, database, bytes.Span);
     }
 
     public void KeepArguments(in CommandArgs args) => _parsed.Set(args);
 
-    /// <summary>
-    /// Assigns the outage policy, once HasToken and MayBlock are set. A request with an idempotency token is Plain
-    /// unless it may block, because its client can retry it.
-    /// </summary>
+    /// <summary>Assigns the outage policy. HasToken and MayBlock must be set first.</summary>
     /// <param name="ofCommands">The most protective policy of its commands. Only a write uses it.</param>
     /// <param name="getsNoError">
     /// Whether an outage closes the connection instead of sending an error: for a transaction, a subscription and WAIT.
@@ -197,15 +193,16 @@ internal sealed class ClientRequest
         // A read is Proposed if it is a function call that has turned out to write.
         bool writes = Kind == RequestKind.Write || State == RequestState.Proposed;
         OutagePolicy policy = writes ? ofCommands : OutagePolicy.Plain;
-        Policy = HasToken && !MayBlock ? OutagePolicy.Plain : ForbidErrorIfNeeded(policy, getsNoError);
+        bool clientCanRetry = HasToken && !MayBlock;
+        Policy = clientCanRetry ? OutagePolicy.Plain : ForbidErrorIfNeeded(policy, getsNoError);
     }
 
     private OutagePolicy ForbidErrorIfNeeded(OutagePolicy policy, bool getsNoError) =>
         getsNoError || MayBlock ? OutageRules.Max(policy, OutagePolicy.CloseInsteadOfError) : policy;
 
     /// <summary>
-    /// Called after an event that keeps the request from reaching a leader. Stores the decision of OutageRules in
-    /// Action, unless an earlier event has already decided, and returns Action.
+    /// Records in Action, and returns, what the client gets if the request fails after this event. An earlier decision
+    /// stands. The request's state does not change, so its real reply may still arrive.
     /// </summary>
     public OutageAction GiveUp(OutageEvent what) =>
         Action = Action == OutageAction.Wait ? OutageRules.Decide(what, Policy, mayCommit: false) : Action;
@@ -249,7 +246,7 @@ internal sealed class ClientRequest
     {
         if (State == RequestState.Staged && Kind == RequestKind.Write)
         {
-            Keep(Header, Database, Payload.Span);
+            CopyIntoSlot(Header, Database, Payload.Span);
             (Header, Database) = (null, 0);
         }
 
@@ -348,7 +345,7 @@ internal sealed class ClientRequest
         throw new UnreachableException($"Request {Number} ({Kind}, {State}, {Command?.FullName}): {rule}.");
 
     /// <summary>Copies the request and its headers into a buffer of this slot, which becomes the payload.</summary>
-    private void Keep(byte[]? header, int database, ReadOnlySpan<byte> bytes)
+    private void CopyIntoSlot(byte[]? header, int database, ReadOnlySpan<byte> bytes)
     {
         int length = LengthOf(header, database, bytes.Length);
         byte[] buffer;

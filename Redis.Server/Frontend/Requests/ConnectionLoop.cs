@@ -18,7 +18,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
     // indefinitely, so a blocked client gets a higher limit, which lets the server read far enough to see a disconnect.
     private const int MaxReadAheadWhileBlocked = 64 * 1024 * 1024;
 
-    // The input is one array that grows by doubling, so this caps a higher client-query-buffer-limit.
+    // A client is backed up while it has too many unread replies. It may then buffer up to client-query-buffer-limit,
+    // but no more than this, because the input is one array that grows by doubling.
     private const int MaxReadAheadWhileBackedUp = 1 << 30;
 
     // A client that reads no replies for this long is presumed to send its whole pipeline before it reads any.
@@ -37,15 +38,13 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
     private ConnectionLifecycle Lifecycle => client.Lifecycle;
 
     /// <summary>Serves the client until either side ends the connection.</summary>
-    /// <param name="isOverLimit">
-    /// Whether the connection exceeds maxclients. If so, it is closed unless it turns out to come from another node.
-    /// </param>
+    /// <param name="isOverLimit">Whether it exceeds maxclients, and is closed unless it comes from a node.</param>
     public async Task RunAsync(bool isOverLimit)
     {
-        bool isOrderly = false;
+        bool endsWithFlush = false;
         try
         {
-            isOrderly = await ServeAsync(isOverLimit).ConfigureAwait(false);
+            endsWithFlush = await ServeAsync(isOverLimit).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is IOException or SocketException or ObjectDisposedException)
         {
@@ -62,8 +61,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         }
         finally
         {
-            if (!isOrderly)
-                client.End(ConnectionState.Muted);
+            if (!endsWithFlush)
+                client.End(ConnectionState.Muted); // its remaining replies are dropped
 
             node.Clients.Order.Leave(client.Place);
             client.OnInputEnded();
@@ -71,34 +70,31 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
 
             // Until its last replies are sent, the client counts toward maxclients and its output limit applies. It is
             // removed from CLIENT LIST before it can see the end of the stream.
-            if (isOrderly)
+            if (endsWithFlush)
                 await _socket.FlushAsync().ConfigureAwait(false);
 
             node.Clients.Remove(client);
-            _socket.Close(isOrderly);
+            _socket.Close(endsWithFlush);
         }
     }
 
-    /// <summary>Returns true once the last request is answered, or false after serving a node or a replica.</summary>
+    /// <summary>
+    /// Returns true once the last request is answered. Returns false if the connection turned into the link of another
+    /// node or of a Redis replica, and that link has ended.
+    /// </summary>
     private async Task<bool> ServeAsync(bool isOverLimit)
     {
         while (true)
         {
             await _socket.YieldIfBusyAsync().ConfigureAwait(false);
 
-            // EndIfIdle cannot end the connection while IsSubmitting is set, so it is posted again after the batch.
-            client.Requests.IsSubmitting = true;
-            bool needsInput = _pipeline.SubmitBatch();
-            client.Requests.IsSubmitting = false;
-            if (Lifecycle.State is ConnectionState.Quiescing or ConnectionState.Dismissed)
-                node.ApplyLoop.Post(client.EndIfIdle);
-
+            bool needsInput = SubmitBatch();
             if (needsInput && isOverLimit)
                 client.End(ConnectionState.Closing); // its first input was not another node's handshake
 
             if (_pipeline.MustWait && Lifecycle.State < ConnectionState.Closing && _pipeline.Peer is null)
             {
-                await WaitAsync().ConfigureAwait(false);
+                await WaitBeforeNextBatchAsync().ConfigureAwait(false);
                 needsInput = false; // the wait may have buffered a request; parse it before reading again
             }
 
@@ -155,8 +151,21 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         }
     }
 
-    /// <summary>Waits until the next batch may be staged.</summary>
-    private async ValueTask WaitAsync()
+    /// <summary>Returns true if no complete request is left in the input.</summary>
+    private bool SubmitBatch()
+    {
+        client.Requests.IsSubmitting = true;
+        bool needsInput = _pipeline.SubmitBatch();
+        client.Requests.IsSubmitting = false;
+
+        // In these states the node is trying to end the connection, which it could not do while IsSubmitting was set.
+        if (Lifecycle.State is ConnectionState.Quiescing or ConnectionState.Dismissed)
+            node.ApplyLoop.Post(client.EndIfIdle);
+
+        return needsInput;
+    }
+
+    private async ValueTask WaitBeforeNextBatchAsync()
     {
         if (client.WaitsFor == WaitReason.Replies || _pipeline.IsWindowFull)
         {
@@ -165,7 +174,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         }
 
         if (client.WaitsFor == WaitReason.Barrier)
-            await ReceiveUntilAsync(_pipeline.BeginBarrier()).ConfigureAwait(false);
+            await ReceiveUntilAsync(_pipeline.WaitForBarrierAsync()).ConfigureAwait(false);
         else if (client.WaitsFor == WaitReason.Pause)
             await WaitForEndOfPauseAsync().ConfigureAwait(false);
         else if (client.WaitsFor == WaitReason.Turn)
@@ -174,6 +183,7 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
         client.WaitsFor = WaitReason.None;
     }
 
+    /// <summary>Waits for the end of CLIENT PAUSE, and then for the end of the pause during an election.</summary>
     private async ValueTask WaitForEndOfPauseAsync()
     {
         node.Clients.Pause.AddPausedClients(1);
@@ -183,11 +193,10 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
             while (!unpaused.IsCompleted && !Lifecycle.HasInputEnded)
                 await ReadAheadAsync(unpaused).ConfigureAwait(false);
 
-            // As in Redis, the requests of a client that leaves during CLIENT PAUSE never run.
             if (unpaused.IsCompleted)
                 await ReceiveUntilAsync(node.Submitter.ElectionPause.WaitForEndAsync()).ConfigureAwait(false);
             else
-                Lifecycle.CloseIfGone();
+                Lifecycle.CloseIfGone(); // it has left during CLIENT PAUSE, so its requests never run, as in Redis
         }
         finally
         {
@@ -215,8 +224,8 @@ internal sealed class ConnectionLoop(PipelineContext node, ClientConnection clie
     private async ValueTask ReadAheadAsync(Task ended)
     {
         long limit = client.Requests.Newest is { MayBlock: true } ? MaxReadAheadWhileBlocked : MaxReadAhead;
-        if ((client.WaitsFor == WaitReason.Output || client.Requests.IsBackedUp)
-            && _socket.OutputStalledFor >= NotReadingMilliseconds)
+        bool isBackedUp = client.WaitsFor == WaitReason.Output || client.Requests.IsBackedUp;
+        if (isBackedUp && _socket.OutputStalledFor >= NotReadingMilliseconds)
         {
             // The server waits for the client to read, and the client may wait for the server to read. Buffer its
             // requests, which are usually smaller than their replies.

@@ -27,6 +27,11 @@ internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclC
 /// <see cref="RequestClassifier"/>, which stages it. The prefixes RAFT and RAFT.ONCE (which adds an idempotency token)
 /// are unwrapped here. Network thread only.
 /// </summary>
+/// <remarks>
+/// A request may have to wait at two points. Before the checks, the pipeline asks whether a pause or other connections
+/// hold it back (MustWaitForPause, OrderingOf). During the checks, it may stop at a barrier, because this node's state
+/// could be stale. It is then checked again from the start.
+/// </remarks>
 internal sealed class Gate(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
     /// <summary>
@@ -48,19 +53,20 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private readonly AccessCheck _access = new(node.Users.Log, client);
     private readonly RequestClassifier _classifier = new(node, client, pipeline);
 
-    // For the fast path (TryStagePlain): the cached result of the checks that do not depend on the command. If they
-    // passed, this holds the user's ACL rights, which remain to be checked for each command. If it is null, the full
-    // checks are needed. Valid only while _hasCachedChecks is set.
-    private AclRights? _plainRights;
+    // The user's rights if AllowsFastPath was true, and otherwise null. Valid only while _hasCachedChecks is set.
+    private AclRights? _fastPathRights;
     private bool _hasCachedChecks;
 
     // Makes a request wait until this node has applied the leader's read index, so that its checks see current state.
     public RequestBarrier Barrier { get; } = new(node.Options, Scripts.Of(node.Engine), node.Group, node.ReadBarrier,
         node.Status);
 
+    // Makes CLIENT UNBLOCK wait for the earlier requests of the client that it names.
+    public UnblockBarrier UnblockBarrier { get; } = new(node.Options, Scripts.Of(node.Engine));
+
     private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
 
-    private bool GetsPushes => client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null;
+    private bool ObservesWrites => client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null;
 
     private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
 
@@ -68,7 +74,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// Whether the state of the connection or the node may refuse a data command. If false, both the fast path and
     /// RefusalOf skip their rules for data commands, so each such rule needs its condition here.
     /// </summary>
-    private bool IsRestricted => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
+    private bool MayRefuseDataCommands => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
         || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly || BusyError is not null;
 
     private byte[]? BusyError => Scripts.Of(node.Engine).Monitor.BusyError;
@@ -82,7 +88,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     /// <summary>Whether only permissions can keep a plain command from being staged as it is.</summary>
     private bool AllowsFastPath => IsLoggedIn && !client.Session.User.IsDeleted && client.Lifecycle.MayBeginRequest
-        && !IsRestricted && !_classifier.ChangesPlainCommands;
+        && !MayRefuseDataCommands && !_classifier.ChangesPlainCommands;
 
     /// <summary>Whether the client has to log in before it may run the command.</summary>
     private bool NeedsAuth(Command command) => !IsLoggedIn && !command.Has(CommandFlags.NoAuth);
@@ -115,11 +121,11 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
         if (!_hasCachedChecks)
         {
-            _plainRights = AllowsFastPath ? client.Session.User.Rights : null;
+            _fastPathRights = AllowsFastPath ? client.Session.User.Rights : null;
             _hasCachedChecks = true;
         }
 
-        if (_plainRights is not { } rights || (!rights.IsUnrestricted && rights.Check(command, args).IsDenied))
+        if (_fastPathRights is not { } rights || (!rights.IsUnrestricted && rights.Check(command, args).IsDenied))
             return false;
 
         client.Session.LastCommand = command.FullName;
@@ -133,8 +139,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     /// <summary>
-    /// Stages a request, or the error reply that refuses it. Stages nothing if the request first has to wait for the
-    /// <see cref="Barrier"/>.
+    /// Stages a request, or the error reply that refuses it. If the request stops at a barrier, stages nothing and sets
+    /// the client's WaitsFor.
     /// </summary>
     /// <param name="command">The command that the arguments name; null if there is none.</param>
     /// <param name="args">The request.</param>
@@ -143,7 +149,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     {
         Affinity.Require(ThreadRole.Network);
         ForgetCachedChecks();
-        Stage(command, args, frame, token: default);
+        CheckAndStage(command, args, frame, token: default);
     }
 
     /// <summary>
@@ -167,13 +173,14 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command is LocalCommand { IgnoresPauseIf: { } ignoresPause } && ignoresPause(args))
             return false;
 
+        // There are two pauses: the node's own while it waits for a leader, and CLIENT PAUSE.
         if (node.Submitter.ElectionPause.IsActive && NeedsLeader(command, args))
             return true;
 
         return node.Clients.Pause.Kind switch
         {
             PauseKind.All => true,
-            PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.IsHeldByWritePause,
+            PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.MayWrite,
             PauseKind.Write => command.MayWrite
                 && !(command is ScriptCommand script && script.IsDeclaredReadOnly(Scripts.Of(node.Engine), args)),
             _ => false,
@@ -200,15 +207,15 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command is null || client.Session.ModulePort is not null || NeedsAuth(command))
             return Ordering.None;
 
+        // RESET runs at once even inside MULTI, and ends subscriptions, tracking and MONITOR.
         if (command is LocalCommand { Role: LocalRole.Reset })
-            return GetsPushes ? Ordering.Observer : Ordering.None;
+            return ObservesWrites ? Ordering.Observer : Ordering.None;
 
         if (client.Transaction is { IsOpen: true } queue)
         {
             if (!TransactionControl.IsExec(command))
                 return Ordering.None;
-            bool mayWrite = queue.IsHeldByWritePause;
-            Ordering ordering = mayWrite ? Ordering.Write : Ordering.None;
+            Ordering ordering = queue.MayWrite ? Ordering.Write : Ordering.None;
             if (queue.ChangesObserver)
                 ordering |= Ordering.Observer;
             return ordering;
@@ -221,15 +228,41 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return Ordering.None;
     }
 
-    private void Stage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    private bool NeedsLeader(Command command, CommandArgs args)
+    {
+        if (node.Status.State is not (NodeState.Up or NodeState.Loading) || pipeline.IsRoutedToOtherGroup)
+            return false;
+
+        // Inside MULTI only EXEC runs anything. An EXEC with arguments has conditions (such as IFEQ) that read keys.
+        if (client.Transaction.IsOpen)
+        {
+            return TransactionControl.IsExec(command)
+                && (client.Transaction is { AccessesData: true } or { HasWrite: true } || args.Count > 1);
+        }
+
+        // A subscription has a position in the log, and must not overtake the writes that wait.
+        if (command is LocalCommand { Subscription: not null }
+            || (command is LocalCommand { Role: LocalRole.Reset } && client.ApplySide.Subscriptions.Total > 0))
+        {
+            return client.Session.ModulePort is null;
+        }
+
+        // Of the other node-local commands, only the WAIT commands need a leader, and only if this node does not
+        // forward requests. A data command needs a leader unless it is a read after READONLY.
+        if (command is LocalCommand local)
+            return local.Role == LocalRole.Wait && !node.Group.ForwardsRequests;
+        return command.EntersLog || !client.Requests.AllowsFollowerReads;
+    }
+
+    private void CheckAndStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
         if (command is null || !command.Accepts(args.Count))
-            RefuseUnknown(command, args);
-        else if (Check(command, args, token))
+            RefuseUnknownOrMalformed(command, args);
+        else if (TryAccept(command, args, token))
             Dispatch(command, args, frame, token);
     }
 
-    private void RefuseUnknown(Command? command, CommandArgs args)
+    private void RefuseUnknownOrMalformed(Command? command, CommandArgs args)
     {
         // These words come from an HTTP request, which a web page can make a browser send here. As in Redis, close the
         // connection before the request's body can run as commands.
@@ -245,8 +278,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         pipeline.Transactions.Refuse(command, refusal.Written.ToArray());
     }
 
-    /// <summary>Returns false if the request was refused, or has to be checked again after the barrier.</summary>
-    private bool Check(Command command, CommandArgs args, StagedToken token)
+    /// <summary>Returns false after it has staged the request's error, or stopped the request at a barrier.</summary>
+    private bool TryAccept(Command command, CommandArgs args, StagedToken token)
     {
         client.Session.LastCommand = command.FullName;
         node.Logins.CompleteLogin(client.Session);
@@ -262,7 +295,16 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return false;
         }
 
-        if ((needsAuth || denial.IsDenied) && command == PeerHandshake.Row)
+        bool isPermitted = !needsAuth && !denial.IsDenied;
+        if (isPermitted && TargetOfUnblock(command, args) is { } target
+            && UnblockBarrier.IsDue(target, Barrier.RequestEnd))
+        {
+            UnblockBarrier.SetTarget(target, Barrier.RequestEnd);
+            client.WaitsFor = WaitReason.Barrier;
+            return false;
+        }
+
+        if (!isPermitted && command == PeerHandshake.Row)
             LogRefusedPeer(needsAuth);
 
         byte[]? refusal = null;
@@ -286,10 +328,15 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return refusal is null;
     }
 
-    /// <summary>
-    /// Whether stale state could change the answer, so that the request must first wait for the barrier. A request that
-    /// is aimed at another client may wait for that client instead, which Barrier.Awaits then records.
-    /// </summary>
+    /// <summary>The other client of this node that the request would unblock, if any.</summary>
+    private ClientConnection? TargetOfUnblock(Command command, CommandArgs args)
+    {
+        int at = (command as LocalCommand)?.AwaitedClientAt?.Invoke(args) ?? 0;
+        if (at <= 0 || at >= args.Count || !Numbers.TryParseInteger(args[at], out long id))
+            return null;
+        return id == client.Session.Id ? null : node.Clients.Find(id);
+    }
+
     private bool MustWaitForBarrier(Command command, CommandArgs args, bool needsAuth, bool isDenied)
     {
         bool needsCurrentState = NeedsCurrentState(command, args, needsAuth, isDenied);
@@ -297,14 +344,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         // A PING that fetches invalidations waits even without a known leader, because their senders may have one.
         bool fetchesInvalidations =
             command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
-        if (needsCurrentState && (fetchesInvalidations ? Barrier.IsDueWithoutLeader : Barrier.IsDue))
-            return true;
-        if (needsAuth || isDenied)
-            return false;
-
-        return AwaitedClient(command, args) is { } other && Barrier.Awaits(other);
+        return needsCurrentState && (fetchesInvalidations ? Barrier.IsDueWithoutLeader : Barrier.IsDue);
     }
 
+    /// <summary>Whether a change that this node has not applied yet could alter the answer that it gives.</summary>
     private bool NeedsCurrentState(Command command, CommandArgs args, bool needsAuth, bool isDenied)
     {
         bool needsUsers =
@@ -313,40 +356,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return needsUsers;
 
         bool dependsOnState = needsUsers || MayLackMemory(command) || ShowsReplicatedState(command, args);
-        bool mayMissChange = MayMissAcknowledgedWrite(command, args) || SeemsReadOnly(command);
+        bool mayMissChange = MayMissAcknowledgedWrite(command, args) || WouldGetReadOnly(command);
         return dependsOnState || mayMissChange;
-    }
-
-    private void Dispatch(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
-    {
-        if (command == OnceCommand.Row)
-        {
-            UnwrapOnce(args, frame);
-        }
-        else if (command.Name == RaftPrefix)
-        {
-            StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, 1))), token);
-        }
-        else if (command == PeerHandshake.Row)
-        {
-            StagePeer(args);
-        }
-        else if (node.Handlers.Find(command)?.InlineReply is { } answer && client.IsIdle)
-        {
-            client.AnswerAtOnce(answer());
-        }
-        else if (TransactionControl.IsControl(command, client.Transaction))
-        {
-            _access.RecheckQueued();
-
-            // MONITOR shows MULTI and EXEC in the client's spelling, which is judged by the first letter.
-            client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
-            pipeline.Transactions.Stage(command, args, _classifier.WithOriginalName(command, args, frame));
-        }
-        else
-        {
-            _classifier.Stage(command, args, frame, token);
-        }
     }
 
     /// <summary>
@@ -358,7 +369,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool NeedsCurrentUsers(Command command, CommandArgs args, bool needsAuth, bool isDenied)
     {
         if (!needsAuth && !isDenied)
-            return command is LocalCommand local && Barrier.IsDecidedLocally(local, args, client.Session);
+            return command is LocalCommand local && Barrier.NeedsCurrentUsers(local, args, client.Session);
         if (command == PeerHandshake.Row)
             return false;
         return isDenied || node.Users.Replicated.TryFind(UserDirectory.DefaultName, out _);
@@ -373,15 +384,6 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (command is not LocalCommand local || !local.NeedsAllWrites(args))
             return false;
         return node.Group.MayTrailFollower || (local.WaitsAtFollowers && node.Group.IsFollower);
-    }
-
-    /// <summary>The other client of this node that a command such as CLIENT UNBLOCK is aimed at, if any.</summary>
-    private ClientConnection? AwaitedClient(Command command, CommandArgs args)
-    {
-        int at = (command as LocalCommand)?.AwaitedClientAt?.Invoke(args) ?? 0;
-        if (at <= 0 || at >= args.Count || !Numbers.TryParseInteger(args[at], out long id))
-            return null;
-        return id == client.Session.Id ? null : node.Clients.Find(id);
     }
 
     /// <summary>
@@ -424,10 +426,6 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         (command is ScriptCommand && command.MayWrite)
         || (TransactionControl.IsExec(command) && client.Transaction.HasScript);
 
-    /// <summary>Whether this node would reply READONLY, a state that another node may just have ended.</summary>
-    private bool SeemsReadOnly(Command command) =>
-        DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && MayReplyReadOnly;
-
     /// <summary>Why the command cannot run here or now, whatever the client's rights; null if it can.</summary>
     /// <param name="command">The command.</param>
     /// <param name="args">The request.</param>
@@ -437,7 +435,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// </param>
     private byte[]? RefusalOf(Command command, CommandArgs args, bool hasIdempotencyToken)
     {
-        if (command is not LocalCommand && !IsRestricted)
+        if (command is not LocalCommand && !MayRefuseDataCommands)
             return null;
 
         if (client.Transaction.IsOpen
@@ -456,7 +454,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (MayAddData(command) && IsOutOfMemoryHere && !hasIdempotencyToken)
             return OutOfMemoryReply.Build(node.Engine.Databases);
 
-        if (!hasIdempotencyToken && SeemsReadOnly(command))
+        if (!hasIdempotencyToken && WouldGetReadOnly(command))
             return ReadOnly;
 
         if (client.IsInSubscribedMode && command is not LocalCommand { IsAllowedToSubscribers: true })
@@ -476,6 +474,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         return command.Has(CommandFlags.AllowBusy) ? null : BusyError;
     }
 
+    private bool WouldGetReadOnly(Command command) =>
+        DataReplacement.Of(node.Engine).IsReadOnly && ChangesKeys(command) && MayReplyReadOnly;
+
     /// <summary>
     /// Whether this node may reply READONLY itself. The cluster is read-only during a restore, or while it follows
     /// another Redis. A lagging node may still be replaying a restore that ended long ago, so normally only an
@@ -484,8 +485,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// has caught up refuses the write itself.
     /// </summary>
     private bool MayReplyReadOnly =>
-        client.Transaction.IsOpen
-            ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
+        client.Transaction.IsOpen ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
 
     private bool GetsNoErrorInOutage(Command command, CommandArgs args) =>
         client.Transaction.IsOpen || command is LocalCommand { Subscription: not null }
@@ -499,6 +499,38 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private bool AccessesData(Command command) =>
         TransactionControl.IsExec(command) ? client.Transaction.AccessesData : command.AccessesData;
+
+    private void Dispatch(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
+    {
+        if (command == OnceCommand.Row)
+        {
+            UnwrapOnce(args, frame);
+        }
+        else if (command.Name == RaftPrefix)
+        {
+            StageFrame(FrameRewriting.ToFrame(args.From(SkipRaftPrefixes(client, args, 1))), token);
+        }
+        else if (command == PeerHandshake.Row)
+        {
+            StagePeer(args);
+        }
+        else if (node.Handlers.Find(command)?.InlineReply is { } answer && client.IsIdle)
+        {
+            client.AnswerAtOnce(answer());
+        }
+        else if (TransactionControl.IsControl(command, client.Transaction))
+        {
+            _access.RecheckQueued();
+
+            // MONITOR shows MULTI and EXEC in the client's spelling, which is judged by the first letter.
+            client.Requests.SentLowerCaseMultiExec = args[0] is [>= (byte)'a', ..];
+            pipeline.Transactions.Stage(command, args, _classifier.WithOriginalName(command, args, frame));
+        }
+        else
+        {
+            _classifier.Stage(command, args, frame, token);
+        }
+    }
 
     /// <summary>
     /// Unwraps "RAFT.ONCE token command". The request is checked and classified as the inner command, but its log entry
@@ -534,14 +566,14 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         else
         {
             frame = OnceRules.ToPayload(client, args, inside, frame);
-            Stage(inside, args.From(first), frame, new StagedToken(IsInFrame: true));
+            CheckAndStage(inside, args.From(first), frame, new StagedToken(IsInFrame: true));
         }
     }
 
     private void StageFrame(byte[] frame, StagedToken token)
     {
         CommandArgs args = RequestParser.ArgsOf(frame);
-        Stage(client.Commands.Lookup(args), args, frame, token);
+        CheckAndStage(client.Commands.Lookup(args), args, frame, token);
     }
 
     /// <summary>Handles the handshake with which another node turns this connection into a Raft peer link.</summary>
@@ -582,30 +614,4 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         node.Logins.Refusals.LogHandshake(client.Session.Address, needsAuth
             ? "it did not log in, or not with this node's password: raft.cluster-user and raft.cluster-password have to be the same on all nodes"
             : $"its user '{client.Session.User.Name}' may not run {PeerHandshake.CommandName}: see raft.cluster-user");
-
-    private bool NeedsLeader(Command command, CommandArgs args)
-    {
-        if (node.Status.State is not (NodeState.Up or NodeState.Loading) || pipeline.IsRoutedToOtherGroup)
-            return false;
-
-        // Inside MULTI only EXEC runs anything. An EXEC with arguments has conditions (such as IFEQ) that read keys.
-        if (client.Transaction.IsOpen)
-        {
-            return TransactionControl.IsExec(command)
-                && (client.Transaction is { AccessesData: true } or { HasWrite: true } || args.Count > 1);
-        }
-
-        // A subscription has a position in the log, and must not overtake the writes that wait.
-        if (command is LocalCommand { Subscription: not null }
-            || (command is LocalCommand { Role: LocalRole.Reset } && client.ApplySide.Subscriptions.Total > 0))
-        {
-            return client.Session.ModulePort is null;
-        }
-
-        // Of the other node-local commands, only the WAIT commands need a leader, and only if this node does not
-        // forward requests. A data command needs a leader unless it is a read after READONLY.
-        if (command is LocalCommand local)
-            return local.Role == LocalRole.Wait && !node.Group.ForwardsRequests;
-        return command.EntersLog || !client.Requests.AllowsFollowerReads;
-    }
 }

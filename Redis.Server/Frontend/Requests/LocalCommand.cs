@@ -39,20 +39,27 @@ internal abstract class LocalCommand(
 {
     public LocalRole Role { get; init; }
 
-    /// <summary>Selects the calls that must see every write acknowledged so far; null if all must.</summary>
+    /// <summary>
+    /// Whether a call at the leader must see every acknowledged write. It then waits for a read index if a follower may
+    /// have committed a write first.
+    /// </summary>
+    public bool NeedsAllWrites(CommandArgs args) =>
+        !Has(CommandFlags.NoBarrier) && NeedsAllWritesIf?.Invoke(args) != false;
+
+    /// <summary>Limits NeedsAllWrites to some calls; null if the arguments do not matter.</summary>
     public CallPredicate? NeedsAllWritesIf { get; init; }
 
     /// <summary>
-    /// Whether a follower also catches up before a call that needs all writes, because the call saves or shows the
-    /// data. Other commands must stay prompt at a follower that lags, because operators use them to find out why.
+    /// Whether NeedsAllWrites applies at followers too, because the command saves or shows the data. Other commands
+    /// must stay prompt at a follower that lags, because operators use them to find out why.
     /// </summary>
     public bool WaitsAtFollowers { get; init; }
 
-    /// <summary>Finds the argument that names a client whose earlier requests must take effect first, or -1.</summary>
-    public ArgumentFinder? AwaitedClientAt { get; init; }
-
-    /// <summary>Whether the reply comes from replicated state, so that a follower must catch up first.</summary>
+    /// <summary>Whether the reply comes from replicated state, so that any node waits for a read index first.</summary>
     public bool ReadsReplicatedState { get; init; }
+
+    /// <summary>Finds the argument that names the client to unblock, for the UnblockBarrier.</summary>
+    public ArgumentFinder? AwaitedClientAt { get; init; }
 
     /// <summary>Selects the calls that no pause holds back; null if there are none.</summary>
     public CallPredicate? IgnoresPauseIf { get; init; }
@@ -86,17 +93,15 @@ internal abstract class LocalCommand(
     /// <summary>Whether a RESP2 client may call it in subscribed mode.</summary>
     public bool IsAllowedToSubscribers { get; init; }
 
-    public bool NeedsAllWrites(CommandArgs args) =>
-        !Has(CommandFlags.NoBarrier) && NeedsAllWritesIf?.Invoke(args) != false;
-
-    /// <summary>Takes the handlers from the command's family, which must be among the given ones.</summary>
+    /// <summary>Takes the handlers from the object that implements them, which must be among the given ones.</summary>
     public abstract BoundCommand Bind(IEnumerable<object> families);
 }
 
 /// <summary>
 /// A local command whose handlers are methods of the class <typeparamref name="T"/>, which is called its family. All
-/// nodes of a process share this row of the command table, but each node creates its own instance of the family. A
-/// command that needs nothing from its node has the family <see cref="object"/>.
+/// nodes of a process share this row of the command table, but each node creates its own instance of the family. Each
+/// handler is therefore given as a function from that instance to its method, which Bind calls. A command that needs
+/// nothing from its node has the family <see cref="object"/>.
 /// </summary>
 internal sealed class LocalCommand<T>(string name, int arity, CommandFlags flags, AclCategories categories,
     Func<T, LocalHandler> run, params IReadOnlyList<KeySpec> keys) : LocalCommand(name, arity, flags, categories, keys)

@@ -5,13 +5,13 @@ using Redis.Server.Frontend.Memory;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// The leader's check of disk space and memory, right before a write enters the log. It applies to all writes, whether
-/// they come from the leader's own clients or were forwarded, queued or proposed again. The limit on entry size is
-/// checked by Raft, not here. Called under the consensus lock, unless stated otherwise.
+/// Decides whether there is memory and disk space for a write. Called under the consensus lock, unless stated
+/// otherwise.
 /// </summary>
 /// <remarks>
-/// The leader's state lacks the writes in flight, so <see cref="MemoryBudget"/> checks maxmemory when an entry is
-/// applied. It is checked here only if the group version is too old for that.
+/// A write is judged up to three times. On arrival, the client's node may refuse it (IsOutOfMemoryFor). Right before
+/// it enters the log, the leader may refuse it (Check) or make it wait (Defers), wherever it comes from. Both lack the
+/// writes in flight, so the final check of maxmemory is made by <see cref="MemoryBudget"/> when the entry is applied.
 /// </remarks>
 internal sealed class NodeCapacity(ServerOptions options, CommandContext context, Func<RaftReplica> replica)
 {
@@ -70,7 +70,10 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// </summary>
     public long HeapForCopies => options.Heap.EarlierBytesIn(context.Version) ?? NodeHeap.OfProcess.Bytes;
 
-    /// <summary>Whether there are keys that the policy evicts. Thread-safe.</summary>
+    /// <summary>
+    /// Whether the policy has keys to evict. The budget's EvictsForWrites also needs a group that evicts them before a
+    /// write, to make space for it. Thread-safe.
+    /// </summary>
     public bool CanEvict => context.Budget.CanEvict(options.Data.Evicts);
 
     /// <summary>The limits for a script that starts now.</summary>
@@ -79,8 +82,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
 
     /// <summary>
     /// What <see cref="WriteLimit"/> leaves for the writes that all clients queue in MULTI. A cache evicts keys for
-    /// them at EXEC, so until then they need only the heap beside its data. Part of that is kept for the
-    /// copies that EXEC makes, because <see cref="HeapPressure"/> disconnects clients from a full heap. Thread-safe.
+    /// them at EXEC, so until then they need only a share of the heap beside its data. Thread-safe.
     /// </summary>
     public long SpaceForQueues(long limit)
     {
@@ -93,8 +95,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     }
 
     /// <summary>
-    /// Whether a client's next write may be refused without entering the log. Memory is read twice, because the
-    /// client's last write may have freed some just after the first reading. Network thread only.
+    /// Whether a client's next write finds no memory on arrival. IsOutOfMemory is read again at the end, because the
+    /// client's last write may have been applied, and freed some, just after the first reading. Network thread only.
     /// </summary>
     public bool IsOutOfMemoryFor(RequestQueue client) =>
         IsOutOfMemory && MayJudgeOnArrival(client) && IsOutOfMemory;
@@ -154,16 +156,12 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <summary>The error reply; null if the writes may enter the log.</summary>
     public byte[]? RefusalOf(in WriteRun run)
     {
-        ProposalRefusal reason = Check(run.First.Payload.Span, run.Length);
+        ProposalRefusal reason = CheckEntry(run.First.Payload.Span, run.Length);
         return reason == ProposalRefusal.None ? null : ReplyTo(run.First.Command, reason);
     }
 
     /// <summary>Why a payload may not enter the log, or <see cref="ProposalRefusal.None"/>.</summary>
-    public ProposalRefusal Check(ReadOnlySpan<byte> payload)
-    {
-        int offset = 0;
-        return Check(payload[PipelinePayload.Next(payload, ref offset)], payload.Length);
-    }
+    public ProposalRefusal Check(ReadOnlySpan<byte> payload) => CheckEntry(FirstRequestOf(payload), payload.Length);
 
     /// <summary>
     /// Whether a write must wait for the leader's disk, eviction or a snapshot. If not, the write is recorded as
@@ -178,32 +176,27 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         // The oldest groups have no queue in which a write could wait.
         bool canWait = context.Version >= GroupVersion.OldestPeer;
         if (canWait && replica().Steps.Backlog.IsFull)
-            return true;
+            return true; // too many committed entries wait for a slow disk
 
         bool nodeEvicts = context.Budget.EvictsForWrites;
         bool snapshotPacesWrites = Snapshot.IsActive && canWait;
         if (!nodeEvicts && !snapshotPacesWrites && !Deferred.IsDeferring)
             return false;
 
-        int offset = 0;
-        ReadOnlySpan<byte> first = payload[PipelinePayload.Next(payload, ref offset)];
         // DeferredWrites recognizes the retry of a queued write by its payload, and keeps no record of other writes.
         ReadOnlySpan<byte> queued = isQueued ? payload : [];
-        // Eviction concerns only a write that may add data, and a snapshot only one that may change data.
-        bool evicts = nodeEvicts && MayAddData(first);
+        ReadOnlySpan<byte> first = FirstRequestOf(payload);
+        bool mayNeedEviction = nodeEvicts && MayAddData(first);
         bool isPaced = snapshotPacesWrites && MayChangeData(first);
-        if (!evicts && !isPaced)
+        if (!mayNeedEviction && !isPaced)
         {
             Deferred.Forget(queued);
             return false;
         }
 
         RequestSize size = RequestSize.Of(payload, length);
-        long maxUsed = evicts ? Math.Min(context.Budget.MaxUsedFor(size), Heap.DataLimit) : MemoryBudget.Unlimited;
-        bool isRunOfWrites = first.Length < length && length <= PipelinePayload.MaxLength;
-        if (evicts && isRunOfWrites)
-            maxUsed -= size.DataBytes; // the last write of a run must fit too, or it would evict random keys
-
+        bool mayBeSeveralWrites = first.Length < length && length <= PipelinePayload.MaxLength;
+        long maxUsed = mayNeedEviction ? MaxUsedBefore(size, mayBeSeveralWrites) : MemoryBudget.Unlimited;
         bool waitsForSnapshot = isPaced && Snapshot.MustDefer();
         if (!Deferred.TryAdmit(size, maxUsed, lastIndex + 1, queued, waitsForSnapshot))
             return true;
@@ -217,16 +210,32 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     /// <inheritdoc cref="HeapPressure.Measure" path="/summary"/>
     public void MeasureHeap() => Heap.Measure(UsedMemory, context.Budget.Members.Effective);
 
+    private static ReadOnlySpan<byte> FirstRequestOf(ReadOnlySpan<byte> payload)
+    {
+        int offset = 0;
+        return payload[PipelinePayload.Next(payload, ref offset)];
+    }
+
     private static bool NeedsMemory(Command command) => command.Has(CommandFlags.DenyOom);
 
-    private static bool MayAddData(Command command) => command.Has(CommandFlags.DenyOom) || command is ScriptCommand;
+    private static bool MayAddData(Command command) => NeedsMemory(command) || command is ScriptCommand;
+
+    /// <summary>The size to which eviction must reduce the data before an entry is admitted.</summary>
+    private long MaxUsedBefore(RequestSize size, bool mayBeSeveralWrites)
+    {
+        long maxUsed = Math.Min(context.Budget.MaxUsedFor(size), Heap.DataLimit);
+        if (mayBeSeveralWrites)
+            maxUsed -= size.DataBytes; // the last write must fit too, or it would evict random keys
+
+        return maxUsed;
+    }
 
     /// <summary>Judges an entry by its length and its first request (see <see cref="JudgesAlike"/>).</summary>
-    private ProposalRefusal Check(ReadOnlySpan<byte> payload, int length)
+    private ProposalRefusal CheckEntry(ReadOnlySpan<byte> firstRequest, int length)
     {
-        if (!FitsOnDisk(payload, length))
+        if (!FitsOnDisk(firstRequest, length))
             return ProposalRefusal.DiskIsFull;
-        if ((RefusesBeforeLog && NeedsMemory(payload)) || !context.Budget.CanReplicate(length))
+        if ((RefusesBeforeLog && NeedsMemory(firstRequest)) || !context.Budget.CanReplicate(length))
             return ProposalRefusal.OutOfMemory;
         return ProposalRefusal.None;
     }

@@ -65,21 +65,26 @@ internal static class OutageRules
     /// <summary>After so many times raft.proxy-response-timeout, clients are sent to another node.</summary>
     public const int TimeoutsUntilExpiry = 2;
 
-    private static readonly Refusal[] Outages =
+    private static readonly Refusal[] OutageRefusals =
         [Refusal.NoLeader, Refusal.NotRelayed, Refusal.Transferring, Refusal.Held, Refusal.Overloaded, Refusal.InDoubt];
 
     /// <summary>
-    /// The table itself. <paramref name="mayCommit"/> says whether the request's entry may be in a leader's log.
+    /// The table itself. A case with * is Wait instead if mayCommit is set, which says that the request's entry may be
+    /// in a leader's log.
+    /// <code>
+    ///            Plain  CloseInsteadOfError  Script  Pop
+    /// Timeout    Error  Wait                 Wait    Wait
+    /// Expiry     Error  Close                Close   Close*
+    /// Snapshot   Error  Close                Close*  Close*
+    /// Dismissal  Close  Close                Close*  Close*
+    /// </code>
     /// </summary>
     public static OutageAction Decide(OutageEvent what, OutagePolicy policy, bool mayCommit) =>
         (what, policy, mayCommit) switch
         {
-            // These requests keep waiting. ">=" includes the costlier policies: Script and Pop are the highest.
             (OutageEvent.Timeout, >= OutagePolicy.CloseInsteadOfError, _) => OutageAction.Wait,
             (OutageEvent.Expiry, OutagePolicy.Pop, true) => OutageAction.Wait,
             (OutageEvent.Snapshot or OutageEvent.Dismissal, >= OutagePolicy.Script, true) => OutageAction.Wait,
-            // All others fail. The connection closes, except that a plain request gets an error unless its client is
-            // dismissed.
             (OutageEvent.Expiry or OutageEvent.Snapshot, >= OutagePolicy.CloseInsteadOfError, _) => OutageAction.Close,
             (OutageEvent.Dismissal, _, _) => OutageAction.Close,
             _ => OutageAction.Error,
@@ -91,32 +96,31 @@ internal static class OutageRules
     /// <summary>
     /// Decides what a local client gets for its oldest request, which was refused, and may update that request's
     /// Action. Earlier requests may have delayed the error, so this looks at the node and the connection as they are
-    /// now. If isSentAway is set, an error that an outage has caused also ends the connection. Apply thread only.
+    /// now. If endsOnError is set, an error that an outage has caused also ends the connection. Apply thread only.
     /// </summary>
     public static OutageAction Conclude(
-        RequestQueue queue, Refusal refusal, IGroupView group, bool isFollowerProxy, bool isSentAway)
+        RequestQueue queue, Refusal refusal, IGroupView group, bool isFollowerProxy, bool endsOnError)
     {
         ClientRequest request = queue.Head!;
 
         if (!IsCausedByOutage(refusal, request, group))
             return OutageAction.Error;
 
-        // Whether this is the connection's last request that matters. Nothing is staged after a blocking command, and
-        // nothing more is proposed for a client that the node has given up on.
-        bool isLast = request.MayBlock || !queue.Lifecycle.MayPropose;
+        // Nothing is staged after a blocking command, and nothing is proposed once the node has given up on a client.
+        bool isLastToRun = request.MayBlock || !queue.Lifecycle.MayPropose;
 
-        // The request has already been refused, here or by the group that it was relayed to. In these cases it is
-        // treated as expired at once, so that a client that cannot handle errors is disconnected instead.
-        // GiveUp sets request.Action, unless an earlier event has set it.
-        if (isLast || request.WasRelayed || NodeGivesUp(group, isFollowerProxy))
+        // A refused request cannot wait for the outage to expire. Treating it as expired now sets its Action, unless an
+        // earlier event has, so that a client that cannot handle errors is disconnected instead.
+        bool countsAsExpired = isLastToRun || request.WasRelayed || NodeGivesUp(group, isFollowerProxy);
+        if (countsAsExpired)
             request.GiveUp(OutageEvent.Expiry);
 
         // Closing would dismiss the later requests too. If one of them must outlast a dismissal, such as a pop that may
         // commit, the client gets the error instead.
-        if (request.Action == OutageAction.Close && (isLast || !AnyWaits(OutageEvent.Dismissal, queue)))
+        if (request.Action == OutageAction.Close && (isLastToRun || !AnyWaits(OutageEvent.Dismissal, queue)))
             return OutageAction.Close;
 
-        return isSentAway ? OutageAction.ErrorThenClose : OutageAction.Error;
+        return endsOnError ? OutageAction.ErrorThenClose : OutageAction.Error;
     }
 
     /// <summary>
@@ -128,16 +132,7 @@ internal static class OutageRules
         for (long number = Math.Max(from, queue.LastAnswered + 1); number <= queue.LastPublished; number++)
         {
             ClientRequest request = queue[number];
-
-            // A successful reply that is not sent yet counts too, because its request has taken effect.
-            bool mayCommit = request.State switch
-            {
-                RequestState.Proposed => true,
-                RequestState.Resolved => request.Reply.Span is not [(byte)'-', ..],
-                RequestState.Relayed => !request.MayBlock,
-                RequestState.Blocked => queue.Blocking.Entry is null, // it was served, and its claim may commit
-                _ => false,
-            };
+            bool mayCommit = MayTakeEffect(request, queue);
             if (Waits(what, request.Policy, mayCommit))
                 return !queue.Lifecycle.IsGone;
         }
@@ -159,15 +154,28 @@ internal static class OutageRules
 
     public static OutagePolicy Max(OutagePolicy one, OutagePolicy other) => one > other ? one : other;
 
+    /// <summary>Whether a request in flight may still take effect, or has done so and its reply is unsent.</summary>
+    private static bool MayTakeEffect(ClientRequest request, RequestQueue queue) => request.State switch
+    {
+        RequestState.Proposed => true,
+        RequestState.Resolved => request.Reply.Span is not [(byte)'-', ..],
+        RequestState.Relayed => !request.MayBlock,
+        RequestState.Blocked => queue.Blocking.Entry is null, // it was served, and its claim may commit
+        _ => false,
+    };
+
     /// <summary>BUSY and LOADING also occur without an outage. They are then plain errors, as in Redis.</summary>
     private static bool IsCausedByOutage(Refusal refusal, ClientRequest request, IGroupView group) =>
-        refusal.Is(Refusal.Busy) ? group.CannotCommit
-        : refusal.Is(Refusal.Loading) ? group.Outage != OutageStage.None || request.WasRelayed
-        : Array.Exists(Outages, refusal.Is);
+        refusal.Is(Refusal.Busy) ? group.CannotCommit : IsOutageOtherThanBusy(refusal, request, group);
+
+    private static bool IsOutageOtherThanBusy(Refusal refusal, ClientRequest request, IGroupView group) =>
+        refusal.Is(Refusal.Loading)
+            ? group.Outage != OutageStage.None || request.WasRelayed
+            : Array.Exists(OutageRefusals, refusal.Is);
 
     /// <summary>
-    /// A node that does not forward returns errors at first, so that its clients look for the leader. It gives up on
-    /// their requests only once the outage has left the stage None, and so is Overdue or Expired.
+    /// A node that forwards gives up on a refused request whenever it cannot commit. Any other node returns errors at
+    /// first, so that its clients look for the leader, and gives up once the outage is Overdue or Expired.
     /// </summary>
     private static bool NodeGivesUp(IGroupView group, bool isFollowerProxy) =>
         isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None;
@@ -179,8 +187,8 @@ internal static class OutageRules
         IsLock(command, args) ? OutagePolicy.CloseInsteadOfError : OutagePolicy.Plain;
 
     /// <summary>
-    /// Whether the command takes a lock: SET with NX and an expiry. Celery takes one whenever it reconnects, and exits
-    /// if it gets an error.
+    /// Whether the command takes a lock: "SET key value NX PX time", where NX may also come last. Celery takes one
+    /// whenever it reconnects, and exits if it gets an error.
     /// </summary>
     private static bool IsLock(Command command, in CommandArgs args) =>
         args.Count == 6 && command.Name == "set" && (args.Is(3, "nx"u8) || args.Is(5, "nx"u8));

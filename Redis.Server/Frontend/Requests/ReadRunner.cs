@@ -26,13 +26,13 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
     // Reads that arrived at the limit of ticks in flight. Those ticks' timestamps may be too early for them, so they
     // share the next tick.
-    private readonly List<(RequestQueue Queue, long Number)> _forNextTick = [];
+    private readonly List<(RequestQueue Queue, long Number)> _readsForNextTick = [];
     private int _ticksInFlight;
 
     // Consecutive reads of one client, up to request number _runThrough, form a "run". They share one key prefetch and
-    // one timestamp, _now. That timestamp is valid for all of them, because they all arrived before it was taken.
+    // one reading of the leader's clock, which is valid for all of them, because they all arrived before it was taken.
     private long _runThrough;
-    private long _now;
+    private long _leaderTime;
     private bool _isLeader;
 
     /// <summary>
@@ -62,7 +62,10 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return DeferToDedicatedThread(queue);
 
         if (runner.IsWritingFunction(prepared) && TryConvertToWrite(queue, read))
-            return read.State == RequestState.Resolved; // it was refused instead of proposed
+        {
+            bool wasRefused = read.State == RequestState.Resolved;
+            return wasRefused;
+        }
 
         // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
         // transaction that contains one (and therefore has OriginalCommands) must not run twice.
@@ -80,14 +83,15 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         // If another read follows at once, tell the meter, which can then time the two reads together.
         bool isFollowedByRead = read.Number < _runThrough && read.Number < queue.ConfirmedThrough;
         meter.NextCommand = isFollowedByRead ? queue[read.Number + 1].Command : null;
+
         // Only the leader proposes a read as an entry in order to cache its result ("write-back").
-        bool isAnswered = runner.Read(prepared, loop.LastApplied.Position, loop.ClusterTime, _now,
+        bool isAnswered = runner.Read(prepared, loop.LastApplied.Position, loop.ClusterTime, _leaderTime,
             read.UsesClusterTime || runsOnce, queue, skipsWriteBack: !_isLeader);
         meter.NextCommand = null;
         if (isAnswered)
         {
             if (responder.TryRedirect(queue, read.Payload))
-                return false;
+                return false; // its key belongs to another shard group, which answers it
 
             responder.EndReply(queue, read);
             return true;
@@ -138,14 +142,14 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         }
 
         _runThrough = last;
-        _now = group.ReadTime();
+        _leaderTime = group.ReadTime();
         _isLeader = group.State.Role == RaftRole.Leader;
     }
 
     /// <summary>Leaves the client's read to the dedicated apply thread. Always returns false (not answered).</summary>
     private bool DeferToDedicatedThread(RequestQueue queue)
     {
-        responder.Unfinished = queue;
+        responder.LeftForDedicatedThread = queue;
         return false;
     }
 
@@ -167,14 +171,13 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     /// leader's clock. A transaction that cannot run twice must also wait if any key has expired.
     /// </summary>
     private bool NeedsTickFirst(ClientRequest read, bool runsOnce) =>
-        (read.Watches?.EarliestExpiry < _now || (runsOnce && _context.Databases.EarliestExpiry < _now))
-            && loop.ClusterTime < _now;
+        (read.Watches?.EarliestExpiry < _leaderTime || (runsOnce && _context.Databases.EarliestExpiry < _leaderTime))
+            && loop.ClusterTime < _leaderTime;
 
     /// <summary>
-    /// Turns an FCALL into a write, and returns false if that is impossible. This is needed if the call was classified
-    /// as a read because its function was read-only, but the function has since been replaced by a version that may
-    /// write. The client's requests stay in order, because its connection holds back writes while an FCALL read is in
-    /// flight.
+    /// Handles an FCALL that was classified as a read, but whose function has since been replaced by one that may
+    /// write. Proposes it as a write, or refuses it if this node cannot propose. Returns false if it must stay a read.
+    /// The client's requests stay in order, because its connection holds back writes while an FCALL read is in flight.
     /// </summary>
     private bool TryConvertToWrite(RequestQueue queue, ClientRequest read)
     {
@@ -187,15 +190,14 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return true;
         }
 
-        // Split the payload into the header that names the user, and the rest.
         ReadOnlySpan<byte> request = read.Payload.Span;
-        UserPayload.Take(ref request, out _);
-        byte[] user = read.Payload.Span[..^request.Length].ToArray();
+        UserPayload.Take(ref request, out _); // skips the header that names the user
+        byte[] userHeader = read.Payload.Span[..^request.Length].ToArray();
         read.MarkProposed();
         read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Script);
 
-        // Other nodes may have to keep the reply to a pop for this node, so its header names the RESP version.
-        byte[]? header = read.ReplyHoldsRemovedData ? queue.HeaderOfPop(user, _context.Version) : user;
+        // The function may pop. Other nodes may then keep its reply (PopReplies), so the header names the RESP version.
+        byte[]? header = read.ReplyHoldsRemovedData ? queue.HeaderOfPop(userHeader, _context.Version) : userHeader;
         submitter.ProposeAgain(queue, [.. header ?? [], .. request]);
         return true;
     }
@@ -213,9 +215,9 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         if (entry is not null)
             waits = proposer.ProposeAsLeader(entry, _ => Wake([waiter]));
         else if (_ticksInFlight >= MaxTicksInFlight)
-            _forNextTick.Add(waiter);
+            _readsForNextTick.Add(waiter);
         else
-            waits = TryTick([waiter]);
+            waits = TryProposeTick([waiter]);
 
         if (waits)
             read.MarkRepeating();
@@ -223,7 +225,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         return waits;
     }
 
-    private bool TryTick((RequestQueue, long)[] reads)
+    private bool TryProposeTick((RequestQueue, long)[] reads)
     {
         bool isProposed = proposer.ProposeViaLeader(EntryPayload.TickBytes, fate => OnTickEnded(reads, fate));
         if (isProposed)
@@ -233,10 +235,10 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
     private void OnTickEnded((RequestQueue, long)[] reads, ProposalFate fate)
     {
-        (RequestQueue, long)[] next = [.. _forNextTick];
-        _forNextTick.Clear();
+        (RequestQueue, long)[] next = [.. _readsForNextTick];
+        _readsForNextTick.Clear();
         _ticksInFlight--;
-        bool isNextProposed = next.Length > 0 && fate == ProposalFate.Committed && TryTick(next);
+        bool isNextProposed = next.Length > 0 && fate == ProposalFate.Committed && TryProposeTick(next);
         Wake(reads);
 
         // Reads that get no tick run now, and judge expiry by cluster time.

@@ -17,8 +17,7 @@ namespace Redis.Server.Frontend.Requests;
 /// applied yet may have freed memory.
 /// </para>
 /// <para>
-/// A command's row may also require the barrier: see <see cref="LocalCommand.NeedsAllWrites"/>. A command with
-/// <see cref="LocalCommand.AwaitedClientAt"/> waits for another client's requests instead.
+/// A command's row may also require the barrier: see <see cref="LocalCommand.NeedsAllWrites"/>.
 /// </para>
 /// <para>
 /// Without a leader the barrier is skipped, and the node uses the users that it has. Operators and other nodes must be
@@ -28,22 +27,28 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGroupView group, IReadBarrier readBarrier,
     NodeStatus nodeStatus)
 {
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(1);
-
     // A position in the client's input. Requests that end at or before it were sent before the last barrier began, so
     // they need no new barrier.
     private long _coveredBytes;
     private long _requestEnd;
 
-    // The client that the next wait is for, and the end of the last request that has had such a wait.
-    private ClientConnection? _awaitedClient;
-    private long _awaitedThrough;
+    /// <summary>Where the current request ends in the client's input.</summary>
+    public long RequestEnd { get => _requestEnd; set => _requestEnd = value; }
 
-    /// <summary>Whether the next wait is for another client (see <see cref="Awaits"/>).</summary>
-    public bool IsForClient => _awaitedClient is not null;
+    /// <summary>
+    /// Whether the current request waits if it needs a barrier. False if an earlier barrier covers it, or if none can
+    /// complete now: the node is not serving, there is no leader, or a long script blocks the apply thread.
+    /// </summary>
+    public bool IsDue => IsDueWithoutLeader && nodeStatus.State == NodeState.Up && group.State.Leader != 0;
 
-    /// <summary>Whether this request is decided by this node alone, from the users that it knows.</summary>
-    public bool IsDecidedLocally(LocalCommand command, CommandArgs args, ClientSession session)
+    /// <summary>
+    /// Like IsDue, but this node need not know a leader. It is for a PING that also fetches invalidations (CLIENT
+    /// TRACKING) from other nodes, which may have one.
+    /// </summary>
+    public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && scripts.Monitor.BusyError is null;
+
+    /// <summary>Whether an accepted local command must be checked against the latest users.</summary>
+    public bool NeedsCurrentUsers(LocalCommand command, CommandArgs args, ClientSession session)
     {
         Affinity.Require(ThreadRole.Network);
         if (command.Role is LocalRole.Auth or LocalRole.Hello)
@@ -54,59 +59,11 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
             && command != PeerHandshake.Row && !IsClusterUser(session.User);
     }
 
-    /// <summary>Records where the next request ends in the client's input.</summary>
-    public void SetRequestEnd(long end) => _requestEnd = end;
-
     /// <summary>
-    /// Whether the current request can wait for a barrier. False if an earlier barrier already covers it, or if none
-    /// can complete now: the node is not serving, there is no leader, or a long script blocks the apply thread.
-    /// </summary>
-    public bool IsDue => IsDueWithoutLeader && nodeStatus.State == NodeState.Up && group.State.Leader != 0;
-
-    /// <summary>
-    /// Like IsDue, but this node need not know a leader. It is for a request that also fetches invalidations from other
-    /// nodes, which may have one.
-    /// </summary>
-    public bool IsDueWithoutLeader => _requestEnd > _coveredBytes && scripts.Monitor.BusyError is null;
-
-    /// <summary>
-    /// Whether the current request must wait, because a command that has arrived from another client may yet block.
-    /// Redis would have run that command already. If so, the client is recorded for WaitForClientAsync. A request waits
-    /// only once.
-    /// </summary>
-    public bool Awaits(ClientConnection other)
-    {
-        if (_requestEnd <= _awaitedThrough || scripts.Monitor.BusyError is not null
-            || !MayYetBlock(other, other.Socket.BytesReceived))
-        {
-            return false;
-        }
-
-        _awaitedClient = other;
-        _awaitedThrough = _requestEnd;
-        return true;
-    }
-
-    /// <summary>
-    /// Completes when the requests of the client that Awaits recorded have blocked or run, or after an
-    /// election timeout.
-    /// </summary>
-    public async Task WaitForClientAsync()
-    {
-        ClientConnection other = _awaitedClient!;
-        _awaitedClient = null;
-        long received = other.Socket.BytesReceived;
-        long deadline = Platform.TickCount + (long)options.Raft.ElectionTimeout.TotalMilliseconds;
-        do
-            await Platform.Delay(PollInterval).ConfigureAwait(false);
-        while (MayYetBlock(other, received) && Platform.TickCount < deadline);
-    }
-
-    /// <summary>
-    /// Completes when this node has applied all acknowledged ACL changes, or when the read barrier fails or times out.
+    /// Completes when this node has applied all acknowledged writes, or when the read barrier fails or times out.
     /// </summary>
     /// <param name="received">Bytes that the client has sent so far.</param>
-    /// <returns>False if a barrier has begun, and has not passed.</returns>
+    /// <returns>True if the barrier has passed, or was skipped because no leader is known.</returns>
     public async Task<bool> WaitAsync(long received)
     {
         _coveredBytes = received;
@@ -120,31 +77,8 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     }
 
     /// <summary>
-    /// Whether a client's input, up to a position, may hold a blocking command whose log entry is not known yet. Such a
-    /// command has been forwarded to the leader, or waits for the replies to the client's earlier requests.
-    /// </summary>
-    private static bool MayYetBlock(ClientConnection client, long received)
-    {
-        RequestQueue requests = client.Requests;
-        if (requests.UnblockableEntry is not null || requests.Blocking.Wait is not null)
-            return false;
-
-        long parsed = client.Socket.BytesReceived - client.Socket.Length;
-        if (requests.Newest is { MayBlock: true, State: var state })
-        {
-            bool arrivedLater = parsed > received;
-            return state == RequestState.Proposed && !arrivedLater;
-        }
-
-        // Unparsed input may hold a blocking command too. It counts if the client is about to submit it.
-        bool hasUnparsedInput = parsed < received;
-        return hasUnparsedInput
-            && ((client.WaitsFor is WaitReason.Replies or WaitReason.Turn) || requests.IsSubmitting);
-    }
-
-    /// <summary>
-    /// Whether a command concerns more than its own connection. A subscription is checked again at its position in the
-    /// log.
+    /// Whether a command concerns more than its own connection. Subscriptions are left out, because their permissions
+    /// are checked again at their position in the log.
     /// </summary>
     private static bool ReachesBeyondConnection(LocalCommand command) => command.Subscription is null
         && (command.Has(CommandFlags.Admin) || command.Role == LocalRole.Observe
@@ -156,16 +90,17 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     /// </summary>
     private bool IsClientLogin(CommandArgs args, bool isHello)
     {
-        // In "AUTH [user] password", the index is 0 if there is no user name.
+        // The password follows the user. "AUTH password" names no user, so its userIndex is 0, the word AUTH.
         int userIndex = isHello ? FindUserInHello(args) : args.Count - 2;
         bool hasPassword = userIndex + 1 < args.Count;
         if (!hasPassword)
             return false;
 
         ReadOnlySpan<byte> name = userIndex == 0 ? "default"u8 : args[userIndex];
-        return options.PeerCredentials is not { } login
-            || !name.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser))
-            || !AclPassword.AreEqual(args[userIndex + 1], ByteText.Encode(login.Password));
+        bool isPeerLogin = options.PeerCredentials is { } login
+            && name.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser))
+            && AclPassword.AreEqual(args[userIndex + 1], ByteText.Encode(login.Password));
+        return !isPeerLogin;
     }
 
     /// <summary>

@@ -54,8 +54,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     /// <summary>
     /// Rewrites a request, and queues or stages it. <paramref name="token"/> describes its idempotency token
-    /// (RAFT.ONCE), if any. If the frame still contains the token, the command's name and the token already have the
-    /// form that the log needs.
+    /// (RAFT.ONCE), if any.
     /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
@@ -76,6 +75,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         // an internal command that goes through the log.
         if (changesUsers)
         {
+            // The entry has only the hashes of passwords, but an error must quote a rule as the client typed it.
             client.Session.OriginalAclRules = setsUser ? UserEntries.TypedRulesByHash(args) : [];
             (command, frame) = node.UserEntries.Rewrite(args, node.Group.Version);
             if (token.AclChangeToken is { } userToken)
@@ -87,7 +87,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             command = UnblockEntry.RowIn(node.Engine.Table);
             frame = unblock;
         }
-        else if (!token.IsInFrame)
+        else if (!token.IsInFrame) // the Gate has already given a frame with a token its form for the log
         {
             frame = WithOriginalName(command, args, frame);
 
@@ -100,12 +100,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         if (client.Transaction.IsOpen && command is not LocalCommand { IsNeverQueued: true })
         {
             Enqueue(command, frame);
-            client.Transaction.Policy = OutageRules.Max(client.Transaction.Policy, OutageRules.PolicyOf(command, args));
-
-            // A transaction that unsubscribes needs a log entry, so that the subscription ends after the messages that
-            // have arrived before it.
-            client.Transaction.HasWrite |=
-                command is LocalCommand { Subscription: not null } && client.ApplySide.Subscriptions.Total > 0;
+            UpdateTransaction(command, args);
             return;
         }
 
@@ -118,8 +113,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         StageByKind(command, args, frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
         staged.HasToken = token.IsInFrame;
-        staged.Classify(OutageRules.PolicyOf(command, args),
-            getsNoError: role == LocalRole.Wait || command is LocalCommand { Subscription: not null });
+        bool getsNoErrorInOutage = role == LocalRole.Wait || command is LocalCommand { Subscription: not null };
+        staged.Classify(OutageRules.PolicyOf(command, args), getsNoErrorInOutage);
         if (changesUsers)
             pipeline.DrainAfterThis();
     }
@@ -180,6 +175,19 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             queue.Add(command, frame.Span, client.Session.User.Rights); // after an error, EXEC aborts anyway
 
         pipeline.Stage(RequestKind.Reply, null, Queued);
+    }
+
+    /// <summary>Records what a queued command means for its EXEC: in an outage, and for the log.</summary>
+    private void UpdateTransaction(Command command, CommandArgs args)
+    {
+        TransactionQueue queue = client.Transaction;
+        queue.Policy = OutageRules.Max(queue.Policy, OutageRules.PolicyOf(command, args));
+
+        // A transaction that may unsubscribe needs a log entry, so that the subscription ends after the messages that
+        // have arrived before it.
+        bool mayUnsubscribe =
+            command is LocalCommand { Subscription: not null } && client.ApplySide.Subscriptions.Total > 0;
+        queue.HasWrite |= mayUnsubscribe;
     }
 
     /// <summary>

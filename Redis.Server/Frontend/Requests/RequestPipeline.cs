@@ -20,6 +20,11 @@ internal sealed record PipelineContext(
 /// being built. Earlier batches may still be in flight; to "drain" is to wait for all their replies. A batch ends
 /// early when the next request has to wait (<see cref="WaitReason"/>). Network thread only.
 /// </summary>
+/// <remarks>
+/// A connection that waits may have a place in the node's <see cref="ArrivalOrder"/>, so that later requests of other
+/// connections do not overtake it. It is queued there while it waits for a pause or for its turn. While it waits for
+/// its own replies or barrier, it "holds" a place only for certain requests (TryHoldPlace).
+/// </remarks>
 internal sealed class RequestPipeline
 {
     // If a client's requests in flight exceed this many bytes, its next request waits until they are answered.
@@ -41,16 +46,14 @@ internal sealed class RequestPipeline
     // Decides which shard group serves each request; null without sharding.
     private IConnectionRoute? _route;
     private long _bytesParsed;
-    private long _bytesAnswered;
+    private long _bytesParsedAtLastDrain;
     private bool _batchHasWrite;
 
-    // The next request may wait in the ArrivalOrder, for a pause or for other connections. This is the input position
-    // of its end; 0 if it does not wait there.
+    // Where the next request ends in the input, if it waits for a pause or for its turn; otherwise 0.
     private long _waitingRequestEnd;
 
-    // Until the input is parsed up to this position, the connection keeps its place in the ArrivalOrder even while it
-    // waits for its own replies. 0 if it keeps none.
-    private long _keepsPlaceThrough;
+    // The end of the input for which a place is held; 0 if none is held.
+    private long _holdsPlaceThrough;
     private Lookahead? _lookahead;
 
     private bool _awaitsSlowReply; // the reply to the latest request may take long
@@ -100,7 +103,8 @@ internal sealed class RequestPipeline
     public bool MustWait => _client.WaitsFor != WaitReason.None || IsWindowFull;
 
     /// <summary>Whether so much is in flight that the next batch must wait for the replies.</summary>
-    public bool IsWindowFull => _requests.InFlight > _window.Size || _bytesParsed - _bytesAnswered > MaxInFlightBytes;
+    public bool IsWindowFull =>
+        _requests.InFlight > _window.Size || _bytesParsed - _bytesParsedAtLastDrain > MaxInFlightBytes;
 
     /// <summary>The position at which the input ends. Positions count bytes from the connection's start.</summary>
     private long Received => _bytesParsed + _socket.Length;
@@ -115,7 +119,8 @@ internal sealed class RequestPipeline
         if (_requests.StagedCount > 0)
             Submit();
 
-        if (_client.Place.IsQueued || _client.WaitsFor != WaitReason.None || _keepsPlaceThrough > 0)
+        bool mayUsePlace = _client.Place.IsQueued || _client.WaitsFor != WaitReason.None || _holdsPlaceThrough > 0;
+        if (mayUsePlace)
             UpdatePlace();
 
         return needsInput;
@@ -195,16 +200,16 @@ internal sealed class RequestPipeline
     public void OnDrained()
     {
         _client.NextDatabase = _requests.Database; // SELECT in a transaction, or RESET, may have changed it
-        _bytesAnswered = _bytesParsed;
+        _bytesParsedAtLastDrain = _bytesParsed;
         _awaitsSlowReply = false;
         _window.OnDrained(_requests.LastAnswered, _requests.RunningNanoseconds, _socket.Output.BytesAppended);
     }
 
-    /// <summary>Begins the barrier that the next request waits for. It covers all input received so far.</summary>
-    public Task BeginBarrier()
+    /// <summary>Waits for the barrier at which the Gate has stopped the next request.</summary>
+    public Task WaitForBarrierAsync()
     {
-        if (_gate.Barrier.IsForClient)
-            return _gate.Barrier.WaitForClientAsync();
+        if (_gate.UnblockBarrier.HasTarget)
+            return _gate.UnblockBarrier.WaitAsync();
 
         // A client gets invalidations if others redirect theirs to it, or if it tracks keys without REDIRECT.
         bool getsInvalidations = _client.FetchInvalidationsAsync is not null || _requests.Tracking is { Redirect: 0 };
@@ -233,21 +238,21 @@ internal sealed class RequestPipeline
         ArrivalOrder order = _node.Clients.Order;
         ArrivalOrder.Place place = _client.Place;
 
-        // The next request waits for a pause or for other connections, so the connection stays in the queue.
+        // A connection that waits for a pause or for its turn stays queued, unless its full window must drain first.
         if (_waitingRequestEnd > 0 && !IsWindowFull)
         {
-            order.Advance(place, _waitingRequestEnd);
+            order.DropTicketsBefore(place, _waitingRequestEnd);
             return;
         }
 
-        // A place is kept only for the requests that TryHoldPlace found when it first looked ahead in the input.
+        // A place is held only for the requests that TryHoldPlace found when it first looked ahead in the input.
         // Otherwise a long pipeline could hold up other clients indefinitely.
-        bool hasParsedHeldInput = _keepsPlaceThrough > 0 && _bytesParsed >= _keepsPlaceThrough;
+        bool hasParsedHeldInput = _holdsPlaceThrough > 0 && _bytesParsed >= _holdsPlaceThrough;
         if (place.IsQueued && !hasParsedHeldInput && TryHoldPlace())
             return;
 
         order.Leave(place);
-        _keepsPlaceThrough = 0;
+        _holdsPlaceThrough = 0;
 
         // The connection has left the queue, so its turn would never come. It waits for its replies instead.
         if (_client.WaitsFor == WaitReason.Turn)
@@ -258,8 +263,8 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>
-    /// Keeps this connection's place in the order of arrival while it waits briefly for its own replies or barrier, if
-    /// its input holds a request such as SUBSCRIBE. A write in the input counts only if the connection has not read or
+    /// Holds this connection's place in the order of arrival while it waits briefly for its own replies or barrier, if
+    /// its input has a request such as SUBSCRIBE. A write in the input counts only if the connection has not read or
     /// written data before. Otherwise each pipeline of transactions would delay all other clients.
     /// </summary>
     private bool TryHoldPlace()
@@ -271,17 +276,17 @@ internal sealed class RequestPipeline
             return false;
 
         _lookahead ??= new Lookahead(_client);
-        if (_keepsPlaceThrough == 0)
+        if (_holdsPlaceThrough == 0)
         {
-            int end = _lookahead.Measure(includesWrites: !_hasUsedData);
-            if (end > 0)
-                _keepsPlaceThrough = _bytesParsed + end;
+            int lengthToHold = _lookahead.Measure(includesWrites: !_hasUsedData);
+            if (lengthToHold == 0)
+                return false;
+
+            _holdsPlaceThrough = _bytesParsed + lengthToHold;
         }
 
-        if (_keepsPlaceThrough > 0)
-            _node.Clients.Order.Hold(_client.Place, Received, isParked: false);
-
-        return _keepsPlaceThrough > 0;
+        _node.Clients.Order.Hold(_client.Place, Received);
+        return true;
     }
 
     private void Submit()
@@ -299,11 +304,12 @@ internal sealed class RequestPipeline
     /// <summary>Stages requests until the batch must end. Returns true if no complete request is left.</summary>
     private bool StageBatch()
     {
-        IdentifyUser();
+        SetUserHeader();
+        LogOutIfAdmittedByMistake();
         _parser.IsAuthenticated = _client.Session.IsAuthenticated || _node.Users.AllowsAnonymous;
         _route = _node.Hooks.Router?.RouteOf(_client);
         _gate.ForgetCachedChecks();
-        bool mayHaveToWait = MayHoldRequests();
+        bool mayHaveToWait = MayHaveToWait();
         while (_requests.StagedCount < _window.BatchSize)
         {
             // The remaining requests would otherwise run with the deleted user's rights, or as the default user.
@@ -341,10 +347,10 @@ internal sealed class RequestPipeline
                 }
                 else if (mayHaveToWait || !_gate.TryStagePlain(command, args, frame))
                 {
-                    if (!TryStage(command, args, frame, _bytesParsed + length))
+                    if (!TryStageWithAllChecks(command, args, frame, _bytesParsed + length))
                         return false;
 
-                    mayHaveToWait = MayHoldRequests();
+                    mayHaveToWait = MayHaveToWait();
                     endsBatch = _client.WaitsFor != WaitReason.None || Peer is not null;
                 }
             }
@@ -373,7 +379,7 @@ internal sealed class RequestPipeline
     }
 
     /// <summary>Whether a request may have to wait: for routing, for an earlier request, or for a pause.</summary>
-    private bool MayHoldRequests() =>
+    private bool MayHaveToWait() =>
         _route is not null || Math.Max(_writesWaitFor, _lastSubscription) > _requests.LastAnswered || IsAnyPauseActive
         || _node.Clients.Order.IsBusy;
 
@@ -384,39 +390,28 @@ internal sealed class RequestPipeline
     /// Stages a request with all checks. Returns false if the request has to wait; it then stays in the input and is
     /// parsed again later.
     /// </summary>
-    private bool TryStage(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
+    private bool TryStageWithAllChecks(Command? command, CommandArgs args, ReadOnlyMemory<byte> frame, long endInInput)
     {
-        ArrivalOrder order = _node.Clients.Order;
-        ArrivalOrder.Place place = _client.Place;
         CommandArgs innerArgs = args;
-        Command? inner = Gate.Unwrap(_client, command, ref innerArgs);
+        Command? inner = Gate.Unwrap(_client, command, ref innerArgs); // without the prefixes RAFT and RAFT.ONCE
         Ordering ordering = _gate.OrderingOf(inner);
-        WaitReason reason = ReasonToWait(command, args);
-        bool mayBeOvertaking = order.IsBusy && (ordering != Ordering.None || place.IsQueued);
-        if (reason == WaitReason.Pause)
-            order.Hold(place, Received, isParked: true);
-        else if (reason == WaitReason.None && mayBeOvertaking && !order.TryPass(place, ordering, endInInput, Received))
-            reason = WaitReason.Turn;
-
+        WaitReason reason = Admit(command, args, ordering, endInInput);
         _client.WaitsFor = reason;
         _waitingRequestEnd = reason is WaitReason.Pause or WaitReason.Turn ? endInInput : 0;
         if (reason != WaitReason.None)
             return false;
 
-        _gate.Barrier.SetRequestEnd(endInInput);
+        _gate.Barrier.RequestEnd = endInInput;
         _gate.Stage(command, args, frame);
-
-        // Instead of staging the request, the gate may have made it wait for the barrier: until this node has caught up
-        // with the leader, or for another client.
         if (_client.WaitsFor == WaitReason.Barrier)
-            return false;
+            return false; // the gate has stopped the request instead of staging it
 
         _awaitsSlowReply = _client.WaitsFor == WaitReason.Replies && inner is not null
             && !Lookahead.IsPrompt(inner, innerArgs);
 
         // Later writes of all connections wait for a request such as SUBSCRIBE, so that its client sees them.
         if ((ordering & Ordering.Observer) != 0)
-            order.BeginChange(place, _requests.LastStaged);
+            _node.Clients.Order.BeginChange(_client.Place, _requests.LastStaged);
 
         if (_route is { MustDrainAfter: true })
             DrainAfterThis();
@@ -424,37 +419,58 @@ internal sealed class RequestPipeline
         return true;
     }
 
-    /// <summary>Why a request cannot be staged yet. With sharding, this also chooses its route.</summary>
-    private WaitReason ReasonToWait(Command? command, CommandArgs args)
+    /// <summary>
+    /// Chooses a request's shard group and takes it through the ArrivalOrder. Returns why it must wait, or None.
+    /// </summary>
+    private WaitReason Admit(Command? command, CommandArgs args, Ordering ordering, long endInInput)
     {
         if (_lastSubscription > _requests.LastAnswered && command is not LocalCommand { Subscription: not null })
             return WaitReason.Replies;
         if (_route?.TryEnter(args, _requests.IsEmpty) == false)
             return WaitReason.Replies;
 
+        ArrivalOrder order = _node.Clients.Order;
+        ArrivalOrder.Place place = _client.Place;
         if (IsAnyPauseActive && _gate.MustWaitForPause(args))
+        {
+            order.Park(place, Received);
             return WaitReason.Pause;
+        }
 
         bool holdsBackWrites = _writesWaitFor > _requests.LastAnswered;
         if (holdsBackWrites && !RequestClassifier.IsRead(_client, Scripts.Of(_node.Engine), command, args))
             return WaitReason.Replies;
+
+        bool mayBeOvertaking = order.IsBusy && (ordering != Ordering.None || place.IsQueued);
+        if (mayBeOvertaking && !order.TryPass(place, ordering, endInInput, Received))
+            return WaitReason.Turn;
         return WaitReason.None;
     }
 
     /// <summary>
-    /// Sets the header that names the ACL user of the next requests. Also logs out a client that got in by mistake: the
-    /// cluster already required a password when the client connected, but this node had not applied that change yet.
+    /// Sets the header that names the ACL user of the next requests. This must precede all checks of permissions: the
+    /// header records how many changes to users there have been, and the checks must see at least those.
     /// </summary>
-    private void IdentifyUser()
+    private void SetUserHeader()
     {
-        // Build the header before checking any permissions. The header records the ACL revision (a count of the changes
-        // to users), and the checks must see at least that revision.
         ClientSession session = _client.Session;
-        // The header also records when the client was let in without a password (AdmittedAt). For a client that is not
-        // logged in, the header records the latest possible time, so that its requests are rejected as soon as a
-        // password is required.
-        _requests.UserHeader = session.PeerUser is not null ? null
-            : _userHeaders.ForClient(session.User.Name, session.IsAuthenticated ? session.AdmittedAt : long.MaxValue);
+        if (session.PeerUser is not null)
+        {
+            _requests.UserHeader = null;
+            return;
+        }
+
+        // The header also records when the client was admitted without a password. One that is not logged in gets the
+        // latest possible time, so that its requests are rejected as soon as a password is required.
+        string user = session.User.Name;
+        long admittedAt = session.IsAuthenticated ? session.AdmittedAt : long.MaxValue;
+        _requests.UserHeader = _userHeaders.ForClient(user, admittedAt);
+    }
+
+    /// <summary>The cluster may have required a password before this node applied that change.</summary>
+    private void LogOutIfAdmittedByMistake()
+    {
+        ClientSession session = _client.Session;
         if (_node.Users.Replicated.LocksOut(session.AdmittedAt))
         {
             session.IsAuthenticated = false;

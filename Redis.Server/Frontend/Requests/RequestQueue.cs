@@ -15,7 +15,7 @@ namespace Redis.Server.Frontend.Requests;
 /// </remarks>
 internal sealed class RequestQueue(IRequester client, SendQueue output) : ClientSettings(client)
 {
-    // Capacities are powers of two.
+    // Capacities are powers of two. A ring of up to KeptCapacity slots is trimmed only if it has been unused.
     private const int InitialCapacity = 2;
     private const int KeptCapacity = 32;
 
@@ -51,14 +51,14 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// </summary>
     public bool IsBackedUp { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-    /// <summary>Whether a network thread is working on requests that <see cref="InFlight"/> lacks so far.</summary>
+    /// <summary>Whether a network thread is building a batch, which <see cref="InFlight"/> may not count yet.</summary>
     public bool IsSubmitting { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Whether the reply to the request at the head is dropped.</summary>
     public bool WantsNoReply => !Lifecycle.SendsReplies || ReplyMode >= ReplyMode.Skip;
 
-    /// <summary>The entry that CLIENT UNBLOCK targets: of a command that is blocked, or may yet block.</summary>
-    public EntryPosition? UnblockableEntry => Blocking.Entry ?? (InFlight > 0 ? Blocking.EntryOf(LastPublished) : null);
+    /// <summary>For CLIENT UNBLOCK: the entry of the blocked command, or of a proposed one that may block.</summary>
+    public EntryPosition? EntryToUnblock => Blocking.Entry ?? (InFlight > 0 ? Blocking.EntryOf(LastPublished) : null);
 
     /// <summary>The number of the last staged request. Network thread only.</summary>
     public long LastStaged => _lastStaged;
@@ -137,7 +137,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
             ring = Grow(ring);
 
         ClientRequest request = ring[_lastStaged & (ring.Length - 1)] ??= new ClientRequest();
-        request.Stage(_lastStaged, kind, command, bytes, kind == RequestKind.Local ? null : UserHeader, database);
+        byte[]? header = kind == RequestKind.Local ? null : UserHeader;
+        request.Stage(_lastStaged, kind, command, bytes, header, database);
         return request;
     }
 
@@ -173,15 +174,15 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     /// </summary>
     public void Resolve(long number, ReadOnlyMemory<byte> reply)
     {
-        // A relayed request may have been answered with an error before its reply came (Responder.AdvanceTo).
+        // The request may be gone: a relayed one can get an error before its reply comes (Responder.AdvanceTo).
         ClientRequest? request = Find(number);
 
-        // Callers pass no reply for a write that has reached no leader, and so has certainly not run.
+        // An empty reply stands for a write that has reached no leader, and so has certainly not run.
         Refusal? refusal = reply.IsEmpty ? Refusal.NoLeader : null;
         if (request?.State is RequestState.Proposed or RequestState.Relayed)
             request.Resolve(refusal?.Reply ?? reply, refusal);
         else if (request?.State is RequestState.Deferred)
-            request.ResolveUncounted(reply); // its call has been counted already
+            request.ResolveUncounted(reply); // INFO commandstats counted it when its handler ran
     }
 
     /// <summary>
@@ -203,7 +204,10 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
         write.ResolveUncounted(refusal?.Reply ?? replyFromSnapshot, refusal);
     }
 
-    /// <summary>Fails the reads up to a request number, and no other request. Apply thread only.</summary>
+    /// <summary>
+    /// Fails reads up to a request number: those that still lack a read index or, with includesConfirmed, all that have
+    /// no reply yet. Apply thread only.
+    /// </summary>
     public void FailReads(long through, bool includesConfirmed)
     {
         for (long number = _lastAnswered + 1; number <= Math.Min(through, LastPublished); number++)
@@ -237,7 +241,8 @@ internal sealed class RequestQueue(IRequester client, SendQueue output) : Client
     {
         lock (_lock)
         {
-            int toleratedCapacity = _peak == 0 ? InitialCapacity : KeptCapacity;
+            bool wasUnused = _peak == 0;
+            int toleratedCapacity = wasUnused ? InitialCapacity : KeptCapacity;
             bool isOversized = _ring.Length > toleratedCapacity && _peak <= _ring.Length / 8;
             if (isOversized && _lastStaged == LastAnswered)
                 _ring = new ClientRequest?[InitialCapacity];

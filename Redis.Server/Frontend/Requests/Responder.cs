@@ -8,9 +8,9 @@ namespace Redis.Server.Frontend.Requests;
 /// are sent with one flush per client. Every request ends in <see cref="Finish"/>. Apply thread only.
 /// </summary>
 /// <remarks>
-/// A request is a write (answered when its log entry is applied), a read (answered once its read index is confirmed),
-/// or a local command, which concerns only this node. A request that was relayed to another shard group waits for that
-/// group's reply. To save a thread switch, a network thread may act as the apply thread for quick requests ("inline").
+/// Most replies are written to the main reply writer, between BeginReply and EndReply. A request is "relayed" if this
+/// node has sent it to another shard group. A client is "proxied" if it stands for another node that relays requests
+/// here. To save a thread switch, a network thread may act as the apply thread for quick requests ("inline").
 /// </remarks>
 internal sealed class Responder
 {
@@ -58,7 +58,7 @@ internal sealed class Responder
     /// A client whose next request is too slow to run inline on a network thread. The apply loop's dedicated thread
     /// takes over, and serves this client first.
     /// </summary>
-    public RequestQueue? Unfinished { get; set; }
+    public RequestQueue? LeftForDedicatedThread { get; set; }
 
     /// <summary>
     /// Creates a writer for output that is produced while the main reply writer (the command context's) holds another
@@ -120,7 +120,7 @@ internal sealed class Responder
         return write;
     }
 
-    /// <summary>Writes the reply that a request has deferred. It must not be called within a command.</summary>
+    /// <summary>Answers a deferred request, and those after it. It must not be called within a command.</summary>
     public void Complete(RequestQueue queue, Action<RespWriter> write)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -140,7 +140,7 @@ internal sealed class Responder
     public void BeginReply(RequestQueue? queue)
     {
         Affinity.Require(ThreadRole.Apply);
-        EndRequest(); // the previous request may be waiting without a reply
+        EndRunningRequest(); // the previous request may have blocked, or deferred its reply
         Running = queue;
         _reply.Clear();
         _reply.DeferralThreshold = int.MaxValue;
@@ -148,7 +148,7 @@ internal sealed class Responder
         _reply.Version = queue?.ProtocolVersion ?? _reply.Version;
     }
 
-    /// <summary>Sends what was written since <see cref="BeginReply"/>.</summary>
+    /// <summary>Finishes a request with what was written since <see cref="BeginReply"/>.</summary>
     public void EndReply(RequestQueue queue, ClientRequest request)
     {
         Finish(queue, request, _reply);
@@ -179,7 +179,7 @@ internal sealed class Responder
 
         queue.Remove(request);
         if (queue == Running)
-            EndRequest();
+            EndRunningRequest();
 
         queue.Client.OnAnswered();
     }
@@ -204,14 +204,8 @@ internal sealed class Responder
     /// </remarks>
     public bool TryDelayNewPassword(RequestQueue queue, ClientRequest write, long entryTime)
     {
-        // Only ACL SETUSER and EXEC (whose Command is null) can set a password. Their replies can be deferred, because
-        // the connection submits nothing more until they are answered. Any request that another node has relayed
-        // (IsProxied) has a null Command too. It is never deferred, because more writes may already follow it.
-        bool mayChangeUsers = write.Command is null ? !queue.Client.IsProxied
-            : write.Command.Form?.ClientCommand?.Has(CommandTraits.SetsUser) == true;
-
         // LockedAt is the timestamp of the entry that set the password.
-        if (!mayChangeUsers || ReplicatedUsers.Of(_context).LockedAt != entryTime)
+        if (!MayDeferForPassword(queue, write) || ReplicatedUsers.Of(_context).LockedAt != entryTime)
             return false;
 
         write.MarkDeferred();
@@ -239,7 +233,7 @@ internal sealed class Responder
     /// <summary>Sends the replies and invalidation messages of a batch.</summary>
     public void EndBatch()
     {
-        EndRequest();
+        EndRunningRequest();
         if (Invalidations.HasPending)
         {
             Invalidations.FlushOwnChanges();
@@ -285,6 +279,18 @@ internal sealed class Responder
     private static bool IsWaitCancelled(RequestQueue queue) =>
         queue.Blocking.IsWithdrawn || (queue.Lifecycle.HasInputEnded && !queue.Client.IsProxied);
 
+    /// <summary>
+    /// Only ACL SETUSER and EXEC can set a password. Their replies can be deferred, because the connection submits
+    /// nothing more until they are answered. That does not hold for a proxied client.
+    /// </summary>
+    private static bool MayDeferForPassword(RequestQueue queue, ClientRequest write)
+    {
+        // Command is null for an EXEC, and for every request of a proxied client.
+        if (write.Command is null)
+            return !queue.Client.IsProxied;
+        return write.Command.Form?.ClientCommand?.Has(CommandTraits.SetsUser) == true;
+    }
+
     /// <summary>Answers the request at the head; false if it has to wait.</summary>
     private bool TryAnswer(RequestQueue queue, ClientRequest request, bool isInline)
     {
@@ -308,7 +314,7 @@ internal sealed class Responder
 
         if (isInline && !request.Command!.IsQuick)
         {
-            Unfinished = queue;
+            LeftForDedicatedThread = queue;
             return false;
         }
 
@@ -319,10 +325,11 @@ internal sealed class Responder
     {
         if (isInline && IsSlowToWrite(queue, request))
         {
-            Unfinished = queue;
+            LeftForDedicatedThread = queue;
             return false;
         }
 
+        // The other group may have redirected the request, which is then relayed again.
         if (request.WasRelayed && _loop.Router!.TryRedirect(queue, request.Reply.Span, request.Payload))
             return false;
 
@@ -399,11 +406,8 @@ internal sealed class Responder
         _loop.Signal();
     }
 
-    /// <summary>
-    /// Ends the running request, and sends the push messages that it has caused. They follow its reply, as in Redis
-    /// 7.2.
-    /// </summary>
-    private void EndRequest()
+    /// <summary>Also sends the running client's push messages, which follow its reply, as in Redis 7.2.</summary>
+    private void EndRunningRequest()
     {
         if (Running is not { } queue)
             return;

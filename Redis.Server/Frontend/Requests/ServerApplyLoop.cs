@@ -24,16 +24,16 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     private readonly CommandMeter _meter;
     private readonly PopReplies _pops;
 
-    // The pops of this node's clients whose entries were discarded. The snapshot brings their replies.
+    // This node's pops (such as LPOP) whose entries were discarded for a snapshot, which brings their replies.
     private readonly List<MissedWrite> _discardedPops = [];
     private long _nextDue = long.MaxValue;
     private int _isDefragmentQueued;
     private int _requestsInBatch;
     private long _allocatedBeforeBatch;
 
-    // The next request of the entry that is being applied. If it is too slow to run inline, the dedicated thread
-    // continues there, before any other work.
-    private (int Ordinal, int Offset) _next;
+    // The number and byte offset of the next request within the entry that is being applied; zero between entries.
+    // If that request is too slow to run inline, the dedicated thread continues there, before any other work.
+    private (int Ordinal, int Offset) _nextRequest;
 
     public ServerApplyLoop(IGroupView group, IProposer proposer, IReadBarrier readBarrier, IRequestSubmitter submitter,
         Action<bool> liftUnappliedLimit, CommandRunner runner, CommandMeter meter, UserDirectory users,
@@ -55,6 +55,21 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         Scripts.Of(_context).Monitor.Host =
             new ScriptHost(this, runner, Responder, ScriptAnswers, meter, group, options.Data);
         Observers.CallMeter = meter;
+    }
+
+    private enum RequestOutcome
+    {
+        /// <summary>It has run, and its reply is written.</summary>
+        Applied,
+
+        /// <summary>It has run, and waits in the replicated state.</summary>
+        Blocked,
+
+        /// <summary>It has not run, because it is too slow for a network thread.</summary>
+        NeedsDedicatedThread,
+
+        /// <summary>It is a script that was abandoned halfway.</summary>
+        Abandoned,
     }
 
     public Responder Responder { get; }
@@ -80,7 +95,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// </summary>
     public ScriptAnswers ScriptAnswers { get; }
 
-    /// <summary>Null unless raft.fail-keys is set.</summary>
+    /// <summary>Makes requests for certain keys fail on purpose; null unless raft.fail-keys is set.</summary>
     public InjectedFaults? Faults { get; }
 
     /// <summary>raft.log-delay-apply: a sleep before each entry. Thread-safe.</summary>
@@ -108,7 +123,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public long JoinedRequests { get; private set; }
 
     /// <summary>Whether only some requests of an entry have been applied. No other work runs meanwhile.</summary>
-    public bool IsWithinEntry => _next.Ordinal > 0;
+    public bool IsWithinEntry => _nextRequest.Ordinal > 0;
 
     /// <summary>Whether a snapshot is replacing the state. Reads must not run meanwhile. Apply thread only.</summary>
     public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || DiscardsEntries || ScriptAnswers.IsStale;
@@ -209,8 +224,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         RequestQueue queue = write.Queue;
         ClientRequest request = write.Queue[write.Number];
         byte[] reply = request.ReplyHoldsRemovedData ? _pops.Find(write) : [];
+
+        // FailWrite sends the reply if one was found. Otherwise the client gets what GiveUp records.
         request.GiveUp(OutageEvent.Snapshot);
-        Add(Work.FailWrite(queue, write.Number, reply)); // a reply that was found replaces the error
+        Add(Work.FailWrite(queue, write.Number, reply));
 
         // This node did not run the script or transaction, so it has not tracked the keys that were read. Closing the
         // connection makes the client drop its cache. A transaction has no Command.
@@ -234,12 +251,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _requestsInBatch = 0;
         _allocatedBeforeBatch = GC.GetAllocatedBytesForCurrentThread();
 
-        // If the previous batch stopped because a client's next request was too slow to run inline, continue with that
-        // client first.
-        if (Responder.Unfinished is { } unfinished)
+        if (Responder.LeftForDedicatedThread is { } queue)
         {
-            Responder.Unfinished = null;
-            Responder.Advance(unfinished, isInline);
+            Responder.LeftForDedicatedThread = null;
+            Responder.Advance(queue, isInline);
         }
     }
 
@@ -284,11 +299,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 work.Queue!.ConfirmedThrough = work.Number;
                 break;
             case WorkKind.FailWrite:
-                // Here and for Resolve, Entry.Payload carries the reply.
-                work.Queue!.ResolveLostWrite(work.Number, work.Entry.Payload);
+                work.Queue!.ResolveLostWrite(work.Number, work.Reply);
                 break;
             case WorkKind.Resolve:
-                work.Queue!.Resolve(work.Number, work.Entry.Payload);
+                work.Queue!.Resolve(work.Number, work.Reply);
                 break;
         }
 
@@ -301,7 +315,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             _meter.Pause();
         }
 
-        return Responder.Unfinished is null ? WorkResult.Done : WorkResult.EndBatch;
+        return Responder.LeftForDedicatedThread is null ? WorkResult.Done : WorkResult.EndBatch;
     }
 
     protected override void OnBatchCompleted(bool hasApplied)
@@ -372,10 +386,6 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>Applies and answers each request of an entry as if it had an entry of its own.</summary>
-    /// <remarks>
-    /// Each request passes through three overlapping pairs of calls. BeginReply and EndReply (in Answer) enclose its
-    /// reply. BeginCommand and EndCommand record it as running. BeginApply (in RunRequest) and EndApply execute it.
-    /// </remarks>
     private bool TryApplyRequests(in Work work, bool isInline)
     {
         RequestQueue? queue = work.Queue;
@@ -383,7 +393,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         do
         {
             // Narrow the entry to its next request. This moves the offset past that request.
-            (int ordinal, int offset) = _next;
+            (int ordinal, int offset) = _nextRequest;
             LogEntry entry =
                 work.Entry with { Payload = work.Entry.Payload[PipelinePayload.Next(payload, ref offset)] };
 
@@ -392,57 +402,21 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             ClientRequest? request =
                 queue is null ? null : Responder.AdvanceTo(queue, work.Number + ordinal, entry.Time);
             Responder.BeginReply(queue);
-
-            // From here to EndCommand or CancelCommand, a crash is attributed to this request. BeginCommand returns
-            // false if an operator has skipped it.
-            bool runs = BeginCommand(entry.Index, ordinal);
-            PreparedRequest prepared;
-            if (runs)
-            {
-                _runner.Prepare(
-                    entry.Payload, request?.Command, request is null ? default : request.Arguments, out prepared);
-            }
-            else
-            {
-                ScriptAnswers.OnSkipped(entry.Index, ordinal);
-                _runner.PrepareSkipped(entry.Payload, out prepared);
-            }
-
-            bool injectsFault = runs && Faults is not null && Faults.Concerns(entry.Payload.Span);
-            if (isInline && (!prepared.IsQuick || injectsFault))
-            {
-                CancelCommand();
+            RequestOutcome outcome = ApplyRequest(work, entry, request, ordinal, isInline);
+            if (outcome == RequestOutcome.NeedsDedicatedThread)
                 return false;
-            }
-
-            RunRequest(work, entry, prepared, ordinal);
-
-            if (injectsFault)
-                Faults!.Raise(entry.Payload.Span);
-
-            // An operator may skip a request even while it runs, until ConfirmCommand. Only after that may EndApply
-            // show its changes to blocked commands and Redis replicas.
-            ConfirmCommand(entry.Index, ordinal);
-            bool hasBlocked = _context.State.Waiting.IsWaiting;
-            if (hasBlocked)
-                RegisterWaiter(work, request, entry);
-
-            _runner.EndApply();
-            if (!ScriptAnswers.OnApplied(entry))
+            if (outcome == RequestOutcome.Abandoned)
             {
-                CancelCommand();
-                Discard(work); // the entry was a script that was abandoned halfway
+                Discard(work);
                 return true;
             }
 
-            EndCommand();
-
             _requestsInBatch++;
-            _next = offset < payload.Length ? (ordinal + 1, offset) : default;
-            RecordProgress(entry); // reads the new _next, as IsWithinEntry
-
-            if (request is not null && !hasBlocked)
-                Answer(queue!, request, entry);
+            bool isLastRequest = offset >= payload.Length;
+            _nextRequest = isLastRequest ? default : (ordinal + 1, offset);
+            RecordProgress(entry, isLastRequest);
+            if (request is not null && outcome == RequestOutcome.Applied)
+                EndReply(queue!, request, entry);
         }
         while (IsWithinEntry);
 
@@ -451,10 +425,57 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>
-    /// Runs a request, which the caller completes with EndApply. The reply to another node's pop is captured, in case
-    /// that node misses it.
+    /// Runs one request in the engine. From BeginCommand to EndCommand or CancelCommand, the base class attributes a
+    /// crash to this request, so that an operator can skip it.
     /// </summary>
-    private void RunRequest(in Work work, in LogEntry entry, in PreparedRequest prepared, int ordinal)
+    private RequestOutcome ApplyRequest(
+        in Work work, in LogEntry entry, ClientRequest? request, int ordinal, bool isInline)
+    {
+        bool isSkipped = !BeginCommand(entry.Index, ordinal);
+        PreparedRequest prepared;
+        if (isSkipped)
+        {
+            ScriptAnswers.OnSkipped(entry.Index, ordinal);
+            _runner.PrepareSkipped(entry.Payload, out prepared);
+        }
+        else
+        {
+            _runner.Prepare(
+                entry.Payload, request?.Command, request is null ? default : request.Arguments, out prepared);
+        }
+
+        bool injectsFault = !isSkipped && Faults is not null && Faults.Concerns(entry.Payload.Span);
+        if (isInline && (!prepared.IsQuick || injectsFault))
+        {
+            CancelCommand();
+            return RequestOutcome.NeedsDedicatedThread;
+        }
+
+        BeginApply(work, entry, prepared, ordinal);
+        if (injectsFault)
+            Faults!.Raise(entry.Payload.Span);
+
+        // An operator may skip a request even while it runs, until ConfirmCommand. Only after that may EndApply show
+        // its changes to blocked commands and Redis replicas.
+        ConfirmCommand(entry.Index, ordinal);
+        bool hasBlocked = _context.State.Waiting.IsWaiting;
+        if (hasBlocked)
+            RegisterWaiter(work, request, entry);
+
+        _runner.EndApply();
+        ScriptAnswers.OnApplied(entry);
+        if (ScriptAnswers.IsStale)
+        {
+            CancelCommand();
+            return RequestOutcome.Abandoned;
+        }
+
+        EndCommand();
+        return hasBlocked ? RequestOutcome.Blocked : RequestOutcome.Applied;
+    }
+
+    /// <summary>Runs the command. The reply to another node's pop is captured, in case that node misses it.</summary>
+    private void BeginApply(in Work work, in LogEntry entry, in PreparedRequest prepared, int ordinal)
     {
         bool capturesReply = work.Queue is null && _pops.TryBeginReply(entry.Payload.Span, prepared, MayBeMissed(work));
         _runner.BeginApply(prepared, entry.Id.Position, entry.Time, work.Queue, ordinal);
@@ -466,22 +487,22 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// The applied index advances only with an entry's last request, because WATCH relies on having seen all changes up
     /// to it. A client may get an earlier reply before that, but its next read is queued after this entry.
     /// </summary>
-    private void RecordProgress(in LogEntry entry)
+    private void RecordProgress(in LogEntry entry, bool isLastRequest)
     {
-        if (IsWithinEntry)
+        if (isLastRequest)
+        {
+            SetApplied(entry.Id, entry.Time);
+        }
+        else
         {
             JoinedRequests++;
             ReportProgress();
         }
-        else
-        {
-            SetApplied(entry.Id, entry.Time);
-        }
     }
 
     /// <summary>
-    /// Connects a command that has blocked with its client. This must precede the end of the entry, which may already
-    /// serve the command: the entry's expiries and evictions wake the readers of the stream of changes.
+    /// Connects a command that has blocked with its client. This must precede EndApply, which may already serve the
+    /// command: the entry's expiries and evictions wake the readers of the stream of changes.
     /// </summary>
     private void RegisterWaiter(in Work work, ClientRequest? request, in LogEntry entry)
     {
@@ -501,11 +522,11 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Applies an entry of Raft itself: a new leader's no-op, or a configuration change.</summary>
     private void ApplyRaftEntry(in LogEntry entry)
     {
-        // Raft has acted on the entry already. If an operator has skipped it, only the engine's step is left out. That
-        // step also serves waiters, as EndApply does, so the entry is confirmed before it.
-        bool runs = BeginCommand(entry.Index, ordinal: 0);
+        // Raft has acted on the entry already, so an operator's skip leaves out only Observe, the engine's step. Like
+        // EndApply, that step may serve blocked commands, and so must follow ConfirmCommand.
+        bool isSkipped = !BeginCommand(entry.Index, ordinal: 0);
         ConfirmCommand(entry.Index, ordinal: 0);
-        if (runs)
+        if (!isSkipped)
             _runner.Observe(entry);
 
         EndCommand();
@@ -521,7 +542,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// Sends the reply to the write that was just applied, unless the write is proposed again or is redirected,
     /// or its reply must be delayed.
     /// </summary>
-    private void Answer(RequestQueue queue, ClientRequest write, in LogEntry entry)
+    private void EndReply(RequestQueue queue, ClientRequest write, in LogEntry entry)
     {
         if (_runner.IsUndecided)
         {
@@ -555,7 +576,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Drops an entry, because a snapshot that includes the entry is about to replace the state.</summary>
     private void Discard(in Work work)
     {
-        for (int ordinal = _next.Ordinal; work.Queue is { } queue && ordinal < RequestCountOf(work); ordinal++)
+        int first = _nextRequest.Ordinal;
+        for (int ordinal = first; work.Queue is { } queue && ordinal < RequestCountOf(work); ordinal++)
         {
             long number = work.Number + ordinal;
             if (queue.Find(number) is not { } write)
@@ -564,15 +586,15 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             // GiveUp only records what the client gets if no reply turns up. The write may still wait for one.
             write.GiveUp(OutageEvent.Snapshot);
 
-            // A pop waits for its reply in the snapshot. Replies to requests with an idempotency token are not among
-            // those, so mayCommit: false ends such a request now, although its entry is committed.
-            if (OutageRules.Waits(OutageEvent.Snapshot, write.Policy, mayCommit: !write.HasToken))
+            // The snapshot brings the replies to pops, except to those with an idempotency token.
+            bool mayStillGetReply = !write.HasToken;
+            if (OutageRules.Waits(OutageEvent.Snapshot, write.Policy, mayStillGetReply))
                 _discardedPops.Add(new MissedWrite(queue, number, work.Proposal, work.Entry.Id.Position, ordinal));
             else
                 queue.ResolveLostWrite(number);
         }
 
-        _next = default;
+        _nextRequest = default;
         PayloadBlock.Release(work.Entry.Payload);
     }
 

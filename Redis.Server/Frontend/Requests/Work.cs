@@ -37,6 +37,9 @@ internal readonly record struct Work(
     WorkKind Kind, RequestQueue? Queue, long Number, LogEntry Entry = default, Action? Action = null,
     ProposalId Proposal = default, bool MayBeMissed = false)
 {
+    /// <summary>The reply of a Resolve or FailWrite item.</summary>
+    public ReadOnlyMemory<byte> Reply => Entry.Payload;
+
     public static Work ConfirmReads(RequestQueue queue, long through) => new(WorkKind.ConfirmReads, queue, through);
 
     public static Work Advance(RequestQueue queue) => new(WorkKind.Advance, queue, 0);

@@ -6,9 +6,13 @@ namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
 /// Connects this node's clients that are blocked in a command such as BLPOP with their waiters in the replicated state,
-/// and delivers the reply when a waiter is served. A waiter is identified by the log entry of its command. If elements
-/// are only reserved for a waiter, its reply is held back until this node has claimed them. Apply thread only.
+/// and delivers their replies. A waiter is identified by the log entry of its command. Apply thread only.
 /// </summary>
+/// <remarks>
+/// To serve a waiter, the engine calls Begin and writes the reply. It then calls End, OnStillBlocked, or OnReserved if
+/// the elements are only reserved. In that case the reply is held until this node has claimed them (OnClaimed).
+/// A wait can also end early: with a reply (Unblock), without one (Withdraw), or with an unknown outcome (Abandon).
+/// </remarks>
 internal sealed class BlockedRequests : IWaiterReplies
 {
     private readonly Dictionary<EntryPosition, RequestQueue> _queues = [];
@@ -28,7 +32,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     private readonly RespWriter _reply;
 
     // The client whose reply is being written, between Begin and End.
-    private RequestQueue? _served;
+    private RequestQueue? _servedClient;
 
     public BlockedRequests(
         ServerApplyLoop loop, CommandContext context, Responder responder, UserDirectory users, IGroupView group,
@@ -44,11 +48,11 @@ internal sealed class BlockedRequests : IWaiterReplies
         _rights = new WaiterRights(context, users, this, proposer);
         users.Changed += _rights.OnUserChanged;
         _reply = responder.CreateWriter(canBeDropped: true);
-        _reply.MayGrowTo = length => _served?.Client.MayReceive(length) != false;
+        _reply.MayGrowTo = length => _servedClient?.Client.MayReceive(length) != false;
         context.State.Waiting.Replies = this;
     }
 
-    /// <summary>INFO blocked_clients.</summary>
+    /// <summary>INFO blocked_clients. A client whose reply is held counts as served.</summary>
     public int Count => _queues.Count - _heldReplies.Count;
 
     /// <summary>
@@ -70,17 +74,17 @@ internal sealed class BlockedRequests : IWaiterReplies
         request.MarkBlocked(_context.State.Slots is null ? default : payload.ToArray());
         _queues[entry] = queue;
         queue.Blocking.Entry = entry;
-        if (ReasonToRemove(entry) is { } reason)
+        if (DecideRemoval(entry) is { } reason)
             Reconciler.Remove(entry, reason); // the client left, or was unblocked, before its entry was applied
 
         _rights.OnBlocked(entry, queue);
     }
 
     /// <summary>
-    /// Why a waiter of this node has to be removed; null while its client waits for it. If the client has left, this
-    /// also discards the requests that it has pipelined.
+    /// Returns why a waiter of this node has to be removed; null while its client waits for it. The connection of a
+    /// client that has left is closed, so that the requests that it has pipelined never run.
     /// </summary>
-    public UnblockReason? ReasonToRemove(EntryPosition waiter)
+    public UnblockReason? DecideRemoval(EntryPosition waiter)
     {
         if (!_queues.TryGetValue(waiter, out RequestQueue? queue))
             return UnblockReason.Disconnected;
@@ -89,10 +93,12 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (queue.Blocking.IsWithdrawn)
             return UnblockReason.TimedOut;
 
-        // A connected client keeps waiting, unless CLIENT UNBLOCK was called for its oldest unanswered request.
         (long number, UnblockReason reason) = queue.Blocking.RequestedUnblock;
         if (!queue.Lifecycle.IsGone)
-            return number == queue.LastAnswered + 1 ? reason : null;
+        {
+            bool isTargetOfClientUnblock = number == queue.LastAnswered + 1;
+            return isTargetOfClientUnblock ? reason : null;
+        }
 
         queue.Lifecycle.CloseIfGone();
         return UnblockReason.Disconnected;
@@ -123,7 +129,7 @@ internal sealed class BlockedRequests : IWaiterReplies
 
     private bool UnblockOnRequest(RequestQueue queue, UnblockReason reason)
     {
-        if (queue.UnblockableEntry is { } entry)
+        if (queue.EntryToUnblock is { } entry)
         {
             queue.Blocking.RequestedUnblock = (queue.LastPublished, reason);
             Reconciler.Remove(entry, reason);
@@ -152,7 +158,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     /// Whether the reply to a reservation of this node would reach its client. For a relayed command, this probes the
     /// relaying node. If that node is gone, all commands of its connection are withdrawn.
     /// </summary>
-    public ClientPresence PresenceOf(EntryPosition waiter)
+    public ClientPresence ProbeClient(EntryPosition waiter)
     {
         // The reply is missing if the reservation came in a snapshot. The command is then repeated after its release.
         if (!_queues.TryGetValue(waiter, out RequestQueue? queue)
@@ -174,7 +180,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void OnReserved(BlockedClient waiter)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_served is not { } queue)
+        if (_servedClient is not { } queue)
         {
             Reconciler.OnWaiterWithoutClient(waiter.IncarnationId);
             return;
@@ -183,7 +189,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         Reconciler.ClaimSoon();
         if (_reply.IsDropped)
         {
-            End(waiter.Id); // disconnects the client
+            End(waiter.Id); // the reply was too long, so this disconnects the client
             return;
         }
 
@@ -199,7 +205,9 @@ internal sealed class BlockedRequests : IWaiterReplies
     public void OnClaimed(Reservation reservation)
     {
         Affinity.Require(ThreadRole.Apply);
-        // Other nodes record the claim, in case the client's node gets a snapshot in place of this entry.
+
+        // Only the client's node holds the reply. The others record the claim, in case that node gets a snapshot in
+        // place of this entry.
         if (!TrySendHeldReply(reservation.Waiter.Id))
             PopReplies.Of(_context).AddClaim(reservation.Waiter);
     }
@@ -222,7 +230,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     {
         Affinity.Require(ThreadRole.Apply);
         RequestQueue? queue = _queues.GetValueOrDefault(waiter);
-        _served = queue;
+        _servedClient = queue;
         _responder.Invalidations.WokenClient = queue?.Client.Subscriber;
         _reply.Clear();
         _reply.IsMuted = queue is null || queue.WantsNoReply;
@@ -251,7 +259,7 @@ internal sealed class BlockedRequests : IWaiterReplies
     private void ForgetServedClient()
     {
         Affinity.Require(ThreadRole.Apply);
-        _served = null;
+        _servedClient = null;
         _responder.Invalidations.WokenClient = null;
     }
 
@@ -264,8 +272,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>
-    /// Called when the leader has removed a waiter because it presumed the client's node dead. If the client is still
-    /// waiting here, its command is proposed again.
+    /// Called when a waiter was removed without a reply: the leader presumed its node dead, or its reservation was
+    /// released. If the client is still waiting here, its command is proposed again.
     /// </summary>
     public void OnInterrupted(BlockedClient waiter)
     {
@@ -273,12 +281,12 @@ internal sealed class BlockedRequests : IWaiterReplies
         if (!_queues.TryGetValue(waiter.Id, out RequestQueue? queue))
             return;
 
-        if (ReasonToRemove(waiter.Id) is not { } reason)
+        if (DecideRemoval(waiter.Id) is not { } reason)
         {
             _queues.Remove(waiter.Id);
             _heldReplies.Remove(waiter.Id);
             queue.Blocking.Entry = null;
-            Resume(queue, queue.Head!, waiter);
+            ProposeAgain(queue, queue.Head!, waiter);
             return;
         }
 
@@ -291,16 +299,19 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>
-    /// Called after a snapshot was installed. A waiter that the snapshot lacks has ended meanwhile. It has taken
-    /// elements only if this node has claimed them.
+    /// Called after a snapshot was installed. A waiter that no longer waits in it was served or has ended. Its outcome
+    /// is unknown, unless the snapshot has its claim or its reservation.
     /// </summary>
     public void OnStateReplaced()
     {
         BlockedClients waiters = _context.Databases.Blocked;
         foreach (EntryPosition waiter in _queues.Keys.Where(waiter => waiters.Find(waiter) is null).ToArray())
         {
-            bool isDelivered = PopReplies.Of(_context).WasClaimed(waiter) && TrySendHeldReply(waiter);
-            if (!isDelivered && waiters.Reservations.Find(waiter) is null)
+            if (PopReplies.Of(_context).WasClaimed(waiter) && TrySendHeldReply(waiter))
+                continue;
+
+            bool isStillReserved = waiters.Reservations.Find(waiter) is not null;
+            if (!isStillReserved)
                 Abandon(waiter);
         }
 
@@ -343,15 +354,13 @@ internal sealed class BlockedRequests : IWaiterReplies
         _loop.Add(Work.Advance(queue));
     }
 
-    /// <summary>
-    /// Proposes a blocking command again, after the leader presumed this node dead and removed its waiter.
-    /// </summary>
+    /// <summary>Proposes a blocking command again, after its waiter was interrupted.</summary>
     /// <remarks>
     /// This process may have been suspended, and the client may have disconnected meanwhile. This method therefore
     /// waits for a read barrier before it proposes the command. The wait gives the network thread time to notice the
     /// disconnect. Otherwise the command could pop an element that no client receives.
     /// </remarks>
-    private void Resume(RequestQueue queue, ClientRequest request, BlockedClient waiter)
+    private void ProposeAgain(RequestQueue queue, ClientRequest request, BlockedClient waiter)
     {
         // Other nodes may have to keep the reply to a pop for this node, so its header names the RESP version.
         byte[]? header = request.ReplyHoldsRemovedData

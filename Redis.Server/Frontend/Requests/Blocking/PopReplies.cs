@@ -8,13 +8,14 @@ internal readonly record struct MissedWrite(
     RequestQueue Queue, long Number, ProposalId Proposal, EntryPosition Entry, int Ordinal);
 
 /// <summary>
-/// The latest replies to the pops of other nodes' clients. A node that gets a pop's entry inside a snapshot cannot
-/// compute the reply, and finds it here. Apply thread only.
+/// The latest replies to the pops (LPOP, a script, …) of other nodes' clients, which are saved in snapshots. A node
+/// that gets its own pop's entry inside a snapshot cannot compute the reply, and finds it here. Apply thread only.
 /// </summary>
 /// <remarks>
-/// Applying an entry never depends on these replies, and members keep different ones. They are kept for each source,
-/// which is a session of forwarded proposals or a leader's term. A node that is cut off proposes nothing more, so the
-/// replies that it lacks are the latest of its source.
+/// Applying an entry never depends on these replies, and members keep different ones. They are kept for each source:
+/// one run of a node that forwards proposals (a session), or one term of a leader. A node that is cut off proposes
+/// nothing more, so the replies that it lacks are the latest of its source. For a blocked command, the client's node
+/// already holds the reply, so the record only says that its claim was applied.
 /// </remarks>
 [SuppressMessage("Design", "CA1001", Justification = "The writer's buffer lives as long as the engine.")]
 internal sealed class PopReplies(CommandContext context) : ISnapshotPart
@@ -27,8 +28,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     private const string Field = "raft-pop-replies";
     private const byte Format = 1;
     private const int MaxSources = 16;
-    private const int HeaderSize = sizeof(long) + (2 * sizeof(byte)) + sizeof(int);
-    private const int MaxReplyBytes = KeptBytes - HeaderSize;
+    private const int RecordHeaderSize = sizeof(long) + (2 * sizeof(byte)) + sizeof(int);
+    private const int MaxReplyBytes = KeptBytes - RecordHeaderSize;
     private const long KeptMilliseconds = 60 * 60 * 1000;
 
     private readonly SortedList<long, Source> _sources = [];
@@ -41,6 +42,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 
     // Built by the first search in the replies of a snapshot.
     private Dictionary<RecordId, ReadOnlyMemory<byte>>? _index;
+
+    private Dictionary<RecordId, ReadOnlyMemory<byte>> Records => _index ??= BuildIndex();
 
     private bool IsEnabled => context.Version >= GroupVersion.PopReplies && context.State.Majority > 1;
 
@@ -66,7 +69,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         _reply.Version = new Envelope(payload).IsResp3 ? 3 : 2;
         _reply.ErrorWritten = context.Reply.ErrorWritten;
 
-        // A script writes its reply at its end, so OnScriptWaits can still unmute the writer in time.
+        // This script's reply is needed only if it pauses. OnScriptWaits then unmutes the writer, which is in time
+        // because a script writes its reply at its end.
         _reply.IsMuted = !mayBeMissed && request.Command is ScriptCommand;
         _engineWriter = context.Reply;
         context.Reply = _reply;
@@ -94,7 +98,6 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         _engineWriter = null;
     }
 
-    /// <summary>Records that a waiter's node has claimed its elements. That node holds the reply.</summary>
     public void AddClaim(BlockedClient waiter)
     {
         if (IsEnabled)
@@ -105,12 +108,13 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     public byte[] Find(MissedWrite write)
     {
         RecordId id = RecordId.OfReply(write.Proposal, write.Entry, write.Ordinal, write.Queue.ProtocolVersion);
-        return (_index ??= BuildIndex()).GetValueOrDefault(id).ToArray();
+        return Records.GetValueOrDefault(id).ToArray();
     }
 
     public bool WasClaimed(EntryPosition waiter) =>
-        _sources.Keys.Any(source => (_index ??= BuildIndex()).ContainsKey(RecordId.OfClaim(source, waiter)));
+        _sources.Keys.Any(source => Records.ContainsKey(RecordId.OfClaim(source, waiter)));
 
+    /// <summary>Also drops the sources that have had no record for KeptMilliseconds.</summary>
     public void Save(RdbExtras extras)
     {
         ByteBuilder writer = new ByteBuilder().Put(Format);
@@ -147,8 +151,9 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 
         while (!reader.IsAtEnd)
         {
-            // Each source has its id, its time, and two generations of records with their lengths.
-            Source kept = _sources[reader.Long()] = new Source { Time = reader.Long() }; // the id is read first
+            long source = reader.Long();
+            Source kept = new() { Time = reader.Long() };
+            _sources[source] = kept;
             kept.Older.Write(reader.Take(reader.Int()));
             kept.Newer.Write(reader.Take(reader.Int()));
         }
@@ -174,10 +179,11 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
             if (_sources.Count == MaxSources)
                 _sources.Remove(_sources.MinBy(static one => one.Value.Time).Key);
 
-            _sources.Add(id.Source, kept = new Source());
+            kept = new Source();
+            _sources.Add(id.Source, kept);
         }
 
-        int size = HeaderSize + reply.Length;
+        int size = RecordHeaderSize + reply.Length;
         if (kept.Newer.WrittenCount + size > KeptBytes)
         {
             (kept.Older, kept.Newer) = (kept.Newer, kept.Older);
@@ -212,8 +218,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     private readonly record struct RecordId(long Source, long Number, byte Ordinal, byte Version)
     {
         /// <summary>
-        /// Identifies a forwarded proposal by its id, and a leader's own proposal by its entry, with the negated term
-        /// as the source.
+        /// Identifies a forwarded proposal by its id. A leader's own has no sequence number, and is identified by its
+        /// entry, with the negated term as the source.
         /// </summary>
         public static RecordId OfReply(ProposalId id, EntryPosition entry, int ordinal, int version) => id.Sequence > 0
             ? new RecordId(id.Session, id.Sequence, (byte)ordinal, (byte)version)

@@ -40,7 +40,7 @@ internal static class UnblockEntry
         // The id is argument 2, and the optional reason is argument 3.
         if (args.Count > 4 || ReasonOf(args, 3) is null || !Numbers.TryParseInteger(args[2], out long id))
             return null;
-        if (clients.Find(id)?.Requests.UnblockableEntry is not { } entry)
+        if (clients.Find(id)?.Requests.EntryToUnblock is not { } entry)
             return null;
         if (group.State.Role != RaftRole.Leader && !group.ForwardsRequests)
             return null;

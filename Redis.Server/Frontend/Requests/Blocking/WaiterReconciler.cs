@@ -25,16 +25,16 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     // The time between two checks, in milliseconds.
     private const int CheckInterval = 500;
 
-    private readonly HashSet<EntryPosition> _beingRemoved = [];
-    private readonly HashSet<EntryPosition> _beingClaimed = [];
+    private readonly HashSet<EntryPosition> _removalsInFlight = [];
+    private readonly HashSet<EntryPosition> _claimsInFlight = [];
     private bool _isConfirming;
     private bool _hasSuspendedOrphans;
     private bool _isClaimPosted;
     private int _isReconcilePosted;
     private long _nextCheck;
 
-    /// <summary>Whether a claim has been proposed, and its outcome is not known yet.</summary>
-    public bool IsClaiming => _beingClaimed.Count > 0;
+    /// <summary>Whether a claim or release has been proposed, and its outcome is not known yet.</summary>
+    public bool IsClaiming => _claimsInFlight.Count > 0;
 
     private BlockedClients Blocked => context.Databases.Blocked;
 
@@ -76,7 +76,7 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
             return;
 
         _isClaimPosted = true;
-        applyLoop.Post(Claim);
+        applyLoop.Post(ClaimOrRelease);
     }
 
     /// <summary>Called when a command has blocked and no client of this node waits for it.</summary>
@@ -92,16 +92,16 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
     public void Remove(EntryPosition waiter, UnblockReason reason)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (!_beingRemoved.Add(waiter))
+        if (!_removalsInFlight.Add(waiter))
             return;
 
         if (!proposer.ProposeQueued(UnblockPayload.Build(waiter, reason), OnCompleted))
-            _beingRemoved.Remove(waiter);
+            _removalsInFlight.Remove(waiter);
 
         void OnCompleted(ProposalFate fate)
         {
-            _beingRemoved.Remove(waiter);
-            if (_hasSuspendedOrphans && _beingRemoved.Count == 0 && fate == ProposalFate.Committed)
+            _removalsInFlight.Remove(waiter);
+            if (_hasSuspendedOrphans && _removalsInFlight.Count == 0 && fate == ProposalFate.Committed)
                 ReconcileSoon(); // the remaining waiters can now be confirmed
         }
     }
@@ -111,23 +111,22 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         Volatile.Write(ref _isReconcilePosted, 0);
         long session = proposer.Session;
         if (session == 0)
-            return;
+            return; // Raft has not started yet
 
         // A waiter's IncarnationId is the session that proposed the waiter. If the session is unknown (0), the waiter
         // belongs to the node that was leader when the waiter's entry was appended.
         long ownTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
-        bool needsConfirmation = HasReservationOfEarlierRun(session);
+        bool needsConfirmation = HasReservationOfEarlierSession(session);
         _hasSuspendedOrphans = false;
         foreach (BlockedClient waiter in Blocked.InArrivalOrder)
         {
             bool isOwn = waiter.IncarnationId == session || (waiter.IncarnationId == 0 && waiter.Id.Term == ownTerm);
             if (!isOwn)
             {
-                // The waiter is not from this session. If it is from an earlier run of this node, the confirmation
-                // removes it.
-                needsConfirmation |= waiter.Node == group.Self.NodeId;
+                bool isOfEarlierSession = waiter.Node == group.Self.NodeId;
+                needsConfirmation |= isOfEarlierSession;
             }
-            else if (Requests.ReasonToRemove(waiter.Id) is { } reason)
+            else if (Requests.DecideRemoval(waiter.Id) is { } reason)
             {
                 _hasSuspendedOrphans |= waiter.IsSuspended;
                 Remove(waiter.Id, reason);
@@ -142,38 +141,39 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         if (needsConfirmation && !_hasSuspendedOrphans && !_isConfirming)
             _isConfirming = proposer.ProposeQueued(SessionEndedPayload.Build(group.Self.NodeId, session), OnConfirmed);
 
-        Claim();
+        ClaimOrRelease();
     }
 
-    private bool HasReservationOfEarlierRun(long session) => Blocked.Reservations.NewestFirst()
+    private bool HasReservationOfEarlierSession(long session) => Blocked.Reservations.NewestFirst()
         .Any(one => one.Waiter.Node == group.Self.NodeId && one.Waiter.IncarnationId != session);
 
     /// <summary>Claims or releases, in one entry, this session's reservations that have no entry in flight.</summary>
-    private void Claim()
+    private void ClaimOrRelease()
     {
         _isClaimPosted = false;
         List<(EntryPosition Waiter, bool IsClaimed)> items = [];
         foreach (Reservation reservation in Blocked.Reservations.NewestFirst())
         {
             EntryPosition id = reservation.Waiter.Id;
-            if (reservation.Waiter.IncarnationId != proposer.Session || _beingClaimed.Contains(id))
+            if (reservation.Waiter.IncarnationId != proposer.Session || _claimsInFlight.Contains(id))
                 continue;
-            ClientPresence presence = Requests.PresenceOf(id);
+            ClientPresence presence = Requests.ProbeClient(id);
             if (presence != ClientPresence.Pending)
                 items.Add((id, presence == ClientPresence.Present));
         }
 
-        // Clients are answered in the order in which they were served, whereas releases must stay newest first.
+        // Claims go oldest first, so that clients are answered in the order in which they were served. Releases stay
+        // newest first, which puts a list's elements back in their order.
         if (items.Count > 1)
             items = [.. items.Where(item => item.IsClaimed).Reverse(), .. items.Where(item => !item.IsClaimed)];
 
         long term = applyLoop.LastApplied.Term;
         if (items.Count > 0 && proposer.ProposeQueued(ClaimPayload.Build(term, items), OnCompleted))
-            items.ForEach(item => _beingClaimed.Add(item.Waiter));
+            items.ForEach(item => _claimsInFlight.Add(item.Waiter));
 
         void OnCompleted(ProposalFate fate)
         {
-            items.ForEach(item => _beingClaimed.Remove(item.Waiter));
+            items.ForEach(item => _claimsInFlight.Remove(item.Waiter));
             if (applyLoop.LastApplied.Term != term)
                 ClaimSoon(); // claims count only in their own term
         }
@@ -196,6 +196,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         foreach ((EntryPosition id, RequestQueue queue) in Requests.Clients.ToArray())
         {
             bool isExpired = queue.Client.IsProxied && group.Outage == OutageStage.Expired;
+
+            // OutageRules still lets a command wait if it was served, and its claim may commit.
             if (queue.Lifecycle.IsGone || (isExpired && !OutageRules.AnyWaits(OutageEvent.Expiry, queue)))
                 Requests.Abandon(id);
         }
@@ -218,6 +220,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
             return;
 
         nodes.ExceptWith(status.Peers.Where(peer => peer.Silence < options.ElectionTimeout).Select(peer => peer.Id));
+
+        // With no current session, all waiters of the node are removed.
         foreach (int node in nodes)
             proposer.ProposeAsLeader(SessionEndedPayload.Build(node, currentSession: 0), static _ => { });
     }

@@ -17,9 +17,9 @@ namespace Redis.Server.Frontend.Requests;
 internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView group, IProposer proposer,
     Action<bool> liftUnappliedLimit, RaftSection options)
 {
-    // In milliseconds.
+    // In milliseconds: one wait for the answer, and the time after which the answer is proposed again.
     private const int WaitInterval = 10;
-    private const int ProposeInterval = 500;
+    private const int RepeatInterval = 500;
     private const long LongAgo = long.MinValue / 2; // halved, so that subtracting it cannot overflow
 
     // After a skipped request, question numbers continue at a multiple of this.
@@ -28,14 +28,14 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     private readonly object _lock = new();
     private readonly Dictionary<(long Entry, int Number), Answer> _answers = [];
     private volatile bool _hasUnapplied;
-    private bool _isAbandoned;
+    private bool _expectsNoMoreAnswers;
 
     // Whether Await has lifted Raft's limit on unapplied entries. It stays lifted until the script ends, because the
     // script's later answers lie beyond the limit too. Apply thread only.
     private bool _isLimitLifted;
 
     // The entry of the last skipped request, and the offset that is added to the numbers of its later questions.
-    private (long Entry, int Offset) _skipped;
+    private (long Entry, int Offset) _lastSkip;
 
     /// <summary>Raised on the apply thread when a script needs an answer.</summary>
     public event Action? Waiting;
@@ -75,7 +75,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     /// log may still hold answers to its questions. The entry's later scripts must not take those, so their questions
     /// get higher numbers. Apply thread only.
     /// </summary>
-    public void OnSkipped(long entry, int ordinal) => _skipped = (entry, (ordinal + 1) * NumbersPerRequest);
+    public void OnSkipped(long entry, int ordinal) => _lastSkip = (entry, (ordinal + 1) * NumbersPerRequest);
 
     /// <summary>
     /// Waits for the committed answer to a question of a script. If this node leads, it proposes its own verdict and
@@ -84,8 +84,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
     public Answer Await(long entry, int number, byte[] reply)
     {
         Waiting?.Invoke();
-        if (entry == _skipped.Entry)
-            number += _skipped.Offset;
+        if (entry == _lastSkip.Entry)
+            number += _lastSkip.Offset;
         ProposalAttempt lastAttempt = new(Time: LongAgo, LedTerm: 0, WasRefused: false);
         StallTimer? timer = null;
         int timeouts = 0;
@@ -110,18 +110,23 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             bool isOverdue = timer.HasExpired(1, options.ProxyResponseTimeout);
             scriptMonitor.ServeOtherClients(isOverdue);
             if (isOverdue)
-                Overdue?.Invoke(EventAfter(++timeouts));
+            {
+                timeouts++;
+                Overdue?.Invoke(EventAfter(timeouts));
+            }
         }
 
         IsStale |= answer.Value.Verdict == ScriptVerdict.Abandoned;
         return answer.Value;
     }
 
-    /// <summary>Abandons a script that lacks an answer, because no more entries will arrive. Thread-safe.</summary>
+    /// <summary>
+    /// Called when no more entries will arrive, because the node stops or is about to install a snapshot. A script
+    /// that lacks an answer is then abandoned. Thread-safe.
+    /// </summary>
     /// <param name="isStopping">
-    /// Whether to discard the answers that have already arrived. If the script is abandoned for a snapshot, those
-    /// answers are still used. This node must apply the entries after them itself, because other nodes have not
-    /// stored those entries' replies for its clients.
+    /// Discards the answers that have arrived too. Before a snapshot they are still used, so that this node applies the
+    /// entries that it has: other nodes have not kept those entries' replies for its clients.
     /// </param>
     public void Abandon(bool isStopping = false)
     {
@@ -130,12 +135,12 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
             if (isStopping)
                 _answers.Clear();
 
-            _isAbandoned = true;
+            _expectsNoMoreAnswers = true;
             Monitor.PulseAll(_lock);
         }
     }
 
-    /// <summary>Called when a snapshot was installed or rejected. Apply thread only.</summary>
+    /// <summary>Undoes Abandon, once the snapshot was installed or rejected. Apply thread only.</summary>
     /// <param name="isStateComplete">False if the state still holds half of an abandoned script.</param>
     public void Resume(bool isStateComplete)
     {
@@ -147,7 +152,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
 
         lock (_lock)
         {
-            _isAbandoned = false;
+            _expectsNoMoreAnswers = false;
             _hasUnapplied = false;
             _answers.Clear();
         }
@@ -155,11 +160,8 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         IsStale = false;
     }
 
-    /// <summary>
-    /// Called after each entry is applied, and forgets the answer if the entry holds one. Returns false if the entry
-    /// was an abandoned script, which does not count as applied.
-    /// </summary>
-    public bool OnApplied(in LogEntry applied)
+    /// <summary>Called after each request has run. Restores Raft's limit, and forgets an answer once applied.</summary>
+    public void OnApplied(in LogEntry applied)
     {
         if (_isLimitLifted)
         {
@@ -176,8 +178,6 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
                 _hasUnapplied = _answers.Count > 0;
             }
         }
-
-        return !IsStale;
     }
 
     /// <summary>Tries to propose this node's answer. Returns null if it is too early for another attempt.</summary>
@@ -186,7 +186,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         long now = Platform.TickCount;
         long ledTerm = group.State is { Role: RaftRole.Leader } state ? state.Term : 0;
         bool isNewLeader = ledTerm > last.LedTerm;
-        int retryInterval = last.WasRefused ? WaitInterval : ProposeInterval;
+        int retryInterval = last.WasRefused ? WaitInterval : RepeatInterval;
         if (now - last.Time < retryInterval && !isNewLeader)
             return null;
 
@@ -219,7 +219,7 @@ internal sealed class ScriptAnswers(ScriptMonitor scriptMonitor, IGroupView grou
         {
             if (_answers.TryGetValue((entry, number), out Answer answer))
                 return answer;
-            if (_isAbandoned)
+            if (_expectsNoMoreAnswers)
                 return new Answer(ScriptVerdict.Abandoned, null);
             return null;
         }

@@ -6,7 +6,8 @@ namespace Redis.Server.Frontend.Requests;
 /// <summary>
 /// MULTI, EXEC, DISCARD, WATCH and UNWATCH. They take effect as soon as they are parsed, because they decide what the
 /// requests pipelined after them mean. To "stage" a request is to add it to the connection's next batch for the apply
-/// thread. If the reply is already known, the reply is staged instead.
+/// thread. If the reply is already known, the reply is staged instead. StageEndOfWatch also unwatches the client's
+/// keys, and IsFailedCall makes INFO count an error as a failed call instead of a rejected one.
 /// </summary>
 internal sealed class TransactionControl(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
@@ -14,7 +15,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         CommandFlags.AllowBusy | CommandFlags.NoBarrier;
 
     private static readonly byte[] Ok = "+OK\r\n"u8.ToArray();
-    private static readonly byte[] Empty = "*0\r\n"u8.ToArray();
+    private static readonly byte[] EmptyArray = "*0\r\n"u8.ToArray();
     private static readonly byte[] Nested = "-ERR MULTI calls can not be nested\r\n"u8.ToArray();
     private static readonly byte[] WatchInside = "-ERR WATCH inside MULTI is not allowed\r\n"u8.ToArray();
     private static readonly byte[] ExecWithoutMulti = "-ERR EXEC without MULTI\r\n"u8.ToArray();
@@ -50,7 +51,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame)
     {
         TransactionQueue queue = client.Transaction;
-        if (MisplacementOf(command, queue.IsOpen) is { } error)
+        if (ErrorIfMisplaced(command, queue.IsOpen) is { } error)
         {
             pipeline.Stage(RequestKind.Reply, command, error).IsFailedCall = true;
         }
@@ -66,7 +67,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         else if (command == Discard)
         {
             pipeline.StageEndOfWatch(RequestKind.Reply, Discard, Ok);
-            End();
+            CloseTransaction();
         }
         else if (command == Unwatch)
         {
@@ -111,11 +112,11 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
             reason = reason[4..];
         pipeline.StageEndOfWatch(RequestKind.Reply, Exec,
             Encoding.Latin1.GetBytes($"-EXECABORT Transaction discarded because of: {reason}\r\n"));
-        End();
+        CloseTransaction();
     }
 
     /// <summary>The error of a command that is out of place, and so changes nothing; otherwise null.</summary>
-    private byte[]? MisplacementOf(Command command, bool isInMulti) => (command.Name, isInMulti) switch
+    private byte[]? ErrorIfMisplaced(Command command, bool isInMulti) => (command.Name, isInMulti) switch
     {
         ("multi", true) => Nested,
         ("exec", false) => ExecWithoutMulti,
@@ -128,7 +129,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
     /// <summary>
     /// Closes the transaction. This also clears a preceding ASKING, whether or not the transaction ran.
     /// </summary>
-    private void End()
+    private void CloseTransaction()
     {
         client.IsAsking = false;
         client.Transaction.Close();
@@ -144,9 +145,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         {
             pipeline.StageEndOfWatch(RequestKind.Reply, Exec, Aborted).IsFailedCall = true;
         }
-        else if (!conditions.IsEmpty && !ExecConditions.TryFindKeys(args, []))
+        else if (!conditions.IsEmpty && !AreConditionsWellFormed(args))
         {
-            // The search for keys fails if the conditions are malformed.
             RefuseExec([(byte)'-', .. Errors.Syntax, .. "\r\n"u8]);
         }
         else if (!conditions.IsEmpty && node.Group.Version < GroupVersion.Redis88)
@@ -164,18 +164,21 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else if (queue.Frames.Count == 0 && client.Requests.Watches is null && conditions.IsEmpty)
         {
-            pipeline.Stage(RequestKind.Reply, Exec, Empty);
+            pipeline.Stage(RequestKind.Reply, Exec, EmptyArray);
         }
         else
         {
             StageQueuedCommands(queue, conditions);
         }
 
-        End();
+        CloseTransaction();
     }
+
+    private static bool AreConditionsWellFormed(CommandArgs args) => ExecConditions.TryFindKeys(args, []);
 
     private void StageQueuedCommands(TransactionQueue queue, ReadOnlyMemory<byte> conditions)
     {
+        // A queued CLIENT UNBLOCK may have to become an internal command, which all nodes apply.
         UnblockEntry.RewriteQueued(node.Clients, node.Group, node.Engine.Table, queue);
         ReadOnlyMemory<byte> payload = TransactionPayload.Build(
             [.. queue.Frames.Select(queued => RedactForLog(queued.Command, queued.Frame))],
@@ -192,10 +195,10 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
 
         client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
         queue.InFlight = (queue.Frames.Count, queue.Bytes);
-        ClientRequest exec =
-            pipeline.StageEndOfWatch(queue.HasWrite ? RequestKind.Write : RequestKind.Read, null, payload);
+        RequestKind kind = queue.HasWrite ? RequestKind.Write : RequestKind.Read;
+        ClientRequest exec = pipeline.StageEndOfWatch(kind, command: null, payload);
         exec.HasToken = queue.HasIdempotencyToken;
-        exec.Classify(queue.Policy, getsNoError: true);
+        exec.Classify(queue.Policy, getsNoError: true); // an outage closes the connection instead
         pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
     }
 

@@ -35,8 +35,8 @@ internal sealed class TransactionQueue(Action<long> onBytesChanged)
     /// <summary>Whether a queued command changes keys, so that a read-only cluster must refuse it.</summary>
     public bool ChangesKeys => _frames.Exists(static one => one.Command.ChangesKeys);
 
-    /// <summary>Whether CLIENT PAUSE WRITE holds EXEC back.</summary>
-    public bool IsHeldByWritePause => _frames.Exists(static one => one.Command.MayWrite);
+    /// <summary>Whether a queued command may write, so that CLIENT PAUSE WRITE holds EXEC back.</summary>
+    public bool MayWrite => _frames.Exists(static one => one.Command.MayWrite);
 
     /// <summary>Whether a queued command reads or changes data.</summary>
     public bool AccessesData => _frames.Exists(static one => one.Command.AccessesData);

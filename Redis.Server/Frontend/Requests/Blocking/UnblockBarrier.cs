@@ -1,0 +1,66 @@
+using Redis.Server.Frontend.Configuration;
+
+namespace Redis.Server.Frontend.Requests;
+
+/// <summary>
+/// Delays one connection's CLIENT UNBLOCK while its target, another client of this node, has sent a command that may
+/// yet block. Redis would have blocked that command already, but here it can be unblocked only once its log entry is
+/// known. Positions count bytes from the start of a connection's input. Network thread only.
+/// </summary>
+internal sealed class UnblockBarrier(ServerOptions options, Scripts scripts)
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(1);
+
+    private ClientConnection? _target;
+
+    // Where the last delayed request ends. A request is checked again after its wait, and must not wait twice.
+    private long _delayedRequestEnd;
+
+    public bool HasTarget => _target is not null;
+
+    /// <summary>Whether the request must wait. It does not while a long script blocks the apply thread.</summary>
+    public bool IsDue(ClientConnection target, long requestEnd) =>
+        requestEnd > _delayedRequestEnd && scripts.Monitor.BusyError is null
+        && MayYetBlock(target, target.Socket.BytesReceived);
+
+    public void SetTarget(ClientConnection target, long requestEnd)
+    {
+        _target = target;
+        _delayedRequestEnd = requestEnd;
+    }
+
+    /// <summary>Completes when what the target has sent so far can be unblocked or has run, or on a timeout.</summary>
+    public async Task WaitAsync()
+    {
+        ClientConnection target = _target!;
+        _target = null;
+        long awaitedEnd = target.Socket.BytesReceived;
+        long deadline = Platform.TickCount + (long)options.Raft.ElectionTimeout.TotalMilliseconds;
+        do
+            await Platform.Delay(PollInterval).ConfigureAwait(false);
+        while (MayYetBlock(target, awaitedEnd) && Platform.TickCount < deadline);
+    }
+
+    /// <summary>Whether the input up to awaitedEnd may hold a blocking command that cannot be unblocked yet.</summary>
+    private static bool MayYetBlock(ClientConnection target, long awaitedEnd)
+    {
+        RequestQueue requests = target.Requests;
+        bool canBeUnblockedNow = requests.EntryToUnblock is not null || requests.Blocking.Wait is not null;
+        if (canBeUnblockedNow)
+            return false;
+
+        long parsedEnd = target.Socket.BytesReceived - target.Socket.Length;
+        if (requests.Newest is { MayBlock: true } blocking)
+        {
+            // Parsing stops after a blocking command, so this one ends at parsedEnd.
+            bool isAwaited = parsedEnd <= awaitedEnd;
+            return blocking.State == RequestState.Proposed && isAwaited;
+        }
+
+        bool hasUnparsedAwaitedInput = parsedEnd < awaitedEnd;
+        return hasUnparsedAwaitedInput && IsAboutToSubmit(target);
+    }
+
+    private static bool IsAboutToSubmit(ClientConnection target) =>
+        (target.WaitsFor is WaitReason.Replies or WaitReason.Turn) || target.Requests.IsSubmitting;
+}
