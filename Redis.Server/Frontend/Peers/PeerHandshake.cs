@@ -26,6 +26,10 @@ internal enum PeerPurpose
 /// checks the ids, so that a node never talks to an unrelated process that has taken over a member's old address.
 /// <see cref="Clients.PeerAcceptor"/> is the inbound side.
 /// </summary>
+/// <remarks>
+/// A version of the peer protocol is a <see cref="GroupVersion"/>. A node offers the newest that it supports. A peer
+/// needs at least the version that the group already uses, and never less than OldestPeer.
+/// </remarks>
 internal static class PeerHandshake
 {
     public const string CommandName = "raft.peer";
@@ -53,7 +57,7 @@ internal static class PeerHandshake
         CommandFlags.Admin | CommandFlags.NoScript | CommandFlags.NoMulti | CommandFlags.Local | CommandFlags.AllowBusy,
         AclCategories.None, handler: null);
 
-    /// <summary>Connects to a node and runs the handshake.</summary>
+    /// <summary>Connects to a node and runs the handshake; again with the fallback login if it is refused.</summary>
     /// <exception cref="NodeRemovedException">This node was removed from the cluster.</exception>
     /// <exception cref="System.Net.Sockets.SocketException">The address cannot be reached.</exception>
     /// <exception cref="IOException">The handshake failed; the message says why.</exception>
@@ -64,8 +68,8 @@ internal static class PeerHandshake
         try
         {
             using CancellationTokenRegistration closing = cancellation.Register(transport.Close);
-            return new PeerConnection(
-                transport, await DialAsync(transport, self(), to, purpose).ConfigureAwait(false));
+            int version = await DialAsync(transport, self(), to, purpose).ConfigureAwait(false);
+            return new PeerConnection(transport, version);
         }
         catch (IOException refusal) when (LoginRefusal.IsLoginError(refusal.Message)
             && self() is { FallbackLogin: not null } identity)
@@ -149,7 +153,7 @@ internal static class PeerHandshake
 
     /// <summary>
     /// The version that the other side must support. A node of another group applies none of this group's entries, and
-    /// needs only the forms of relayed requests.
+    /// needs only the forms of relayed requests, for which the version OrderedMetadata is enough.
     /// </summary>
     public static int RequiredOf(int from, PeerPurpose purpose, int groupVersion) =>
         from == OtherGroup && purpose == PeerPurpose.Proxy
@@ -159,19 +163,15 @@ internal static class PeerHandshake
     public static int Negotiate(long offered) =>
         offered < GroupVersion.Oldest ? 0 : (int)Math.Min(offered, GroupVersion.Newest);
 
-    /// <summary>
-    /// The error for a peer whose <paramref name="offered"/> protocol version is too old for this group; null if the
-    /// version is accepted. <paramref name="groupVersion"/> is the version whose features the group already uses, so a
-    /// peer needs at least that version.
-    /// </summary>
+    /// <summary>The error for a peer whose offered version is too old for this group; otherwise null.</summary>
     public static string? VersionRefusal(long offered, int groupVersion)
     {
         int minimum = Math.Max(groupVersion, GroupVersion.OldestPeer);
         return offered >= minimum ? null
-            : $"peer protocol {offered} is not spoken here any more, only {minimum} to {GroupVersion.Newest}: {Advice(offered)}";
+            : $"peer protocol {offered} is not spoken here any more, only {minimum} to {GroupVersion.Newest}: {UpgradeAdvice(offered)}";
     }
 
-    private static string Advice(long version) => version is >= GroupVersion.Oldest and < GroupVersion.OldestPeer
+    private static string UpgradeAdvice(long version) => version is >= GroupVersion.Oldest and < GroupVersion.OldestPeer
         ? "upgrade one release at a time (up to 0.3.0 first), or stop all nodes and upgrade them together"
         : "upgrade one release at a time";
 
@@ -182,7 +182,7 @@ internal static class PeerHandshake
         if (!int.TryParse(digits, NumberStyles.AllowLeadingWhite, CultureInfo.InvariantCulture, out int version)
             || version < minimum || version > GroupVersion.Newest)
         {
-            throw new IOException($"the other side answered '{answer}', and this node needs peer protocols {minimum} to {GroupVersion.Newest}: {Advice(version)}");
+            throw new IOException($"the other side answered '{answer}', and this node needs peer protocols {minimum} to {GroupVersion.Newest}: {UpgradeAdvice(version)}");
         }
 
         return version;

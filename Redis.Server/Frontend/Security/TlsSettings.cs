@@ -22,11 +22,12 @@ internal sealed class TlsSettings
 
     private readonly TlsClientAuthentication _authClients;
     private readonly bool _peersUseTls;
-    private readonly bool _isUsedByModule;
+    private readonly bool _isUsedByModule; // a module connects to other servers with TLS
 
-    // A pair, or identity, is a certificate and its key. The node has one as a server, and may have another as a
-    // client. These are the files and passphrases of both.
-    private readonly string[] _pairOptions;
+    // A pair is a certificate and its key. Without tls-client-cert-file, these two are the same object.
+    private readonly RenewableCertificate _serverPair;
+    private readonly RenewableCertificate _clientPair;
+    private readonly string[] _pairOptions; // the files and passphrases of both
     private readonly string _certFile;
     private readonly string _clientCertFile;
 
@@ -34,8 +35,6 @@ internal sealed class TlsSettings
     private readonly CipherSuitesPolicy? _ciphers;
     private readonly X509ChainPolicy _trust;
     private readonly TrustedAuthorities _authorities;
-    private readonly RenewableCertificate _identity;
-    private readonly RenewableCertificate _clientIdentity;
     private volatile CertificateExpiry[] _expiries;
 
     private TlsSettings(ServerOptions options, TlsSettings? previous)
@@ -57,8 +56,8 @@ internal sealed class TlsSettings
         _ciphers = TlsCiphers.Policy(tls.Ciphers, tls.CipherSuites);
         _authorities = new TrustedAuthorities(options);
         _trust = TrustPolicy(_authorities);
-        _identity = previous?._identity ?? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
-        _clientIdentity = previous?._clientIdentity ?? LoadClientIdentity(options, _trust) ?? _identity;
+        _serverPair = previous?._serverPair ?? LoadPair(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, _trust);
+        _clientPair = previous?._clientPair ?? LoadClientPair(options, _trust) ?? _serverPair;
         _expiries = ComputeExpiries();
     }
 
@@ -76,18 +75,21 @@ internal sealed class TlsSettings
             if (!_peersUseTls || _authClients == TlsClientAuthentication.No)
                 return null;
 
-            bool lacksUsage = _clientIdentity.Current.TargetCertificate.Extensions
+            // A certificate without this extension may be used for anything.
+            bool lacksUsage = _clientPair.Current.TargetCertificate.Extensions
                 .OfType<X509EnhancedKeyUsageExtension>()
                 .Any(usages => !usages.EnhancedKeyUsages.Cast<Oid>().Any(one => one.Value == ClientUsage.Value));
             if (!lacksUsage)
                 return null;
 
-            string option = _clientIdentity == _identity ? "tls-cert-file" : "tls-client-cert-file";
+            string option = HasOnePair ? "tls-cert-file" : "tls-client-cert-file";
             return $"the certificate of {option} lacks the "
                 + "extended key usage clientAuth, so other nodes refuse its connections. Give tls-client-cert-file a "
                 + "certificate that has it, or set tls-auth-clients to no and let passwords protect the nodes";
         }
     }
+
+    private bool HasOnePair => _clientPair == _serverPair;
 
     /// <param name="options">The options.</param>
     /// <param name="previous">Settings whose certificates stay in use if they come from the same files.</param>
@@ -122,74 +124,87 @@ internal sealed class TlsSettings
         TlsSection tls = options.Tls;
         X509ChainPolicy trust = tls.CaCertFile.Length + tls.CaCertDir.Length > 0
             ? TrustPolicy(new TrustedAuthorities(options)) : OfflinePolicy(X509ChainTrustMode.System);
-        SslStreamCertificateContext? identity = tls.CertFile.Length > 0
-            ? LoadIdentity(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, trust).Current : null;
+        SslStreamCertificateContext? pair = tls.CertFile.Length > 0
+            ? LoadPair(options, tls.CertFile, tls.KeyFile, tls.KeyFilePass, trust).Current : null;
         return host => new SslClientAuthenticationOptions
         {
             TargetHost = host,
-            ClientCertificateContext = identity,
+            ClientCertificateContext = pair,
             CertificateChainPolicy = trust,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
             AllowTlsResume = false,
             RemoteCertificateValidationCallback = (_, certificate, _, errors) => trustsAnyone
-                || IsTrusted(certificate, errors),
+                || IsTrustedIgnoringName(certificate, errors),
         };
     }
 
     /// <summary>The options for an inbound connection.</summary>
-    public SslServerAuthenticationOptions Server() => Server(_identity.Current, _authClients);
+    public SslServerAuthenticationOptions Server() => Server(_serverPair.Current, _authClients);
 
     /// <summary>The options for an outbound connection.</summary>
     public SslClientAuthenticationOptions ClientTo(string host) =>
-        Client(host, _clientIdentity.Current, verifies: true);
+        Client(host, _clientPair.Current, verifies: true);
 
-    /// <summary>Loads renewed certificates (<see cref="RenewableCertificate.Poll"/>).</summary>
+    /// <summary>Loads renewed pairs that peers would accept (<see cref="RenewableCertificate.Poll"/>).</summary>
     public void PollFiles(ILogger logger, bool isImmediate = false)
     {
-        bool isShared = _clientIdentity == _identity;
-        _identity.Poll(_trust.CustomTrustStore,
-            pair => FindServerFault(pair) ?? (isShared ? FindClientFault(pair) : null), logger, isImmediate);
-        if (!isShared)
-            _clientIdentity.Poll(_trust.CustomTrustStore, FindClientFault, logger, isImmediate);
+        X509Certificate2Collection authorities = _trust.CustomTrustStore;
+        if (HasOnePair)
+        {
+            _serverPair.Poll(authorities, pair => FindServerFault(pair) ?? FindClientFault(pair), logger, isImmediate);
+        }
+        else
+        {
+            _serverPair.Poll(authorities, FindServerFault, logger, isImmediate);
+            _clientPair.Poll(authorities, FindClientFault, logger, isImmediate);
+        }
 
         _expiries = ComputeExpiries();
     }
 
     /// <summary>
-    /// Why peers would refuse a pair (a certificate and its key) as this node's server certificate; otherwise null.
+    /// Why peers would refuse a renewed pair as this node's server certificate; otherwise null.
     /// Without TLS between nodes, the trusted authorities may be only those of the clients. The new pair is then
     /// verified against them only if they have issued the present one.
     /// </summary>
     private string? FindServerFault(SslStreamCertificateContext pair)
     {
-        bool verifies = _peersUseTls || IsIssuedByAuthority(_identity.Current, ServerUsage);
+        bool verifies = _peersUseTls || IsIssuedByOwnAuthority(_serverPair.Current, ServerUsage);
         if (!verifies && HasLostIntermediates(pair))
             return "its file lacks the intermediate certificates";
 
-        return Rehearse(Server(pair, TlsClientAuthentication.No), Client(host: "", pair: null, verifies));
+        return FindHandshakeFault(Server(pair, TlsClientAuthentication.No), Client(host: "", pair: null, verifies));
     }
 
     private bool HasLostIntermediates(SslStreamCertificateContext renewed) =>
-        TlsHandshake.IntermediatesOf(_identity.Current).Length > 0
+        TlsHandshake.IntermediatesOf(_serverPair.Current).Length > 0
         && TlsHandshake.IntermediatesOf(renewed).Length == 0
-        && !IsIssuedByAuthority(renewed, ServerUsage);
+        && !IsIssuedByOwnAuthority(renewed, ServerUsage);
 
     /// <summary>Why the servers that this node connects to would refuse a pair.</summary>
     private string? FindClientFault(SslStreamCertificateContext pair)
     {
-        bool peersNeedIt = _peersUseTls && _authClients != TlsClientAuthentication.No;
-        if (peersNeedIt || (_isUsedByModule && IsIssuedByAuthority(_clientIdentity.Current, ClientUsage)))
-            return Rehearse(Server(_identity.Current, TlsClientAuthentication.Yes), Client("", pair, verifies: false));
-        return null;
+        bool peersVerify = _peersUseTls && _authClients != TlsClientAuthentication.No;
+        if (!peersVerify && !CanVerifyForModule())
+            return null;
+
+        return FindHandshakeFault(
+            Server(_serverPair.Current, TlsClientAuthentication.Yes), Client(host: "", pair, verifies: false));
     }
 
+    /// <summary>
+    /// The authorities of a module's server are unknown. If this node's own have issued the present pair, use those.
+    /// </summary>
+    private bool CanVerifyForModule() => _isUsedByModule && IsIssuedByOwnAuthority(_clientPair.Current, ClientUsage);
+
     /// <summary>Tries a handshake between these options within the process, and returns why it fails.</summary>
-    private static string? Rehearse(SslServerAuthenticationOptions server, SslClientAuthenticationOptions client) =>
+    private static string? FindHandshakeFault(
+        SslServerAuthenticationOptions server, SslClientAuthenticationOptions client) =>
         TlsRehearsal.FindFault(server, client) is { } fault
             ? $"other nodes or clients would refuse this node: {fault}" : null;
 
     /// <summary>Whether a pair passes this node's own verification, or did so before it expired.</summary>
-    private bool IsIssuedByAuthority(SslStreamCertificateContext pair, Oid usage)
+    private bool IsIssuedByOwnAuthority(SslStreamCertificateContext pair, Oid usage)
     {
         using X509Chain chain = new() { ChainPolicy = _trust.Clone() };
         chain.ChainPolicy.VerificationFlags = X509VerificationFlags.IgnoreNotTimeValid;
@@ -200,8 +215,8 @@ internal sealed class TlsSettings
 
     private CertificateExpiry[] ComputeExpiries() =>
     [
-        .. ExpiriesOf("tls-cert-file", _certFile, _identity),
-        .. _clientIdentity == _identity ? [] : ExpiriesOf("tls-client-cert-file", _clientCertFile, _clientIdentity),
+        .. ExpiriesOf("tls-cert-file", _certFile, _serverPair),
+        .. HasOnePair ? [] : ExpiriesOf("tls-client-cert-file", _clientCertFile, _clientPair),
     ];
 
     private IEnumerable<CertificateExpiry> ExpiriesOf(string option, string path, RenewableCertificate pair) =>
@@ -244,14 +259,14 @@ internal sealed class TlsSettings
             // As in Redis, peers are verified by their CA and not by host name, because members' addresses change.
             RemoteCertificateValidationCallback = (stream, certificate, chain, errors) =>
             {
-                if (!verifies || IsTrusted(certificate, errors))
+                if (!verifies || IsTrustedIgnoringName(certificate, errors))
                     return true;
                 SslPolicyErrors relevant = errors & ~SslPolicyErrors.RemoteCertificateNameMismatch;
                 return Reject(stream, CertificateCheck.DescribeError(certificate, chain, relevant));
             },
         };
 
-    private static bool IsTrusted(X509Certificate? certificate, SslPolicyErrors errors) =>
+    private static bool IsTrustedIgnoringName(X509Certificate? certificate, SslPolicyErrors errors) =>
         certificate is not null && (errors & ~SslPolicyErrors.RemoteCertificateNameMismatch) == SslPolicyErrors.None;
 
     /// <summary>Stores the rejection reason on the stream, and returns false for the validation callback.</summary>
@@ -296,16 +311,16 @@ internal sealed class TlsSettings
     }
 
     /// <summary>Returns null if tls-client-cert-file is not set.</summary>
-    private static RenewableCertificate? LoadClientIdentity(ServerOptions options, X509ChainPolicy trust)
+    private static RenewableCertificate? LoadClientPair(ServerOptions options, X509ChainPolicy trust)
     {
         TlsSection tls = options.Tls;
         if (tls.ClientCertFile.Length == 0)
             return null;
         string keyFile = tls.ClientKeyFile.Length > 0 ? tls.ClientKeyFile : tls.ClientCertFile;
-        return LoadIdentity(options, tls.ClientCertFile, keyFile, tls.ClientKeyFilePass, trust);
+        return LoadPair(options, tls.ClientCertFile, keyFile, tls.ClientKeyFilePass, trust);
     }
 
-    private static RenewableCertificate LoadIdentity(ServerOptions options, string certFile, string keyFile,
+    private static RenewableCertificate LoadPair(ServerOptions options, string certFile, string keyFile,
         string passphrase, X509ChainPolicy trust)
     {
         string certPath = options.ResolvePath(certFile);

@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Security;
 /// Replicates ACL SETUSER and ACL DELUSER. Their outcome depends on the configuration of the node that receives them:
 /// its locally defined users and acl-pubsub-default. That node therefore rewrites them into the internal commands
 /// raft.setuser and raft.deluser, which carry these inputs, so that every node applies the log entry identically.
-/// Clients cannot call the internal commands.
+/// Clients cannot call the internal commands. A replicated user hides a local (configured) one of the same name.
 /// </summary>
 internal sealed class UserEntries(UserDirectory users)
 {
@@ -18,14 +18,22 @@ internal sealed class UserEntries(UserDirectory users)
     private static readonly byte[] Yes = "1"u8.ToArray();
     private static readonly byte[] No = "0"u8.ToArray();
 
-    // Arguments of raft.setuser: the user name; whether acl-pubsub-default is allchannels; whether the user is
-    // configured on the proposing node; the rules configured there; then the rules to apply.
-    // Arguments of raft.deluser: pairs of a user name and whether that user is configured on the proposing node.
-    private const int FirstRule = 5;
+    // Positions in the client's "ACL SETUSER name rule ..." and "ACL DELUSER name ...".
+    private const int ClientNameAt = 2;
+    private const int ClientRulesAt = 3;
+
+    // Positions in raft.setuser. The three in the middle describe the proposing node: whether its acl-pubsub-default
+    // is allchannels, whether it has a local user of that name, and that user's rules.
+    // The arguments of raft.deluser are pairs of a name and whether the proposing node has such a local user.
+    private const int NameAt = 1;
+    private const int AllChannelsAt = 2;
+    private const int IsLocalAt = 3;
+    private const int LocalRulesAt = 4;
+    private const int RulesAt = 5;
 
     public IReadOnlyList<Command> Rows => field ??=
     [
-        new("raft.setuser", -FirstRule, Flags, AclCategories.None, Set)
+        new("raft.setuser", -RulesAt, Flags, AclCategories.None, Set)
         {
             IsForAllGroups = true,
             Form = FormOf("setuser"u8, RedactNameAndRules),
@@ -42,7 +50,7 @@ internal sealed class UserEntries(UserDirectory users)
     private Command DeleteRow => Rows[1];
 
     private static IEnumerable<byte[]> RedactNameAndRules(CommandArgs args) =>
-        Enumerable.Repeat(SecretArguments.Placeholder, args.Count - FirstRule + 1);
+        Enumerable.Repeat(SecretArguments.Placeholder, args.Count - RulesAt + 1);
 
     private static List<byte[]> NamesOf(CommandArgs args)
     {
@@ -68,7 +76,7 @@ internal sealed class UserEntries(UserDirectory users)
     /// Whether ACL SETUSER has a rule that is invalid for any user. Such a request is kept out of the log, because the
     /// invalid rule may be a plaintext password whose prefix was forgotten.
     /// </summary>
-    public bool HasInvalidRule(CommandArgs args) => users.Rules.HasInvalidRule(AclText.Decode(args, 3));
+    public bool HasInvalidRule(CommandArgs args) => users.Rules.HasInvalidRule(AclText.Decode(args, ClientRulesAt));
 
     /// <summary>
     /// The rule "&lt;password" enters the log as "!hash". This maps each such hashed rule back to what the client
@@ -77,7 +85,7 @@ internal sealed class UserEntries(UserDirectory users)
     public static Dictionary<string, string> TypedRulesByHash(CommandArgs args)
     {
         Dictionary<string, string> typedRules = [];
-        for (int i = 3; i < args.Count; i++)
+        for (int i = ClientRulesAt; i < args.Count; i++)
         {
             if (args[i] is [(byte)'<', ..])
                 typedRules[AclText.Decode(WithoutPassword(args[i]))] = AclText.Decode(args[i]);
@@ -101,8 +109,8 @@ internal sealed class UserEntries(UserDirectory users)
 
         // ACL DELUSER names any number of users, and ACL SETUSER only one. Null stands for a deleted user.
         AclRights? after = before;
-        int namesEnd = deletes ? args.Count : 3;
-        for (int i = 2; i < namesEnd; i++)
+        int namesEnd = deletes ? args.Count : ClientRulesAt;
+        for (int i = ClientNameAt; i < namesEnd; i++)
         {
             if (AclText.Decode(args[i]) == peerUser)
                 after = deletes ? null : RightsAfterSetUser(before, args);
@@ -120,12 +128,15 @@ internal sealed class UserEntries(UserDirectory users)
         && rights.Selectors.Exists(selector => selector.Commands.Has(peer));
 
     /// <summary>The rights after ACL SETUSER, or the current rights if it would fail.</summary>
-    private AclRights RightsAfterSetUser(AclRights before, CommandArgs args) =>
-        users.Rules.Apply(before, AclText.Decode(args, 3), out AclRights after) is null ? after : before;
+    private AclRights RightsAfterSetUser(AclRights before, CommandArgs args)
+    {
+        bool isValid = users.Rules.Apply(before, AclText.Decode(args, ClientRulesAt), out AclRights after) is null;
+        return isValid ? after : before;
+    }
 
     private byte[] RewriteSet(CommandArgs args, int groupVersion)
     {
-        string name = AclText.Decode(args[2]);
+        string name = AclText.Decode(args[ClientNameAt]);
         AclRights? localRights = users.FindLocal(name);
         string localRules;
         if (localRights is null)
@@ -133,17 +144,17 @@ internal sealed class UserEntries(UserDirectory users)
         else if (groupVersion >= GroupVersion.Redis88Details)
             localRules = AclText.Rules(localRights);
         else
-            localRules = AclText.PortableRules(localRights);
+            localRules = AclText.PortableRules(localRights); // without the rules that older members cannot parse
 
         List<byte[]> words =
         [
             SetName,
-            args[2].ToArray(),
+            args[ClientNameAt].ToArray(),
             users.NewUsersSeeAllChannels ? Yes : No,
             localRights is null ? No : Yes,
             AclText.Bytes(localRules),
         ];
-        for (int i = 3; i < args.Count; i++)
+        for (int i = ClientRulesAt; i < args.Count; i++)
             words.Add(WithoutPassword(args[i]));
 
         return FrameRewriting.Build(words, default, 0);
@@ -162,7 +173,7 @@ internal sealed class UserEntries(UserDirectory users)
     private byte[] RewriteDelete(CommandArgs args)
     {
         List<byte[]> words = [DeleteName];
-        for (int i = 2; i < args.Count; i++)
+        for (int i = ClientNameAt; i < args.Count; i++)
         {
             words.Add(args[i].ToArray());
             words.Add(users.FindLocal(AclText.Decode(args[i])) is null ? No : Yes);
@@ -173,27 +184,28 @@ internal sealed class UserEntries(UserDirectory users)
 
     private void Set(CommandContext context, CommandArgs args)
     {
-        string name = AclText.Decode(args[1]);
-        AclRules rules = new(users.Table, args.Is(2, Yes), context.Version);
-        bool isConfiguredAtProposer = args.Is(3, Yes);
-        if (!users.Replicated.TryFind(name, out AclRights? before))
-            before = isConfiguredAtProposer ? rules.Parse(AclText.Decode(args[4])) : null;
+        string name = AclText.Decode(args[NameAt]);
+        AclRules rules = new(users.Table, args.Is(AllChannelsAt, Yes), context.Version);
+        bool isLocalAtProposer = args.Is(IsLocalAt, Yes);
 
-        if (!AclRules.IsValidName(args[1]))
+        // The rules apply to the replicated user, or else to the proposer's local one. Null stands for a new user.
+        if (!users.Replicated.TryFind(name, out AclRights? before))
+            before = isLocalAtProposer ? rules.Parse(AclText.Decode(args[LocalRulesAt])) : null;
+
+        if (!AclRules.IsValidName(args[NameAt]))
         {
             context.Reply.Error(AclRules.InvalidName);
         }
-        else if (rules.Apply(before ?? rules.NewUser(), AclText.Decode(args, FirstRule), out AclRights after)
+        else if (rules.Apply(before ?? rules.NewUser(), AclText.Decode(args, RulesAt), out AclRights after)
             is { } error)
         {
-            // The log entry has only password hashes, so the error may quote a hash. On the client's node, the observer
-            // replaces that hash with the rule that the client typed. The replacement is skipped inside RAFT.ONCE
-            // (an idempotent request), because the reply is stored for retries and must be identical on all nodes.
+            // The error may quote a hash. The client's node restores the typed rule, unless the reply is stored for a
+            // retry (RAFT.ONCE), and so must be identical on all nodes.
             context.Observers.ReplyRuleError(error);
         }
         else
         {
-            users.Replicated.Set(name, after, isConfiguredAtProposer);
+            users.Replicated.Set(name, after, isLocalAtProposer);
             context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
             context.Reply.Ok();
         }
@@ -214,13 +226,15 @@ internal sealed class UserEntries(UserDirectory users)
         for (int i = 1; i < args.Count; i += 2)
         {
             string name = AclText.Decode(args[i]);
-            if (users.Replicated.Delete(name, args.Is(i + 1, Yes)))
+            bool isLocalAtProposer = args.Is(i + 1, Yes);
+            if (users.Replicated.Delete(name, isLocalAtProposer))
             {
                 deleted++;
                 context.State.SharedItemObserver?.OnItemChanged(SharedItemKind.User, name);
             }
         }
 
+        // The reply confirms an earlier deletion, which may not have reached the other shard groups yet.
         if (deleted == 0)
             context.State.SharedItemObserver?.OnChangeRepeated();
 

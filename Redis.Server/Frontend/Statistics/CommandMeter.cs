@@ -22,7 +22,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
     private const int MinSlowLogThreshold = 1000;
 
     private readonly DiagnosticsSection _options = options.Diagnostics;
-    private long _lastEnd; // when the previous command ended; 0 if the next one must read the clock
+    private long _nextStart; // the timestamp from which the next command is timed; 0 if it must read the clock
     private Command? _untimedCommand;
     private int _untimedCalls;
 
@@ -47,16 +47,16 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
     public MonitorFeed Monitors { get; } = new(new SecretArguments(options.Table));
 
-    /// <summary>The command that will run directly after the running one, if that is known.</summary>
+    /// <summary>The read that will run directly after the running one, if ReadRunner knows it.</summary>
     public Command? NextCommand { get; set; }
 
     /// <summary>The start timestamp for the next command.</summary>
-    public long Start() => _lastEnd != 0 ? _lastEnd : Platform.Timestamp;
+    public long Start() => _nextStart != 0 ? _nextStart : Platform.Timestamp;
 
     /// <summary>
     /// Call before doing other work between two commands, so that the next command is not charged for that time.
     /// </summary>
-    public void Pause() => _lastEnd = 0;
+    public void Pause() => _nextStart = 0;
 
     /// <summary>Records an executed command.</summary>
     /// <param name="command">The command.</param>
@@ -71,26 +71,31 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
         if (Monitors.Count > 0 && client is not null)
             Monitors.Show(command, args, client);
 
-        if (command == NextCommand && !failed && args.Frame.Length + replyBytes <= MaxUntimedBytes
-            && MayTimeTogether(command))
+        bool isShort = args.Frame.Length + replyBytes <= MaxUntimedBytes;
+        if (command == NextCommand && !failed && isShort && MayTimeTogether(command))
         {
             _untimedCommand = command;
-            _lastEnd = started; // so that the next call's time includes this one
+            _nextStart = started; // so that the next call's time includes this one
             _untimedCalls++;
             Statistics.OnExecuted(command, 0, failed: false, tracksLatency: false);
             return;
         }
 
-        _lastEnd = Platform.Timestamp;
-        long nanoseconds = (_lastEnd - started) * (1_000_000_000 / Stopwatch.Frequency);
+        long ended = Platform.Timestamp;
+        _nextStart = ended;
+        long nanoseconds = (ended - started) * (1_000_000_000 / Stopwatch.Frequency);
         if (_untimedCalls > 0)
             nanoseconds = ShareWithUntimedCalls(nanoseconds, client);
 
-        // An internal log command (one with a Form) is counted as the client command that it replaces.
+        // For an internal log command (one with a Form), Called is the client command that it replaces.
         Statistics.OnExecuted(command.Called, nanoseconds, failed, _options.LatencyTracking);
         client?.AddCommandTime(nanoseconds);
         if (HotKeys is not null && args.Count > 0)
-            HotKeys.OnExecuted(command, args, nanoseconds, client is null ? 0 : args.Frame.Length + replyBytes);
+        {
+            long networkBytes = client is null ? 0 : args.Frame.Length + replyBytes;
+            HotKeys.OnExecuted(command, args, nanoseconds, networkBytes);
+        }
+
         long microseconds = nanoseconds / 1000;
         LogIfSlow(command, args, microseconds, client);
         long threshold = _options.LatencyMonitorThreshold; // in milliseconds
@@ -141,7 +146,7 @@ internal sealed class CommandMeter(ServerOptions options) : ICommandMeter, ICall
 
     /// <summary>
     /// Records a request that was answered without running a command: a refusal, or a reply such as QUEUED that belongs
-    /// to a transaction.
+    /// to a transaction. An error counts under rejected_calls, or with isFailedCall under calls and failed_calls.
     /// </summary>
     public void RecordAnswered(Command? command, ReadOnlySpan<byte> reply, bool isFailedCall, IClientIdentity client)
     {
