@@ -25,13 +25,13 @@ internal static class BackupArchive
 {
     private const string HashFileName = "archive.sha256";
     private const int BlockSize = 512;
-    private const int HashLength = 2 * SHA256.HashSizeInBytes;
+    private const int HexHashLength = 2 * SHA256.HashSizeInBytes;
 
     // After the last header: the block with the hash, and the two empty blocks that end a tar archive.
     private const int TailLength = 3 * BlockSize;
 
     /// <summary>The length of the CRC-64 that ends an RDB file.</summary>
-    private const int ChecksumLength = 8;
+    private const int CrcLength = 8;
 
     private const int ChunkSize = 1024 * 1024;
     private const int ManifestSizeLimit = 1 << 24;
@@ -46,11 +46,12 @@ internal static class BackupArchive
 
         // Not disposed, because disposing would write tar's end-of-archive blocks before the hash file.
         TarWriter archive = new(hashed, TarEntryFormat.Pax, leaveOpen: true);
-        using MemoryStream description = new(contents.ToJson());
-        Add(BackupContents.FileName, description);
+        using MemoryStream manifest = new(contents.ToJson());
+        Add(BackupContents.FileName, manifest);
         foreach ((BackedUpGroup group, Stream file) in contents.Groups.Zip(files))
             Add(group.FileName, file);
 
+        // The hash file is written by hand, because the hash covers that file's header, but not its contents.
         hashed.Write(HashHeader(contents.Time));
         output.Write(Tail(hashed));
 
@@ -74,10 +75,10 @@ internal static class BackupArchive
         {
             using HashingStream hashed = new(input);
             using TarReader archive = new(hashed, leaveOpen: true);
-            BackupContents contents = ReadContents(archive);
+            BackupContents contents = ReadManifest(archive);
             onManifest?.Invoke(contents);
             foreach (BackedUpGroup group in contents.Groups)
-                Read(NextFile(archive, group).DataStream!, group, onChunk);
+                ReadRdbFile(NextFile(archive, group).DataStream!, group, onChunk);
 
             CheckHash(archive, hashed, input, contents.HasHash);
             return contents;
@@ -98,7 +99,7 @@ internal static class BackupArchive
         try
         {
             using TarReader archive = new(input, leaveOpen: true);
-            BackupSummary summary = new(ReadContents(archive), HasKeys: false, []);
+            BackupSummary summary = new(ReadManifest(archive), HasKeys: false, []);
             long hashBytes = summary.Contents.HasHash ? BlockSize + TailLength : 0;
 
             // Without seeking, skipping a file means reading all of it. In that case stop at the first group with keys.
@@ -111,12 +112,12 @@ internal static class BackupArchive
                 if (input.CanSeek && input.Length < file.DataOffset + file.Length + hashBytes)
                     throw Truncated(null);
 
-                RdbReader start = new(file.DataStream!, new DataOptions());
-                bool hasKeys = start.FindUserData(); // also reads the Extras
+                RdbReader rdb = new(file.DataStream!, new DataOptions());
+                bool hasKeys = rdb.FindUserData(); // also reads the Extras
                 summary = summary with
                 {
                     HasKeys = hasKeys || summary.HasKeys,
-                    Origins = [.. summary.Origins, .. BackupOrigins.ReadFrom(start.Extras)],
+                    Origins = [.. summary.Origins, .. BackupOrigins.ReadFrom(rdb.Extras)],
                 };
             }
 
@@ -139,17 +140,17 @@ internal static class BackupArchive
     public static Dictionary<string, LogPoint> ReadPositions(Stream input)
     {
         using TarReader archive = new(input, leaveOpen: true);
-        return ReadContents(archive).Groups.ToDictionary(
+        return ReadManifest(archive).Groups.ToDictionary(
             group => group.ShortId, group => SnapshotFile.ReadPosition(NextFile(archive, group).DataStream!).Last);
     }
 
     private static InvalidDataException Truncated(Exception? cause) => new("it is truncated", cause);
 
-    /// <summary>Builds the tar header of the hash file. The hash covers this header too.</summary>
+    /// <summary>Builds the tar header of the hash file, as the first block of a scratch archive.</summary>
     private static byte[] HashHeader(DateTimeOffset time)
     {
         using MemoryStream bytes = new();
-        using MemoryStream placeholder = new(new byte[HashLength]);
+        using MemoryStream placeholder = new(new byte[HexHashLength]);
         using TarWriter writer = new(bytes, leaveOpen: true);
         writer.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, HashFileName)
         {
@@ -222,7 +223,7 @@ internal static class BackupArchive
         return entry;
     }
 
-    private static BackupContents ReadContents(TarReader archive)
+    private static BackupContents ReadManifest(TarReader archive)
     {
         TarEntry? first;
         try
@@ -243,7 +244,8 @@ internal static class BackupArchive
     }
 
     /// <summary>Reads a group's RDB file and verifies the CRC-64 at its end.</summary>
-    private static void Read(Stream file, BackedUpGroup group, Action<BackedUpGroup, ReadOnlyMemory<byte>>? onChunk)
+    private static void ReadRdbFile(
+        Stream file, BackedUpGroup group, Action<BackedUpGroup, ReadOnlyMemory<byte>>? onChunk)
     {
         byte[] chunk = new byte[Math.Min(ChunkSize, group.Size)];
         ulong checksum = 0;
@@ -251,23 +253,24 @@ internal static class BackupArchive
         while (remaining > 0)
         {
             int count = (int)Math.Min(remaining, chunk.Length);
-            if (remaining > count && remaining - count <= ChecksumLength)
-                count -= ChecksumLength; // the last chunk must hold the whole CRC, and some data
+            long afterChunk = remaining - count;
+            if (afterChunk is > 0 and <= CrcLength)
+                count -= CrcLength; // the last chunk must hold the whole CRC, and some data
 
             file.ReadExactly(chunk, 0, count);
             remaining -= count;
             bool isLast = remaining <= 0;
-            int summed = isLast ? Math.Max(0, count - ChecksumLength) : count;
+            int summed = isLast ? Math.Max(0, count - CrcLength) : count;
             checksum = Crc64.Update(checksum, chunk.AsSpan(0, summed));
-            if (isLast && !EndsWithChecksum(chunk.AsSpan(0, count), checksum))
+            if (isLast && !EndsWithCrc(chunk.AsSpan(0, count), checksum))
                 throw new InvalidDataException($"the file of group {group.Id} is damaged");
 
             onChunk?.Invoke(group, chunk.AsMemory(0, count));
         }
     }
 
-    private static bool EndsWithChecksum(ReadOnlySpan<byte> lastChunk, ulong checksum) =>
-        lastChunk.Length > ChecksumLength
-        && BinaryPrimitives.ReadUInt64LittleEndian(lastChunk[^ChecksumLength..]) == checksum
+    private static bool EndsWithCrc(ReadOnlySpan<byte> lastChunk, ulong checksum) =>
+        lastChunk.Length > CrcLength
+        && BinaryPrimitives.ReadUInt64LittleEndian(lastChunk[^CrcLength..]) == checksum
         && checksum != 0; // a zero-filled file would otherwise pass
 }

@@ -5,14 +5,19 @@ namespace Redis.Server.Modules.Backups;
 /// each Raft group (shard) of a cluster, and a manifest that lists those groups. Two backups belong to the same cluster
 /// if they have a group in common, so a cluster keeps its backups when groups are added or removed.
 /// </summary>
+/// <remarks>
+/// Backups are read only on demand. One is <i>unreadable</i> if a read has failed, and <i>damaged</i> if the cause was
+/// its contents rather than the store. A damaged one that still has the marker of its upload is <i>unfinished</i>.
+/// A restore skips only those. Pruning is stricter, and counts only <i>complete</i> backups, which are known to have
+/// been written to their end.
+/// </remarks>
 internal sealed class BackupCatalog
 {
     private readonly IBackupStore _store;
 
-    // The names of the ".unfinished" files, which mark uploads in progress in a store that can expose partly written
-    // files.
+    // The empty ".unfinished" files that accompany uploads to a store that can expose partly written files.
     private readonly HashSet<string> _markers;
-    private readonly List<StoredBackup> _all;
+    private readonly List<StoredBackup> _all; // the newest first
     private readonly List<Cluster> _clusters = [];
 
     /// <exception cref="IOException">The store cannot be listed.</exception>
@@ -28,18 +33,8 @@ internal sealed class BackupCatalog
                 .Select(name => new StoredBackup(store, name, _markers.Contains(name + BackupName.Unfinished))),
         ];
         _all.ForEach(Assign);
-
-        // Each file name holds one group id. The Assign method sorts the backups into clusters by that id, and reads
-        // only the newest manifest for each id. If the group in the older file names was later removed, the newest
-        // manifest no longer lists it, so one cluster looks like two. The oldest manifest of each apparent cluster may
-        // still list the removed group, so read that manifest too, and merge the clusters that share a group.
-        if (_clusters.Count <= 1)
-            return;
-        foreach (StoredBackup oldest in _clusters.ConvertAll(cluster => cluster.Backups[^1]))
-        {
-            if (oldest.Summary is { } summary)
-                Merge(summary.Contents.Groups.Select(group => group.ShortId));
-        }
+        if (_clusters.Count > 1)
+            MergeByOldestManifests();
     }
 
     /// <summary>The files of the log archive.</summary>
@@ -57,12 +52,12 @@ internal sealed class BackupCatalog
         yield return $"{"name".PadRight(width)}  {"cluster",-8}  {"time",-23}  {"groups",6}  {"size",8}";
         foreach (StoredBackup backup in _all)
         {
-            string facts = FactsOf(backup);
-            yield return $"{backup.Name.PadRight(width)}  {ClusterOf(backup)?.Id ?? "?",-8}  {facts}";
+            string description = Describe(backup);
+            yield return $"{backup.Name.PadRight(width)}  {ClusterOf(backup)?.Id ?? "?",-8}  {description}";
         }
     }
 
-    private static string FactsOf(StoredBackup backup)
+    private static string Describe(StoredBackup backup)
     {
         if (backup.IsUnfinished)
             return "unfinished";
@@ -87,6 +82,7 @@ internal sealed class BackupCatalog
         if (candidates.Count == 0 && clusterId.Length > 0)
             return null;
 
+        // Without a candidate, only backups whose cluster is unknown remain.
         Cluster? chosen = candidates.FirstOrDefault();
         if (candidates.Count > 1)
         {
@@ -94,7 +90,7 @@ internal sealed class BackupCatalog
             chosen = candidates[facts.IndexOf(ClusterChoice.Choose(facts, targetGroups, "backups", output))];
         }
 
-        List<StoredBackup> backups = BackupsOf(chosen);
+        List<StoredBackup> backups = OwnAndUnknownBackups(chosen);
         foreach (StoredBackup unfinished in backups.TakeWhile(backup => backup.IsUnfinished))
             output($"skipping {unfinished.Name}, which is unfinished");
 
@@ -120,9 +116,8 @@ internal sealed class BackupCatalog
     }
 
     /// <summary>
-    /// Deletes the oldest backups of one cluster, so that <paramref name="keep"/> complete ones stay. An incomplete
-    /// backup does not count toward that number. It is kept while it is among the newest, because another process may
-    /// still be writing it.
+    /// Deletes the oldest backups of one cluster, so that <paramref name="keep"/> complete ones stay. Then deletes the
+    /// files of the log archive that those do not need.
     /// </summary>
     /// <param name="written">
     /// The backup that was just written and verified. It stays, even if others are dated later.
@@ -132,50 +127,71 @@ internal sealed class BackupCatalog
     /// <param name="output">Receives a line for each file that cannot be deleted.</param>
     public void Prune(string written, BackupContents contents, int keep, Action<string> output)
     {
-        Cluster own = Merge(contents.Groups.Select(group => group.ShortId));
-        int complete = 1; // counts the backup that was just written
-        StoredBackup oldestKept = new(_store, written, isMarked: false);
-        foreach ((int rank, StoredBackup backup) in BackupsOf(own).Where(backup => backup.Name != written).Index())
+        Cluster own = GetOrMergeCluster(GroupsIn(contents));
+        List<StoredBackup> kept = PruneBackups(own, written, keep, output);
+
+        // Until enough backups exist, even the archived entries before the oldest one stay.
+        if (kept.Count == keep)
+            PruneArchive(own, contents, oldestKept: kept[^1], output);
+
+        DeleteOldMarkers(own, written, output);
+    }
+
+    /// <summary>Returns the complete backups that stay: the one just written, and then the newest first.</summary>
+    private List<StoredBackup> PruneBackups(Cluster own, string written, int keep, Action<string> output)
+    {
+        List<StoredBackup> kept = [new StoredBackup(_store, written, isMarked: false)];
+        List<StoredBackup> others = OwnAndUnknownBackups(own).FindAll(backup => backup.Name != written);
+        HashSet<StoredBackup> recent = [.. others.Take(keep - 1)];
+        foreach (StoredBackup backup in others)
         {
-            // The backups come newest first, and include those whose cluster is unknown.
-            int newerBackups = rank + 1; // includes the one that was just written
             bool isOwn = own.Backups.Contains(backup);
-            if (isOwn && complete < keep && backup.IsComplete)
+            if (isOwn && kept.Count < keep && backup.IsComplete)
             {
-                complete++;
-                oldestKept = backup;
+                kept.Add(backup);
                 continue;
             }
 
-            // A backup of an unknown cluster is never surplus. It is deleted only if it is damaged and old.
-            bool isSurplus = isOwn && complete == keep;
-            bool isOld = newerBackups >= keep;
-            if (isSurplus || (backup.IsDamaged && isOld))
+            // A recent backup may only look damaged, because another process is still writing it.
+            bool isDamagedForGood = backup.IsDamaged && !recent.Contains(backup);
+            bool isSurplus = isOwn && kept.Count == keep;
+            if (isSurplus || isDamagedForGood)
             {
-                // This manifest may be the last that lists a removed group, whose archive would otherwise stay forever.
-                if (isOwn && !own.Groups.IsSupersetOf(Archive.Groups))
-                    own.Groups.UnionWith(backup.Summary?.Contents.Groups.Select(group => group.ShortId) ?? []);
+                if (isOwn)
+                    RememberGroups(own, backup);
 
                 Delete(backup, output);
             }
         }
 
-        // Prune the log archive only once `keep` backups exist. Until then, keep even the entries that are older than
-        // the oldest backup.
-        if (complete == keep && !Archive.IsEmpty && oldestKept.Positions is { } positions)
-        {
-            HashSet<string> removed = [.. own.Groups.Except(contents.Groups.Select(group => group.ShortId))];
-            foreach (ArchiveName file in ArchiveCatalog.Obsolete(Archive, positions, removed))
-            {
-                if (!TryDelete($"{file}", output))
-                    break;
-            }
-        }
-
-        DeleteOldMarkers(own, written, output);
+        return kept;
     }
 
-    /// <summary>Deletes leftover ".unfinished" files, unless they are recent enough for a running upload.</summary>
+    /// <summary>
+    /// A backup that is about to be deleted may be the last that lists a removed group. PruneArchive must know that
+    /// group, or its files would stay forever.
+    /// </summary>
+    private void RememberGroups(Cluster own, StoredBackup backup)
+    {
+        bool archiveHasOtherGroups = !own.Groups.IsSupersetOf(Archive.Groups);
+        if (archiveHasOtherGroups)
+            own.Groups.UnionWith(GroupsIn(backup.Summary?.Contents));
+    }
+
+    private void PruneArchive(Cluster own, BackupContents newest, StoredBackup oldestKept, Action<string> output)
+    {
+        if (Archive.IsEmpty || oldestKept.Positions is not { } positions)
+            return;
+
+        HashSet<string> removedGroups = [.. own.Groups.Except(GroupsIn(newest))];
+        foreach (ArchiveName file in ArchiveCatalog.Obsolete(Archive, positions, removedGroups))
+        {
+            if (!TryDelete($"{file}", output))
+                break;
+        }
+    }
+
+    /// <summary>Deletes the markers from before the cluster's oldest listed backup. Names sort by time.</summary>
     private void DeleteOldMarkers(Cluster own, string written, Action<string> output)
     {
         string oldest = own.Backups.LastOrDefault()?.Name ?? written;
@@ -201,7 +217,7 @@ internal sealed class BackupCatalog
         OriginsOf(cluster),
         cluster.Backups[0].Name);
 
-    /// <summary>The origins that the cluster's newest readable backup lists.</summary>
+    /// <summary>The groups from whose backups the cluster was restored, by its newest readable backup.</summary>
     private static IReadOnlyList<string> OriginsOf(Cluster cluster) =>
         cluster.Finished.Select(backup => backup.Summary).OfType<BackupSummary>().FirstOrDefault()?.Origins ?? [];
 
@@ -213,16 +229,32 @@ internal sealed class BackupCatalog
         Cluster? cluster = _clusters.Find(known => known.Groups.Contains(backup.NamedGroup ?? ""));
         if (cluster is null)
         {
-            IEnumerable<string> listed = backup.Summary?.Contents.Groups.Select(group => group.ShortId) ?? [];
+            IEnumerable<string> listed = GroupsIn(backup.Summary?.Contents);
             string[] groups = backup.NamedGroup is { } named ? [.. listed, named] : [.. listed];
-            cluster = groups.Length > 0 ? Merge(groups) : null;
+            cluster = groups.Length > 0 ? GetOrMergeCluster(groups) : null;
         }
 
         cluster?.Backups.Add(backup);
     }
 
+    /// <summary>
+    /// Assign reads only the newest manifest for each group id in a file name. If the group in the older names was
+    /// removed, one cluster looks like two. The oldest manifest of the newer one may still list that group.
+    /// </summary>
+    private void MergeByOldestManifests()
+    {
+        foreach (StoredBackup oldest in _clusters.ConvertAll(cluster => cluster.Backups[^1]))
+        {
+            if (oldest.Summary is { } summary)
+                GetOrMergeCluster(GroupsIn(summary.Contents));
+        }
+    }
+
+    private static IEnumerable<string> GroupsIn(BackupContents? manifest) =>
+        manifest?.Groups.Select(group => group.ShortId) ?? [];
+
     /// <summary>Finds or creates the cluster with these groups, and merges clusters that share one of them.</summary>
-    private Cluster Merge(IEnumerable<string> groups)
+    private Cluster GetOrMergeCluster(IEnumerable<string> groups)
     {
         HashSet<string> ids = [.. groups];
         List<Cluster> same = _clusters.FindAll(cluster => cluster.Groups.Overlaps(ids));
@@ -246,8 +278,8 @@ internal sealed class BackupCatalog
 
     private Cluster? ClusterOf(StoredBackup backup) => _clusters.Find(cluster => cluster.Backups.Contains(backup));
 
-    /// <summary>The backups of a cluster and those of unknown origin, the newest first.</summary>
-    private List<StoredBackup> BackupsOf(Cluster? cluster) =>
+    /// <summary>The backups of a cluster, and those whose name and manifest give no group. The newest first.</summary>
+    private List<StoredBackup> OwnAndUnknownBackups(Cluster? cluster) =>
         _all.FindAll(backup => ClusterOf(backup) is not { } owner || owner == cluster);
 
     private void Delete(StoredBackup backup, Action<string> output)
@@ -271,7 +303,7 @@ internal sealed class BackupCatalog
     }
 
     /// <param name="id">The id of the first group in the cluster's newest backup.</param>
-    /// <param name="groups">The abbreviated ids of all groups that the cluster ever had.</param>
+    /// <param name="groups">The short ids of its present and former groups, as far as manifests have been read.</param>
     private sealed class Cluster(string id, HashSet<string> groups)
     {
         public string Id => id;

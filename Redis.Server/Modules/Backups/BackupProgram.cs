@@ -47,11 +47,11 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         // verified.
         string? marker = BackupName.IsBackup(name) ? name + BackupName.Unfinished : null;
         if (marker is not null)
-            Send(marker, _ => { });
+            RunPut(marker, _ => { });
 
         try
         {
-            Send(name, write);
+            RunPut(name, write);
             Read(name, check);
         }
         catch
@@ -68,7 +68,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
             TryDelete(marker); // a leftover marker only makes readers verify the backup again
     }
 
-    public void Read(string name, Action<Stream> read) => Get(name, stream =>
+    public void Read(string name, Action<Stream> read) => RunGet(name, stream =>
     {
         read(stream);
         stream.CopyTo(Stream.Null, ChunkSize); // let the program finish and report its exit code
@@ -79,7 +79,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     {
         try
         {
-            Get(name, stream =>
+            RunGet(name, stream =>
             {
                 read(stream);
                 throw new ReadAbandonedException();
@@ -97,7 +97,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
     /// Runs "put". If writing fails, the program is killed while its input is still open. Otherwise the program would
     /// take the closed pipe for the end of the data, and store a truncated file.
     /// </summary>
-    private void Send(string name, Action<Stream> write) => Run("put", name, (process, onProgress) =>
+    private void RunPut(string name, Action<Stream> write) => Run("put", name, (process, onProgress) =>
     {
         _ = process.StandardOutput.BaseStream.CopyToAsync(Stream.Null);
         using (ProgressStream input = new(process.StandardInput.BaseStream, onProgress))
@@ -106,7 +106,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         process.StandardInput.Close();
     });
 
-    private void Get(string name, Action<Stream> read) => Run("get", name, (process, onProgress) =>
+    private void RunGet(string name, Action<Stream> read) => Run("get", name, (process, onProgress) =>
     {
         process.StandardInput.Close();
         using ProgressStream output = new(process.StandardOutput.BaseStream, onProgress);
@@ -167,6 +167,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         }
         catch (Exception exception)
         {
+            // After a broken pipe the program is left to exit, because its exit code and errors give the reason.
             failure = exception;
             if (exception is not BrokenPipeException)
                 Kill(process);
@@ -175,6 +176,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         if (!process.WaitForExit(timeout + ExitTimeout))
             OnTimeout(); // the watchdog is late while the thread pool is busy
 
+        // Cancellation and timeout come first, because killing the program causes other failures.
         stop.ThrowIfCancellationRequested();
         if (hasTimedOut)
         {
@@ -243,7 +245,7 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
         return last.Count > 0 ? $": {string.Join(" / ", last)}" : "";
     }
 
-    /// <summary>The program has closed a pipe early. Its exit code and standard error give the reason.</summary>
+    /// <summary>The program has closed a pipe early.</summary>
     private sealed class BrokenPipeException(Exception inner) : IOException(inner.Message, inner);
 
     /// <summary>Thrown to make <c>Run</c> kill a program whose remaining output is not needed.</summary>
@@ -269,11 +271,13 @@ internal sealed class BackupProgram(string program, TimeSpan timeout, Cancellati
 
         public override void Write(ReadOnlySpan<byte> buffer)
         {
-            for (; !buffer.IsEmpty; buffer = buffer[Math.Min(buffer.Length, ChunkSize)..])
+            while (!buffer.IsEmpty)
             {
+                ReadOnlySpan<byte> chunk = buffer[..Math.Min(buffer.Length, ChunkSize)];
+                buffer = buffer[chunk.Length..];
                 try
                 {
-                    pipe.Write(buffer[..Math.Min(buffer.Length, ChunkSize)]);
+                    pipe.Write(chunk);
                 }
                 catch (IOException exception)
                 {

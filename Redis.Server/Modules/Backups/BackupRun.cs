@@ -19,6 +19,9 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
     // A node may fail while its snapshot is being read, or the store may be full.
     private const int MaxAttempts = 3;
 
+    // If keys move during the snapshots, one slow attempt can use up MigrationTimeout. So this many may end after it.
+    private const int MaxAttemptsAfterTimeout = 3;
+
     // How long to wait for slot migrations to pause.
     private static readonly TimeSpan MigrationTimeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
@@ -49,7 +52,7 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             }
             catch (BrokenReplyException) when (stop.IsCancellationRequested)
             {
-                throw new OperationCanceledException(stop);
+                throw new OperationCanceledException(stop); // cancelling closes the snapshots' connections
             }
             catch (BrokenReplyException exception) when (attempt < MaxAttempts)
             {
@@ -57,7 +60,8 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
             }
             catch (IOException exception) when (BackupStores.IsFull(exception) && attempt < MaxAttempts)
             {
-                if (_uploading is null || !ArchiveEviction.MakeSpace(store, _uploading, output, stop))
+                bool madeSpace = _uploading is not null && ArchiveEviction.MakeSpace(store, _uploading, output, stop);
+                if (!madeSpace)
                     throw;
             }
             catch (InvalidDataException exception)
@@ -89,21 +93,20 @@ internal sealed class BackupRun(NodeAccess access, IReadOnlyList<string> address
                 using CancellationTokenRegistration stopping = stop.Register(snapshots.Dispose);
                 if (pause.VerifyNothingMoved())
                 {
-                    BackupContents contents =
-                        new(time, [.. slotOwners.Zip(snapshots.Files,
-                            (owner, file) => owner with { Size = file.Length })]);
+                    IEnumerable<BackedUpGroup> withSizes =
+                        slotOwners.Zip(snapshots.Files, (owner, file) => owner with { Size = file.Length });
+                    BackupContents contents = new(time, [.. withSizes]);
                     string name = BackupName.Create(time, groups[0].Id);
                     Upload(name, contents, snapshots);
                     return (name, contents);
                 }
             }
 
-            // After the timeout, fail at once if migrations could not be paused. If they were paused but keys moved
-            // during the snapshots, allow several attempts, because one slow attempt can use up the timeout.
             if (Platform.ElapsedSince(start) > MigrationTimeout)
             {
                 attemptsAfterTimeout++;
-                if (slotOwners is null || attemptsAfterTimeout == MaxAttempts)
+                bool couldNotPause = slotOwners is null;
+                if (couldNotPause || attemptsAfterTimeout == MaxAttemptsAfterTimeout)
                     throw new IOException(pause.FailureReason);
             }
 

@@ -31,27 +31,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
     /// <exception cref="IOException">The restore is refused; the message says why.</exception>
     public IReadOnlyList<RestoreDestination> Check(BackupContents contents, IReadOnlyDictionary<string, long> memory)
     {
-        int count = contents.Groups.Count;
-        if (request.Groups.Count > count)
-        {
-            throw new IOException($"the backup has {count} groups, and {request.Groups.Count} are named: "
-                + "separate the nodes of one group with commas");
-        }
-
-        if (Destinations.Count != count)
-        {
-            throw new IOException(
-                $"the backup has {count} groups, and there are {Destinations.Count} at these addresses: "
-                + "name the nodes of as many groups, with spaces between the groups, and rebalance afterwards");
-        }
-
-        // A group that still exists gets its own data back. The other saved groups take the remaining destinations in
-        // order.
-        Queue<RestoreDestination> others =
-            new(Destinations.Where(one => contents.Groups.All(saved => saved.Id != one.Group?.Id)));
-        RestoreDestination[] destinations =
-            [.. contents.Groups.Select(saved =>
-                Destinations.Find(one => one.Group?.Id == saved.Id) ?? others.Dequeue())];
+        RestoreDestination[] destinations = AssignDestinations(contents);
 
         // Only a backup of a single group with all slots can be restored without sharding.
         bool needsSharding = contents.Groups is not [{ Slots: [RestoreRun.AllSlots] }];
@@ -82,6 +62,30 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
         }
 
         return destinations;
+    }
+
+    private RestoreDestination[] AssignDestinations(BackupContents contents)
+    {
+        int count = contents.Groups.Count;
+        if (request.Groups.Count > count)
+        {
+            throw new IOException($"the backup has {count} groups, and {request.Groups.Count} are named: "
+                + "separate the nodes of one group with commas");
+        }
+
+        if (Destinations.Count != count)
+        {
+            throw new IOException(
+                $"the backup has {count} groups, and there are {Destinations.Count} at these addresses: "
+                + "name the nodes of as many groups, with spaces between the groups, and rebalance afterwards");
+        }
+
+        // A group that still exists gets its own data back. The other saved groups take the remaining destinations in
+        // order.
+        Queue<RestoreDestination> others =
+            new(Destinations.Where(one => contents.Groups.All(saved => saved.Id != one.Group?.Id)));
+        return [.. contents.Groups.Select(saved =>
+            Destinations.Find(one => one.Group?.Id == saved.Id) ?? others.Dequeue())];
     }
 
     /// <summary>
@@ -144,7 +148,7 @@ internal sealed class RestorePreflight(RestoreRequest request, Action<string> ou
         if (needsSharding)
         {
             using RestoreTarget target = new(request.Access, group);
-            target.EnsureSharding();
+            target.RequireSharding();
         }
     }
 

@@ -17,6 +17,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 {
     public const string AllSlots = "0-16383";
 
+    // A connection to each group that is restored into, in the order of the backup's groups.
     private readonly List<RestoreTarget> _targets = [];
 
     // The estimated memory that each group of the backup needs, by group id.
@@ -24,7 +25,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
 
     // The backup's assignment of slots to groups; null if a single group has all slots.
     private SlotPlan? _plan;
-    private bool _isDone;
+    private bool _hasSwitchedOver;
 
     private Action<string> Output => context.Report;
 
@@ -34,7 +35,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     /// <exception cref="InvalidDataException">The backup is truncated or corrupt.</exception>
     public BackupContents Verify(IBackupStore store, string name)
     {
-        BackupContents contents = Read(store, name, "checked", _memory.Clear, (group, chunk) =>
+        BackupContents contents = Read(store, name, "checked", onStart: _memory.Clear, onChunk: (group, chunk) =>
         {
             bool isFirstChunk = !_memory.ContainsKey(group.Id);
             if (isFirstChunk)
@@ -53,33 +54,24 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
         IReadOnlyList<RestoreDestination> destinations = preflight.Check(contents, _memory);
         stop.ThrowIfCancellationRequested();
         Prepare(contents, destinations);
-
-        Dictionary<string, RestoreTarget> targets =
-            contents.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
-
-        // If the download begins again, the groups that have already received chunks start their restore over.
-        BackupContents sent = Read(store, name, "sent", () => _targets.FindAll(one => one.HasChunks).ForEach(Begin),
-            (group, chunk) => targets.GetValueOrDefault(group.Id)?.Send(chunk));
-        if (!sent.ToJson().SequenceEqual(contents.ToJson()))
-            throw new IOException($"{name} was replaced while it was restored");
-
+        Send(store, name, contents);
         _targets.ForEach(target => target.Check());
-        string[]? users = _targets[0].ListUsers(); // all groups have the same
+        string[]? usersBefore = _targets[0].ListUsers(); // all groups have the same
         stop.ThrowIfCancellationRequested();
 
         // Assign the slots only after every group has verified its file. If the backup is corrupt, the groups keep
         // their old keys, and so they must keep their old slots too.
         if (_plan is not null)
-            Assign(_plan);
+            AssignSlots(_plan);
 
         // A group that has switched over propagates the restored users to the other groups, which may then reject this
         // tool's credentials. So switch all groups over concurrently.
         string[] keyCounts = GroupCalls.Run(_targets, target => target.End());
-        _isDone = true;
+        _hasSwitchedOver = true;
         foreach ((RestoreTarget target, string count) in _targets.Zip(keyCounts))
             Output($"  {BackupName.ShortId(target.Group.Id)} ({target.Group.Addresses[0]}): {count} keys");
 
-        if (UserChanges.Describe(users, _targets[0].ListUsers()) is { } changes)
+        if (UserChanges.Describe(usersBefore, _targets[0].ListUsers()) is { } changes)
             Output(changes);
 
         if (_plan?.Unfinished is [_, ..] moves)
@@ -101,7 +93,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     {
         foreach (RestoreTarget target in _targets)
         {
-            if (!_isDone)
+            if (!_hasSwitchedOver)
                 target.Abort();
 
             target.Dispose();
@@ -152,13 +144,26 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
             contents.Groups is [var only] && only.Slots is [AllSlots] && _targets[0].Group.Slots is [AllSlots];
         if (!isUnsharded)
         {
-            _targets.ForEach(target => target.EnsureSharding());
+            _targets.ForEach(target => target.RequireSharding());
             _plan = contents.Plan();
         }
 
         _targets.ForEach(Begin);
     }
 
+    /// <summary>Reads the backup a second time, and sends each group its file.</summary>
+    private void Send(IBackupStore store, string name, BackupContents verified)
+    {
+        Dictionary<string, RestoreTarget> targetsBySavedId =
+            verified.Groups.Select(group => group.Id).Zip(_targets).ToDictionary();
+        BackupContents sent = Read(store, name, "sent",
+            onStart: () => _targets.FindAll(target => target.HasChunks).ForEach(Begin),
+            onChunk: (group, chunk) => targetsBySavedId.GetValueOrDefault(group.Id)?.Send(chunk));
+        if (!sent.ToJson().SequenceEqual(verified.ToJson()))
+            throw new IOException($"{name} was replaced while it was restored");
+    }
+
+    /// <summary>Begins a group's restore, or starts it over. A group that has keys refuses without --replace.</summary>
     private void Begin(RestoreTarget target)
     {
         try
@@ -172,7 +177,7 @@ internal sealed class RestoreRun(RestoreRequest request, RestorePreflight prefli
     }
 
     /// <summary>Sends the complete slot assignment to every group.</summary>
-    private void Assign(SlotPlan plan)
+    private void AssignSlots(SlotPlan plan)
     {
         // The groups are passed without their present slots, because the plan assigns all of them.
         IReadOnlyList<string> words = plan.ToReplaceArguments(

@@ -32,7 +32,7 @@ internal sealed class RestoreTarget(NodeAccess access, MappedGroup group) : IDis
     }
 
     /// <exception cref="IOException">Sharding is not enabled in the group.</exception>
-    public void EnsureSharding() => Execute(["RAFT.SHARDGROUP", "STATE"]);
+    public void RequireSharding() => Execute(["RAFT.SHARDGROUP", "STATE"]);
 
     /// <summary>Replaces the group's slot assignment.</summary>
     public void Assign(IReadOnlyList<string> groups) => Execute(["RAFT.SHARDGROUP", "REPLACE", .. groups]);

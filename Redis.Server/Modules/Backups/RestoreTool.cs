@@ -71,13 +71,14 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             context.Report($"{name} is whole; nothing was restored");
         else
             context.Report("this moment can be restored; nothing was restored");
+
         if (replay is null)
             ReportNewerLog(store, name, startedAt, _dryRun.Value ? [] : preflight.GroupIds, context.Report);
     }
 
-    /// <summary>Says which archived entries a backup lacks, and how to restore them.</summary>
+    /// <summary>Warns of what was archived between the backup and the start of this restore.</summary>
     private static void ReportNewerLog(
-        IBackupStore store, string name, long startedAt, IEnumerable<string> targetGroups, Action<string> output)
+        IBackupStore store, string name, long startedAt, IEnumerable<string> destinations, Action<string> output)
     {
         IEnumerable<ArchiveName> files;
         try
@@ -94,7 +95,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         if (!files.Any() || new StoredBackup(store, name, isMarked: false).Positions is not { } positions)
             return;
 
-        HashSet<string> destinationIds = [.. targetGroups.Select(BackupName.ShortId)];
+        HashSet<string> destinationIds = [.. destinations.Select(BackupName.ShortId)];
         IEnumerable<ArchiveName> newer = files.Where(
             file => positions.TryGetValue(file.Group, out LogPoint saved) && file.Last > saved.Index);
 
@@ -108,7 +109,13 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             output($"To restore them too, use --until {until} --cluster {last.Group} --replace");
         }
 
-        // Another cluster may have replaced this one, and been lost before its first backup. It has only an archive.
+        ReportLaterGroups(files, latestTime, destinationIds, output);
+    }
+
+    /// <summary>Another cluster may have replaced the saved one, and been lost before its own first backup.</summary>
+    private static void ReportLaterGroups(
+        IEnumerable<ArchiveName> files, long latestTime, HashSet<string> destinationIds, Action<string> output)
+    {
         foreach (string group in files.Select(file => file.Group).Distinct().Where(BeganLater))
         {
             long reach = files.Where(file => file.Group == group).Max(file => file.To);
@@ -120,6 +127,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             !destinationIds.Contains(id) && files.Where(file => file.Group == id).All(file => file.From > latestTime);
     }
 
+    /// <summary>The moment to replay to, or null to restore a stored backup. The last --until counts.</summary>
     private RecoveryTarget? ReadTarget() => (_until.Value, _before.Value, _name.Value) switch
     {
         ([], null, _) => null,
@@ -131,7 +139,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
     private (IBackupStore Store, string Name) FindBackup(
         RestorePreflight preflight, ToolContext context, CancellationToken stop)
     {
-        string from = _from.Value[^1];
+        string from = _from.Value[^1]; // only a replay uses several
         string cluster = _cluster.Value ?? "";
         (IBackupStore store, string? file) = BackupStores.Find(from, _downloads.Value.Timeout, stop);
         store = _downloads.Value.Wrap(store, context.Error, stop);

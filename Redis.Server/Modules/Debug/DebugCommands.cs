@@ -39,6 +39,7 @@ internal sealed class DebugCommands
         _subcommands = CreateTable(new DebugValues(node.Options, node.Engine.Databases, node.Group));
     }
 
+    /// <summary>The numbers are the fewest and the most arguments, counting DEBUG and the subcommand.</summary>
     private Dictionary<string, Subcommand> CreateTable(DebugValues values) => new(StringComparer.OrdinalIgnoreCase)
     {
         ["help"] = new(2, 2, Immediate((_, _, reply) => HelpReply.Write(reply, "DEBUG"))),
@@ -142,12 +143,14 @@ internal sealed class DebugCommands
     /// <summary>STRINGMATCH-TEST: fuzzes the glob matcher with random patterns.</summary>
     private static void MatchAtRandom(ClientConnection client, CommandArgs args, RespWriter reply)
     {
-        Span<byte> bytes = stackalloc byte[64];
+        const int half = 32;
+        Span<byte> bytes = stackalloc byte[2 * half];
         for (int i = 0; i < RandomMatches; i++)
         {
             Random.Shared.NextBytes(bytes);
-            int patternLength = Random.Shared.Next(32), textLength = Random.Shared.Next(32);
-            Glob.Matches(bytes[..patternLength], bytes[32..(32 + textLength)]);
+            int patternLength = Random.Shared.Next(half);
+            int textLength = Random.Shared.Next(half);
+            Glob.Matches(bytes[..patternLength], bytes.Slice(half, textLength));
         }
 
         reply.SimpleString("Apparently Redis did not crash: test passed"u8);

@@ -23,12 +23,13 @@ internal static class NodeMetrics
         AddProcess(node, node.Hooks.Metrics);
         foreach (HealthCondition row in Conditions.All)
         {
-            AddGauge(node, row, row.Gauge, reading => reading.Value);
-            AddGauge(node, row, row.LimitGauge, reading => reading.Limit);
+            AddHealthGauge(node, row, row.Gauge, reading => reading.Value);
+            AddHealthGauge(node, row, row.LimitGauge, reading => reading.Limit);
         }
     }
 
-    private static void AddGauge(ModuleContext node, HealthCondition row, Gauge? gauge, Func<Reading, double> value)
+    private static void AddHealthGauge(
+        ModuleContext node, HealthCondition row, Gauge? gauge, Func<Reading, double> value)
     {
         if (gauge is null)
             return;

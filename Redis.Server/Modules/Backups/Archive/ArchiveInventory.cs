@@ -16,6 +16,10 @@ internal sealed record ArchiveStart(long Index, long Time, Func<bool> Verify)
 /// What a store really holds of one group's history, as opposed to what leaders have recorded. Stored files never
 /// change, so whatever had to be read from them is cached across listings.
 /// </summary>
+/// <remarks>
+/// An archive file is a segment of entries, or a base snapshot. First and Last are the indexes that it covers, and From
+/// and To their timestamps. Backups are listed apart from these files. A "start" is a backup or a base.
+/// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="group">The group's short id.</param>
 /// <param name="stop">Cancels the reading.</param>
@@ -39,7 +43,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// <summary>The group's archive files as of the last listing.</summary>
     public ArchiveListing Files { get; private set; } = ArchiveListing.Empty;
 
-    /// <summary>The <see cref="StoreListing.Names"/> of the last listing.</summary>
+    /// <summary>The other names of the last listing: backups, their markers, and records of skipped entries.</summary>
     public IReadOnlySet<string> Names { get; private set; } = new HashSet<string>();
 
     /// <exception cref="IOException">The store cannot be listed.</exception>
@@ -49,7 +53,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         Files = ArchiveListing.FromSorted(WithKnownSizes(listing.Archive));
         Names = listing.Names;
         _storedSizes.Clear();
-        foreach (ArchiveName gone in _isIntact.Keys.Where(file => !Files.Containing(group, file.First).Contains(file)))
+        foreach (ArchiveName gone in _isIntact.Keys.Where(file => !IsListed(file)))
             _isIntact.Remove(gone);
 
         // Keep what is known of backups that have not failed, or are damaged for good. The others are read again,
@@ -84,14 +88,14 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         ExceptionDispatchInfo? failure = null;
         bool isComplete = true;
         if (Files.WithSizes.Any(LacksSize))
-            Files = ArchiveListing.FromSorted(Files.WithSizes.Select(file => LacksSize(file) ? Sized(file) : file));
+            Files = ArchiveListing.FromSorted(Files.WithSizes.Select(file => LacksSize(file) ? FetchSize(file) : file));
 
         failure?.Throw();
         return isComplete;
 
         static bool LacksSize(SizedFile file) => file is { Size: null, Name.IsBase: false };
 
-        SizedFile Sized(SizedFile file)
+        SizedFile FetchSize(SizedFile file)
         {
             try
             {
@@ -115,6 +119,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         return Files.WithSizes.Where(file => !file.Name.IsBase && file.Name.Last > index).Sum(file => file.Size ?? 0);
     }
 
+    /// <summary>Gives the benefit of the doubt: the backup may be incomplete, or be dated slightly earlier.</summary>
     public bool HasBackupSince(long time) =>
         _backups.Exists(backup => backup.Time >= time - ClockTolerance && backup.Contains(group));
 
@@ -148,13 +153,17 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// </summary>
     public (long Index, long Time) Reach(long verified)
     {
+        // A range stands for consecutive segments without a gap.
         List<ArchiveName> ranges = ArchiveCatalog.Ranges(
             Files.Where(file => file.Last <= verified || (file.First <= verified && IsIntact(file))));
 
-        // Timestamps settle the usual case. That avoids NewestStart, which may have to download the data of all other
-        // groups to find this group's index in a backup.
-        if (ranges is [.., var last] && last.Last >= verified && (last.First == 1 || HasBackupAfter(last.From)))
-            return (last.Last, last.To);
+        // Usually the newest range begins at the first entry or, by its timestamp, before a backup. That avoids
+        // NewestStart, which may have to download the data of all other groups to find this group's index in a backup.
+        if (ranges is [.., var newest] && newest.Last >= verified
+            && (newest.First == 1 || SurelyHasBackupAfter(newest.From)))
+        {
+            return (newest.Last, newest.To);
+        }
 
         ArchiveStart? start = NewestStart();
         long index = start?.Index ?? 0;
@@ -163,7 +172,9 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         return (index, start?.Time ?? 0);
     }
 
-    private bool HasBackupAfter(long time) =>
+    private bool IsListed(ArchiveName file) => Files.Containing(group, file.First).Contains(file);
+
+    private bool SurelyHasBackupAfter(long time) =>
         _backups.Exists(backup => backup.Time > time + ClockTolerance && backup.Contains(group) && backup.IsComplete);
 
     /// <summary>
@@ -172,8 +183,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// </summary>
     public ArchiveStart? DeleteOldest()
     {
-        long newest = Files.IsEmpty ? 0 : Files.Max(file => file.Last);
-        if (Files.OldestFirst(group).FirstOrDefault() is not { } oldest || oldest.Last == newest)
+        long lastIndex = Files.IsEmpty ? 0 : Files.Max(file => file.Last);
+        if (Files.OldestFirst(group).FirstOrDefault() is not { } oldest || oldest.Last == lastIndex)
             return null;
 
         ArchiveStart? next = StartsOf(_backups.Where(backup => backup.Time >= oldest.To - ClockTolerance))
@@ -186,7 +197,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         return next;
 
         // If no start was found, no file is obsolete.
-        bool IsObsolete(ArchiveName file) => next?.Supersedes(file) == true && file.Last < newest;
+        bool IsObsolete(ArchiveName file) => next?.Supersedes(file) == true && file.Last < lastIndex;
     }
 
     /// <summary>Carries the sizes over to a new listing. Both listings are sorted, so one pass finds them.</summary>
@@ -237,11 +248,14 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
             else
                 store.Read($"{file}", stream => ArchiveSegment.Read(stream));
 
-            return _isIntact[file] = true;
+            isIntact = true;
         }
         catch (InvalidDataException)
         {
-            return _isIntact[file] = false;
+            isIntact = false;
         }
+
+        _isIntact[file] = isIntact;
+        return isIntact;
     }
 }

@@ -6,27 +6,32 @@ namespace Redis.Server.Modules.Backups;
 
 /// <summary>The work of <see cref="LogArchiver"/> during one term of leadership, with one destination.</summary>
 /// <remarks>
-/// The checkpoint is the replicated record of the last archived entry. It only says that some leader stored the entries
-/// somewhere: nodes may not share their destination, and files may be deleted. So the leader inspects the store when
-/// its term begins, and then periodically. A replay must lead from the store's newest snapshot to the checkpoint. The
-/// leader stores what is missing, and reports what it cannot replace.
+/// A replay starts from a backup or from a <i>base</i>, a snapshot that this class stores, and continues through files
+/// of entries. The <i>budget</i> is the most that those files may take.
+/// <para>
+/// The <i>checkpoint</i> is the replicated record of the last archived entry. It only says that some leader stored the
+/// entries somewhere: nodes may not share their destination, and files may be deleted. So the leader <i>inspects</i>
+/// the store when its term begins, and then periodically. It stores again what a replay would lack. If its log no
+/// longer has those entries, it stores a base and reports a <i>gap</i>.
+/// </para>
 /// </remarks>
 internal sealed class ArchiveTerm : IDisposable
 {
     /// <summary>Bytes that are copied at a time under the consensus lock.</summary>
     private const int SliceBytes = 64 * 1024;
 
+    // An upload does not wait for its interval once this much is unarchived, or this fraction of the log's size limit.
     private const long MaxBacklogBytes = 8 << 20;
+    private const int BacklogDivisor = 16;
 
     /// <summary>
-    /// The minimum number of upload intervals between two base snapshots. Without this minimum, a store that cannot
-    /// keep up would be flooded with snapshots.
+    /// The minimum number of upload intervals between two bases that bridge gaps. Without it, a store that cannot keep
+    /// up would be flooded with snapshots.
     /// </summary>
     private const int IntervalsBetweenBases = 10;
 
     private const int IntervalsBetweenInspections = 10;
 
-    // The budget is the most that the archived log may take. It is checked whenever an eighth of it has been stored.
     private const int ChecksPerBudget = 8;
 
     private static readonly TimeSpan CommitTimeout = TimeSpan.FromSeconds(10);
@@ -41,7 +46,7 @@ internal sealed class ArchiveTerm : IDisposable
     private readonly ArchivedSkips _skips;
     private long _retainAfter;
     private long? _uploadedAt;
-    private long? _baseStoredAt;
+    private long? _gapBridgedAt;
     private bool _isStoreFull;
     private bool _isImportCheckDue;
     private bool _isImportCovered;
@@ -52,9 +57,9 @@ internal sealed class ArchiveTerm : IDisposable
     // When the store was last inspected, and the time of the newest backup then.
     private (long At, long BackupTime)? _inspection;
 
-    // The budget is checked again once this much more is stored.
+    // The budget is checked after each inspection, and once this much more is stored.
     private long _bytesUntilBudgetCheck = long.MaxValue;
-    private bool _isBudgetDue;
+    private bool _isBudgetCheckRequested;
 
     /// <param name="node">The node.</param>
     /// <param name="logger">Receives gaps and deletions.</param>
@@ -117,16 +122,19 @@ internal sealed class ArchiveTerm : IDisposable
 
     private TimeSpan Interval => _node.Options.Backups.ArchiveEvery;
 
+    private bool IsInspectionDue =>
+        HasElapsed(_inspection?.At, IntervalsBetweenInspections) || _inspection?.BackupTime != Backups.LastAt;
+
     /// <summary>Stores all committed entries.</summary>
     /// <exception cref="IOException">The store has failed.</exception>
     public void Upload()
     {
         long startedAt = Platform.Timestamp;
-        if (HasElapsed(_inspection?.At, IntervalsBetweenInspections) || _inspection?.BackupTime != Backups.LastAt)
+        if (IsInspectionDue)
             Inspect();
 
-        // This entry is archived below. Its timestamp proves that the archive is complete up to now, even if the group
-        // is idle.
+        // This checkpoint's own entry is archived below. Its timestamp proves that the archive is complete up to now,
+        // even if the group is idle.
         if (HasElapsed(_uploadedAt, intervals: 1))
             CommitCheckpoint("ARCHIVED");
 
@@ -136,17 +144,17 @@ internal sealed class ArchiveTerm : IDisposable
             try
             {
                 _skips.Store(_node.Control.Holds.Skipped);
-                bool isInLog = Fill(through);
+                bool isInLog = TryCopyFromLog(through);
                 if (_writer.Flush())
                     CommitCheckpoint("ARCHIVED");
 
                 if (!isInLog)
-                    ContinueFromBase();
+                    BridgeGapWithBase();
             }
             catch (IOException exception) when (BackupStores.IsFull(exception))
             {
                 _isStoreFull = true;
-                if (!MakeSpace())
+                if (!TryMakeSpace())
                     throw;
             }
         }
@@ -155,14 +163,11 @@ internal sealed class ArchiveTerm : IDisposable
         _isStoreFull = false;
     }
 
-    /// <summary>
-    /// Keeps the archived log within backup-archive-max-size and the store's space. Entries can only be deleted up to a
-    /// snapshot, so one is stored after each half of the budget, unless a backup has come first.
-    /// </summary>
+    /// <summary>Keeps the archived log within backup-archive-max-size and the store's space.</summary>
     /// <exception cref="IOException">The store has failed.</exception>
     public void EnforceBudget()
     {
-        bool isCheckDue = _isBudgetDue || _bytesUntilBudgetCheck < 0;
+        bool isCheckDue = _isBudgetCheckRequested || _bytesUntilBudgetCheck < 0;
         if (!isCheckDue || !_isCurrent())
             return;
 
@@ -172,14 +177,14 @@ internal sealed class ArchiveTerm : IDisposable
             return;
 
         // Set the next check first, so that a failure of the store is not retried after every upload.
-        _isBudgetDue = false;
+        _isBudgetCheckRequested = false;
         _bytesUntilBudgetCheck = budget / ChecksPerBudget;
         _inventory.Refresh();
 
         // If measuring the files takes too long, continue after the next upload.
         if (!_inventory.Measure(Interval / 2))
         {
-            _isBudgetDue = true;
+            _isBudgetCheckRequested = true;
             return;
         }
 
@@ -187,29 +192,8 @@ internal sealed class ArchiveTerm : IDisposable
             budget = Math.Min(budget, SpaceForLog(free));
 
         _bytesUntilBudgetCheck = budget / ChecksPerBudget;
-        if (TotalLogBytes() <= budget / 2)
-            return;
-
-        Trim();
-
-        // A snapshot that is larger than the entries that it replaces would save nothing.
-        long start = _inventory.NewestStart()?.Index ?? 0;
-        if (_inventory.LogBytesAfter(start) > Math.Max(budget / 2, _node.Control.Snapshots.Latest.Size))
-        {
-            TakeSnapshot();
-            WriteBase(after: start);
-            _inventory.Refresh();
-            Trim();
-        }
-
-        void Trim()
-        {
-            while (TotalLogBytes() > budget && _isCurrent() && _inventory.DeleteOldest() is { } oldest)
-            {
-                _logger.LogInformation("The log archive exceeded {Budget}, and now begins at {Time}",
-                    InfoText.HumanBytes(budget), LogPoint.Format(oldest.Time));
-            }
-        }
+        if (TotalLogBytes() > budget / 2)
+            Shrink(budget);
     }
 
     /// <summary>
@@ -232,6 +216,35 @@ internal sealed class ArchiveTerm : IDisposable
     }
 
     public void Dispose() => _writer.Dispose();
+
+    /// <summary>
+    /// Entries can only be deleted up to a backup or base. So a base is stored once half of the budget lies after the
+    /// newest one, unless it would be larger than the entries that it replaces.
+    /// </summary>
+    private void Shrink(long budget)
+    {
+        DeleteOldestBeyond(budget);
+        long start = _inventory.NewestStart()?.Index ?? 0;
+        if (_inventory.LogBytesAfter(start) > Math.Max(budget / 2, _node.Control.Snapshots.Latest.Size))
+        {
+            TakeSnapshot();
+            WriteBase(after: start);
+            _inventory.Refresh();
+            DeleteOldestBeyond(budget);
+        }
+    }
+
+    private void DeleteOldestBeyond(long budget)
+    {
+        while (TotalLogBytes() > budget && _isCurrent())
+        {
+            if (_inventory.DeleteOldest() is not { } newStart)
+                return;
+
+            _logger.LogInformation("The log archive exceeded {Budget}, and now begins at {Time}",
+                InfoText.HumanBytes(budget), LogPoint.Format(newStart.Time));
+        }
+    }
 
     /// <summary>
     /// How much of the store the archived log may take. It leaves space for the next backup, and for a snapshot of the
@@ -264,24 +277,24 @@ internal sealed class ArchiveTerm : IDisposable
     {
         _inspection = (Platform.Timestamp, Backups.LastAt);
         long scheduledAt = Backups.ScheduledAt;
-        long index;
-        long time;
+        (long Index, long Time) replayEnd;
         try
         {
             _inventory.Refresh();
             _skips.OnListed(_inventory.Names);
-            (index, time) = _inventory.Reach(Position.Index);
+            replayEnd = _inventory.Reach(Position.Index);
         }
         catch (IOException)
         {
             return; // a store need not permit listing, and the upload reports an outage
         }
 
-        _isBudgetDue = true;
+        _isBudgetCheckRequested = true;
         _isImportCheckDue = !_isImportCovered;
         _lacksBackup = scheduledAt > 0 && !_inventory.HasBackupSince(scheduledAt);
-        if (index >= Position.Index)
+        if (replayEnd.Index >= Position.Index)
         {
+            // The latest moment can be restored, but there may be a gap before the newest backup or base.
             if (ArchiveCatalog.LatestGap(_inventory.Files.Where(file => file.First <= Position.Index)) is { } gap)
                 ReportGap(gap.From, gap.To);
         }
@@ -290,7 +303,7 @@ internal sealed class ArchiveTerm : IDisposable
             // The store lacks archived entries, so store them again. After this term's first upload, that is deferred
             // during a backup, which may have deleted them to make space.
             Volatile.Write(ref _lackedFilesAt, _node.Group.Time);
-            MoveTo(index, time);
+            MoveTo(replayEnd.Index, replayEnd.Time);
         }
     }
 
@@ -298,13 +311,13 @@ internal sealed class ArchiveTerm : IDisposable
     /// Handles a full store: deletes the oldest files, or else skips the entries that a newer backup covers. Returns
     /// false if only another backup or the operator can help.
     /// </summary>
-    private bool MakeSpace()
+    private bool TryMakeSpace()
     {
         _inventory.Refresh();
-        if (_inventory.DeleteOldest() is { } oldest)
+        if (_inventory.DeleteOldest() is { } newStart)
         {
             _logger.LogWarning(
-                "backup-to is full, so the log archive now begins at {Time}", LogPoint.Format(oldest.Time));
+                "backup-to is full, so the log archive now begins at {Time}", LogPoint.Format(newStart.Time));
             return true;
         }
 
@@ -314,7 +327,7 @@ internal sealed class ArchiveTerm : IDisposable
         // Skip the entries that do not fit, since a backup has their result.
         LogPoint before = Position;
         MoveTo(start.Index, start.Time);
-        CommitGap(before);
+        CommitJump(before);
         return true;
     }
 
@@ -328,10 +341,7 @@ internal sealed class ArchiveTerm : IDisposable
         _writer.MoveTo(new LogPoint(new EntryId(_node.Control.TermAt(index), index), time));
     }
 
-    /// <summary>
-    /// Whether so much is unarchived that an upload should not wait for the interval. The bytes are estimated as the
-    /// number of unarchived entries times the average size of an entry.
-    /// </summary>
+    /// <summary>Estimates the unarchived bytes from the average size of an entry.</summary>
     private bool HasLargeBacklog()
     {
         if (_node.Group.Status is not { } status)
@@ -339,14 +349,14 @@ internal sealed class ArchiveTerm : IDisposable
         long unarchivedEntries = status.Cursors.Committed - _writer.Position.Index;
         long logEntries = status.LastEntry.Index - status.LogBase.Index + 1;
         double unarchivedBytes = (double)unarchivedEntries * _node.Group.Statistics.LogBytes / logEntries;
-        return unarchivedBytes > Math.Min(MaxBacklogBytes, _node.Options.Raft.BaseLogLimit / 16);
+        return unarchivedBytes > Math.Min(MaxBacklogBytes, _node.Options.Raft.BaseLogLimit / BacklogDivisor);
     }
 
     /// <summary>
     /// Adds committed entries to the writer until its archive file is full or <paramref name="through"/> is reached.
     /// Returns false if the next entry has already been compacted away.
     /// </summary>
-    private bool Fill(long through)
+    private bool TryCopyFromLog(long through)
     {
         bool isInLog = true;
         while (isInLog && !_writer.IsFull && _writer.NextIndex <= through)
@@ -361,16 +371,16 @@ internal sealed class ArchiveTerm : IDisposable
     }
 
     /// <summary>Bridges entries that the log no longer has with the node's snapshot.</summary>
-    private void ContinueFromBase()
+    private void BridgeGapWithBase()
     {
-        if (!HasElapsed(_baseStoredAt, IntervalsBetweenBases))
+        if (!HasElapsed(_gapBridgedAt, IntervalsBetweenBases))
             throw new IOException("it cannot keep up with the writes, and has another gap");
 
         LogPoint before = Position;
         Volatile.Write(ref _retainAfter, _node.Control.Snapshots.Latest.Last.Index);
         _writer.MoveTo(WriteBase(after: before.Index));
-        _baseStoredAt = Platform.Timestamp;
-        CommitGap(before);
+        _gapBridgedAt = Platform.Timestamp;
+        CommitJump(before);
     }
 
     /// <summary>
@@ -397,31 +407,34 @@ internal sealed class ArchiveTerm : IDisposable
             Platform.Sleep(SnapshotPollInterval);
     }
 
-    /// <summary>Records that the archive skips from an entry to <see cref="Position"/>.</summary>
-    private void CommitGap(LogPoint before)
+    /// <summary>Records that the archive jumps from an entry to <see cref="Position"/>.</summary>
+    private void CommitJump(LogPoint before)
     {
-        // RAFT.BACKUP GAP, which older members know too, can only describe a gap that begins at the checkpoint.
-        // ReportGap records any other.
-        bool isGap = before.Index > 0; // at index 0, the archive only begins
-        if (isGap)
-            LogGap(before.Time, Position.Time);
+        if (before.Index <= 0)
+        {
+            CommitCheckpoint("ARCHIVED"); // this is no gap, because the archive only begins
+            return;
+        }
 
-        CommitCheckpoint(isGap && before == Checkpoint.Last ? "GAP" : "ARCHIVED");
-        if (isGap)
-            ReportGap(before.Time, Position.Time);
+        // GAP, which older members know too, moves the checkpoint and records a gap that begins there. ReportGap
+        // records any other.
+        WarnOfGapOnce(before.Time, Position.Time);
+        CommitCheckpoint(before == Checkpoint.Last ? "GAP" : "ARCHIVED");
+        ReportGap(before.Time, Position.Time);
     }
 
+    /// <summary>Warns of a gap between two times and replicates it, unless the checkpoint has it already.</summary>
     private void ReportGap(long from, long to)
     {
         if (to <= Checkpoint.GapTo)
             return;
 
-        LogGap(from, to);
+        WarnOfGapOnce(from, to);
         if (_node.Group.AppliedVersion >= GroupVersion.ArchiveInspection)
             Commit("MISSING", from, to);
     }
 
-    private void LogGap(long from, long to)
+    private void WarnOfGapOnce(long from, long to)
     {
         if (to <= _loggedGapEnd)
             return;

@@ -42,11 +42,11 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     // _wakeGate guards _isWoken, and _optionsLock serializes OnOptionsChanged.
     private readonly object _wakeGate = new();
     private readonly Lock _optionsLock = new();
-    private readonly StoreActivity _activity = new();
+    private readonly StoreActivity _activity = new(); // tells MeasureDelay whether the store fails or hangs
     private BackgroundThread? _thread;
     private bool _isWoken;
-    private long _enabledAt;
-    private long? _failureLoggedAt;
+    private long _enabledAt; // in Unix milliseconds; 0 while the archive is off
+    private long? _uploadFailureLoggedAt;
     private long? _baseFailureLoggedAt;
     private long? _budgetFailureLoggedAt;
 
@@ -70,14 +70,14 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
     private bool IsEnabled => Interval > TimeSpan.Zero && Destination.Length > 0;
 
-    private bool IsActive => IsEnabled && node.Status.State == NodeState.Up
+    private bool CanArchive => IsEnabled && node.Status.State == NodeState.Up
         && node.Group.AppliedVersion >= GroupVersion.LogArchive;
 
     /// <summary>Measures the seconds by which the archive's lag exceeds backup-archive-every. Thread-safe.</summary>
     public Reading MeasureDelay()
     {
         long lag = node.Group.Time - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt));
-        double overdue = IsActive ? Math.Max(0, (lag / 1000.0) - Interval.TotalSeconds) : 0;
+        double overdue = CanArchive ? Math.Max(0, (lag / 1000.0) - Interval.TotalSeconds) : 0;
         string cause = node.Group.State.Role != RaftRole.Leader ? "the leader's log says why"
             : _activity.Obstacle ?? "the leader is catching up. If that lasts, backup-to is too slow";
         return new Reading(overdue, $"the log archive is {(long)overdue} s overdue; {cause}");
@@ -148,9 +148,9 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
             bool leads = IsEnabled && node.Group.State.Role == RaftRole.Leader;
             if (!leads)
                 Wait(Timeout.InfiniteTimeSpan); // until the leader or an option changes
-            else if (!IsActive || !node.Group.IsUpToDateLeader)
+            else if (!CanArchive || !node.Group.IsUpToDateLeader)
                 Wait(PollInterval);
-            else if (!Attempt(ArchiveWhileLeading, UploadFailure, ref _failureLoggedAt))
+            else if (!TryRun(ArchiveWhileLeading, UploadFailure, ref _uploadFailureLoggedAt))
                 Wait(RetryDelay);
         }
     }
@@ -163,30 +163,19 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
             node.Options.ResolvePath(destination), BackupStores.DefaultTimeout, _stop.Token);
         using ArchiveTerm term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);
         _term = term;
-        // Run has called this method through Attempt. End that attempt now, or the whole term would look like a hang.
+
+        // This method runs within TryRun. End that activity now, or the whole term would look like a hang.
         _activity.End(failure: "");
         try
         {
             while (IsCurrent())
             {
                 if (!term.IsDue)
-                {
                     Wait(PollInterval);
-                }
-                else if (!Attempt(term.Upload, UploadFailure, ref _failureLoggedAt))
-                {
-                    Wait(RetryDelay);
-                }
+                else if (TryRun(term.Upload, UploadFailure, ref _uploadFailureLoggedAt))
+                    AfterUpload(term);
                 else
-                {
-                    if (_failureLoggedAt is not null)
-                        logger.LogInformation("The log is archived again, up to {Entry}", term.Position);
-
-                    _failureLoggedAt = null;
-                    // Imported keys are in no log entry, so the archive may need a snapshot of them.
-                    Attempt(term.CoverImport, BaseFailure, ref _baseFailureLoggedAt);
-                    Attempt(term.EnforceBudget, BudgetFailure, ref _budgetFailureLoggedAt);
-                }
+                    Wait(RetryDelay);
             }
         }
         finally
@@ -196,6 +185,18 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
         bool IsCurrent() => !_stop.IsCancellationRequested && IsEnabled && Destination == destination
             && node.Group.State is { Role: RaftRole.Leader } state && state.Term == leadership.Term;
+    }
+
+    private void AfterUpload(ArchiveTerm term)
+    {
+        if (_uploadFailureLoggedAt is not null)
+            logger.LogInformation("The log is archived again, up to {Entry}", term.Position);
+
+        _uploadFailureLoggedAt = null;
+
+        // Imported keys are in no log entry, so the archive may need a snapshot of them.
+        TryRun(term.CoverImport, BaseFailure, ref _baseFailureLoggedAt);
+        TryRun(term.EnforceBudget, BudgetFailure, ref _budgetFailureLoggedAt);
     }
 
     /// <summary>Waits for this long, or until <see cref="Wake"/> is called.</summary>
@@ -209,7 +210,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     }
 
     /// <summary>Runs work whose failure must not stop the node. A failure is logged, but not each time.</summary>
-    private bool Attempt(Action work, string failure, ref long? loggedAt)
+    private bool TryRun(Action work, string failure, ref long? loggedAt)
     {
         try
         {

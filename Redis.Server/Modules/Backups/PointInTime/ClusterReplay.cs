@@ -1,5 +1,3 @@
-using Raft.Core;
-
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
@@ -8,7 +6,8 @@ namespace Redis.Server.Modules.Backups;
 /// <remarks>
 /// File names show only when each group wrote. Only the replicated state shows which groups form a cluster, whether the
 /// cluster has keys, and which cluster it has replaced. So candidates are replayed, the newest first, and
-/// <see cref="ClusterChoice"/> decides by the results.
+/// <see cref="ClusterChoice"/> decides by the results. Until its replay, each group is described as if it were a
+/// cluster (ClusterFacts). The "destinations" are the groups that are restored into, whose logs may be among these.
 /// </remarks>
 /// <param name="history">The snapshots and entries.</param>
 /// <param name="target">The moment to restore.</param>
@@ -19,9 +18,6 @@ internal sealed class ClusterReplay(
 {
     /// <summary>A group without slots counts as shut down if its log ends this long before the cluster's.</summary>
     private const long RetiredAfter = 5 * TimeSpan.MillisecondsPerMinute;
-
-    /// <summary>The difference between the clocks of groups up to which no migrating key is lost.</summary>
-    private const long ClockTolerance = TimeSpan.MillisecondsPerSecond;
 
     /// <summary>The owner and the migration target of each slot.</summary>
     /// <exception cref="FormatException">Two groups own the same slot.</exception>
@@ -37,19 +33,20 @@ internal sealed class ClusterReplay(
     {
         List<ClusterFacts> all = ListGroups(cluster);
 
-        // The "own" groups are those that are restored into. They matter only if there is a choice.
-        HashSet<string> own = all.Count > 1 ? [.. replacedGroups().Select(BackupName.ShortId)] : [];
+        // The destinations matter only if there is a choice.
+        HashSet<string> destinations = all.Count > 1 ? [.. replacedGroups().Select(BackupName.ShortId)] : [];
 
         // Choose among the groups that may have existed at the target, or among all if there are none.
-        List<ClusterFacts> existing = all.FindAll(group => MayHaveExisted(group, all, own));
+        List<ClusterFacts> existing = all.FindAll(group => MayHaveExisted(group, all, destinations));
         List<ClusterFacts> groups = existing.Count > 0 ? existing : all;
-        string chosen = groups is [var only] ? only.Id : Choose(groups, own);
+        string chosen = groups is [var only] ? only.Id : Choose(groups, destinations);
         try
         {
             if (target.IsIndex && cluster.Length == 0 && replay(chosen, target).Topology is { Groups.Count: > 1 })
                 throw new IOException("each group has its own indexes: name the group with --cluster, or use --until");
 
-            return ReplayCluster(chosen);
+            List<ReplayedGroup> members = ReplayMembers(chosen);
+            return new MigrationCut(history, replay, output).Reconcile(members, target);
         }
         catch (IOException exception) when (all.Count > groups.Count)
         {
@@ -58,55 +55,6 @@ internal sealed class ClusterReplay(
             throw new IOException($"{exception.Message}\nThese groups have newer logs, which begin after that moment: "
                 + string.Join(", ", later), exception);
         }
-    }
-
-    /// <summary>The slots of which a group may have keys, or only those in which it has a certain role.</summary>
-    private static int[] SlotsOf(ReplayedGroup group, SlotRole? role = null) =>
-        [.. group.Ranges.Where(range => role is null || range.Role == role)
-            .SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)).Order()];
-
-    /// <summary>Whether each assigned slot has exactly one owner, which may be migrating it.</summary>
-    private static bool OwnAllSlots(List<ReplayedGroup> groups)
-    {
-        int[] stable = [.. groups.SelectMany(group => SlotsOf(group, SlotRole.Stable))];
-        int count = groups.SelectMany(group => SlotsOf(group)).Distinct().Count();
-        return stable.Distinct().Count() == stable.Length
-            && !groups.Exists(group => group.Topology?.AssignedSlotCount > count);
-    }
-
-    /// <summary>Marks a group's slots as importing if a source of the migration still has them.</summary>
-    private static ReplayedGroup ImportAgain(ReplayedGroup group, HashSet<int> slotsOfSources)
-    {
-        List<SlotRange> ranges = [];
-        foreach (SlotRange range in group.Ranges)
-        {
-            for (int slot = range.First; slot <= range.Last; slot++)
-                SlotRange.Add(ranges, slot, slotsOfSources.Contains(slot) ? SlotRole.Importing : range.Role, 0);
-        }
-
-        return group with { Ranges = ranges };
-    }
-
-    /// <summary>
-    /// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment.
-    /// The keys of a migrating slot could then be in both groups or in neither. So no slot may be marked as migrating,
-    /// be owned by two groups, or be assigned but owned by no group.
-    /// </summary>
-    private static bool AgreeOnSlots(List<ReplayedGroup> groups)
-    {
-        int[] slots = [.. groups.SelectMany(group => SlotsOf(group))];
-        bool hasSharedSlot = slots.Distinct().Count() != slots.Length;
-        return !hasSharedSlot && groups.TrueForAll(group => IsSettled(group, slots.Length));
-    }
-
-    /// <summary>Whether a group migrates no slot, and knows of no more assigned slots than all groups own.</summary>
-    private static bool IsSettled(ReplayedGroup group, int ownedSlots)
-    {
-        if (group.Topology is not { } topology)
-            return true;
-
-        return topology.AssignedSlotCount <= ownedSlots
-            && topology.Own.Ranges.All(range => range.Role == SlotRole.Stable);
     }
 
     /// <summary>What the names of the files show about each group, the last to write first.</summary>
@@ -123,19 +71,8 @@ internal sealed class ClusterReplay(
                 id, new HashSet<string> { id }, began, ended, MayHaveKeys: true, [], LogPoint.Format(ended)));
         }
 
-        // A cluster's latest state may be a backup: it may have no archive, or one that has stopped.
-        foreach (ClusterFacts backedUp in target.IsLatest ? history.BackedUpClusters : [])
-        {
-            if (!backedUp.Groups.Any(group => BackupName.Matches(group, cluster)))
-                continue;
-            bool usesArchive = groups.Exists(group =>
-                backedUp.Groups.Contains(group.Id) && (group.Ended >= backedUp.Ended || cluster.Length > 0));
-            if (!usesArchive)
-            {
-                groups.RemoveAll(group => group.Id == backedUp.Id);
-                groups.Add(backedUp);
-            }
-        }
+        if (target.IsLatest)
+            AddBackedUpClusters(groups, cluster);
 
         if (groups.Count == 0)
         {
@@ -147,14 +84,33 @@ internal sealed class ClusterReplay(
         return [.. groups.OrderByDescending(group => group.Ended).ThenBy(group => group.Id, StringComparer.Ordinal)];
     }
 
-    private bool MayHaveExisted(ClusterFacts group, List<ClusterFacts> all, HashSet<string> own)
+    /// <summary>A cluster's latest state may be a backup: it may have no archive, or one that has stopped.</summary>
+    private void AddBackedUpClusters(List<ClusterFacts> groups, string cluster)
+    {
+        bool isGroupNamed = cluster.Length > 0;
+        foreach (ClusterFacts backedUp in history.BackedUpClusters)
+        {
+            if (!backedUp.Groups.Any(group => BackupName.Matches(group, cluster)))
+                continue;
+
+            bool isListedAlready = groups.Exists(group =>
+                backedUp.Groups.Contains(group.Id) && (group.Ended >= backedUp.Ended || isGroupNamed));
+            if (!isListedAlready)
+            {
+                groups.RemoveAll(group => group.Id == backedUp.Id);
+                groups.Add(backedUp);
+            }
+        }
+    }
+
+    private bool MayHaveExisted(ClusterFacts group, List<ClusterFacts> all, HashSet<string> destinations)
     {
         if (target.IsLatest)
             return true;
 
         bool hasEarlierEntries =
             history.Ranges.Any(range => range.Group == group.Id && target.Includes(range.First, range.From));
-        return hasEarlierEntries || (own.Contains(group.Id) && MayBePruned(group, all));
+        return hasEarlierEntries || (destinations.Contains(group.Id) && MayBePruned(group, all));
     }
 
     /// <summary>
@@ -166,55 +122,67 @@ internal sealed class ClusterReplay(
         && !all.Exists(other => other.EndedBefore(group));
 
     /// <summary>Returns a group of the cluster to restore.</summary>
-    private string Choose(List<ClusterFacts> groups, HashSet<string> own)
+    private string Choose(List<ClusterFacts> groups, HashSet<string> destinations)
     {
-        List<ClusterFacts> ownGroups = groups.FindAll(group => own.Contains(group.Id));
+        List<ClusterFacts> destinationGroups = groups.FindAll(group => destinations.Contains(group.Id));
         if (target.IsIndex)
         {
-            return ownGroups is [var only] ? only.Id : throw new IOException(
+            return destinationGroups is [var only] ? only.Id : throw new IOException(
                 $"there are logs of several groups: {string.Join(", ", groups)}. Choose with --cluster");
         }
 
         // If the cluster that is restored into existed at the target time, use its own history. The exception is a
         // cluster that had no keys then and began after another had ended, because it may be that one's replacement.
-        if (!target.IsLatest && FindClusters(ownGroups, own) is [var mine]
-            && (mine.MayHaveKeys || !groups.Exists(other => other.EndedBefore(mine))))
+        if (!target.IsLatest && FindClusters(destinationGroups, destinations) is [var destination]
+            && (destination.MayHaveKeys || !groups.Exists(other => other.EndedBefore(destination))))
         {
-            return mine.Id;
+            return destination.Id;
         }
 
-        return ClusterChoice.Choose(FindClusters(groups, own), () => own, "logs", output).Id;
+        return ClusterChoice.Choose(FindClusters(groups, destinations), () => destinations, "logs", output).Id;
     }
 
     /// <summary>Sorts groups into clusters. A group that had left its cluster is not a cluster of its own.</summary>
-    private List<ClusterFacts> FindClusters(List<ClusterFacts> groups, HashSet<string> own)
+    private List<ClusterFacts> FindClusters(List<ClusterFacts> groups, HashSet<string> destinations)
     {
-        List<(ClusterFacts Facts, bool HasSlots)> found = [];
+        // Only a group that is known to have had slots speaks for its cluster. The others come second.
+        List<ClusterFacts> withSlots = [];
+        List<ClusterFacts> others = [];
         foreach (ClusterFacts group in groups)
         {
-            if (!own.Contains(group.Id) && found.Exists(known => known.HasSlots && known.Facts.Succeeds(group)))
-                found.Add((group, HasSlots: false)); // it was replaced, so it need not be replayed
-            else if (!found.Exists(known => known.HasSlots && known.Facts.Groups.Contains(group.Id)))
-                found.Add(Examine(group, groups));
+            if (!destinations.Contains(group.Id) && withSlots.Exists(known => known.Succeeds(group)))
+            {
+                others.Add(group); // it was replaced, so it need not be replayed
+            }
+            else if (!withSlots.Exists(known => known.Groups.Contains(group.Id)))
+            {
+                (ClusterFacts examined, bool hasSlots) = Examine(group, groups);
+                if (hasSlots)
+                    withSlots.Add(examined);
+                else
+                    others.Add(examined);
+            }
         }
 
-        // Of several descriptions of one cluster, prefer that by a group with slots.
         List<ClusterFacts> clusters = [];
-        foreach ((ClusterFacts facts, _) in found.OrderByDescending(one => one.HasSlots))
+        foreach (ClusterFacts facts in withSlots.Concat(others))
         {
             if (!clusters.Exists(known => known.Groups.Overlaps(facts.Groups)))
                 clusters.Add(facts);
         }
 
-        // A cluster without keys may have been flushed, so it counts as having keys if its backups have some. Ignore
-        // the backups of another cluster, which this group had left or not yet joined.
-        return clusters.ConvertAll(cluster =>
-        {
-            if (cluster.MayHaveKeys || BackupsOf(cluster.Id) is not { MayHaveKeys: true } backups)
-                return cluster;
-            bool areOfAnother = clusters.Exists(other => other.MayHaveKeys && other.Groups.Overlaps(backups.Groups));
-            return areOfAnother ? cluster : cluster with { MayHaveKeys = true };
-        });
+        return clusters.ConvertAll(cluster => WithKeysOfBackups(cluster, clusters));
+    }
+
+    /// <summary>A cluster without keys may have been flushed, so it counts as having keys if its backups do.</summary>
+    private ClusterFacts WithKeysOfBackups(ClusterFacts cluster, List<ClusterFacts> clusters)
+    {
+        if (cluster.MayHaveKeys || BackupsOf(cluster.Id) is not { MayHaveKeys: true } backups)
+            return cluster;
+
+        // The backups may be those of a cluster that this group had left or not yet joined.
+        bool areOfAnother = clusters.Exists(other => other.MayHaveKeys && other.Groups.Overlaps(backups.Groups));
+        return areOfAnother ? cluster : cluster with { MayHaveKeys = true };
     }
 
     /// <summary>Describes a group's cluster at the target, or at the end of its log if that is earlier.</summary>
@@ -242,7 +210,7 @@ internal sealed class ClusterReplay(
             }
         }
 
-        bool hasSlots = SlotsOf(first).Length > 0;
+        bool hasSlots = first.ListSlots().Length > 0;
 
         // A cluster that was itself restored counts as having keys, even if it is empty.
         hasKeys |= hasSlots && origins.Length > 0;
@@ -256,85 +224,11 @@ internal sealed class ClusterReplay(
     private ClusterFacts? BackupsOf(string group) =>
         history.BackedUpClusters.Find(cluster => cluster.Groups.Contains(group));
 
-    private List<ReplayedGroup> ReplayCluster(string first)
-    {
-        List<ReplayedGroup> groups = ReplayMembers(first);
-        long common = groups.Min(group => group.Time);
-        if (AgreeOnSlots(groups))
-            return groups;
-
-        if (target.IsLatest && CutMigration(groups, common) is { } cut)
-            return cut;
-        throw new IOException(
-            $"slots were migrating between groups at {LogPoint.Format(common)}: choose a time before or after that, "
-            + "or restore a backup, without --until");
-    }
-
-    /// <summary>
-    /// Finds the latest states from which the restore can complete a migration; null if there are none. A source group
-    /// deletes a key after the importing group has stored it, so the source's state must not be the later one. It may
-    /// be the earlier one: the key is then in both groups, and migrates again.
-    /// </summary>
-    /// <param name="ends">The groups at the ends of their logs.</param>
-    /// <param name="common">The earliest of these ends.</param>
-    private List<ReplayedGroup>? CutMigration(List<ReplayedGroup> ends, long common)
-    {
-        List<ReplayedGroup> groups = ends.ConvertAll(group => StateBeforeMoves(group, common));
-        int mostKnownGroups = groups.Max(group => group.Topology?.Groups.Count ?? 1);
-        if (mostKnownGroups < groups.Count)
-        {
-            throw new IOException("groups were being added, removed or restored at the end of the logs: "
-                + $"choose a time up to {LogPoint.Format(common)}, or another cluster with --cluster");
-        }
-
-        if (!AgreeOnSlots(groups))
-            groups = RewindSources(groups, common - ClockTolerance);
-
-        if (!OwnAllSlots(groups))
-            return null;
-
-        foreach (ReplayedGroup group in groups.Where((group, number) => group.Time < ends[number].Time))
-        {
-            output($"warning: slots moved near the end of the logs, so group {BackupName.ShortId(group.GroupId)} "
-                + $"goes only to {LogPoint.Format(group.Time)}");
-        }
-
-        return groups;
-    }
-
-    /// <summary>Takes the sources of a migration back to a time. The other groups import their slots again.</summary>
-    private List<ReplayedGroup> RewindSources(List<ReplayedGroup> groups, long time)
-    {
-        // If no group is importing, the destination has completed a batch, and the source does not know that yet.
-        bool hasImporter = groups.Exists(group => HasSlotIn(group, SlotRole.Importing));
-        Dictionary<string, ReplayedGroup> sources =
-            groups.Where(MayBeSource).ToDictionary(group => group.GroupId, group => StateBeforeMoves(group, time));
-        HashSet<int> slots = [.. sources.Values.SelectMany(group => SlotsOf(group))];
-        return groups.ConvertAll(group => sources.GetValueOrDefault(group.GroupId) ?? ImportAgain(group, slots));
-
-        bool MayBeSource(ReplayedGroup group) =>
-            hasImporter ? !HasSlotIn(group, SlotRole.Importing) : HasSlotIn(group, SlotRole.Migrating);
-
-        static bool HasSlotIn(ReplayedGroup group, SlotRole role) => SlotsOf(group, role).Length > 0;
-    }
-
-    /// <summary>A group's state before its first entry after this time that may have moved a key or a slot.</summary>
-    private ReplayedGroup StateBeforeMoves(ReplayedGroup group, long time)
-    {
-        string id = BackupName.ShortId(group.GroupId);
-
-        // The log is read backward, so the last match is the earliest entry. The index is 0 if there is none.
-        long index = history.ReadBackward(id, time + 1, long.MaxValue, []).LastOrDefault(
-            entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Shards, ..] }).Index;
-        history.RequireDownloadsFrom(id, time + 1);
-        return index == 0 ? group : replay(id, RecoveryTarget.Before(index));
-    }
-
     /// <summary>Replays a group, and then the other groups that the replayed states list.</summary>
     private List<ReplayedGroup> ReplayMembers(string first)
     {
         List<ReplayedGroup> groups = [replay(first, target)];
-        RecoveryTarget same = target.IsIndex ? RecoveryTarget.Until(groups[0].Time) : target;
+        RecoveryTarget sameMoment = target.IsIndex ? RecoveryTarget.Until(groups[0].Time) : target;
         HashSet<string> seen = [first];
         for (int i = 0; i < groups.Count; i++)
         {
@@ -345,8 +239,8 @@ internal sealed class ClusterReplay(
                     continue;
 
                 if (other.Ranges.Count > 0)
-                    groups.Add(replay(id, same));
-                else if (TryReplay(id, same) is { } idle && idle.Time > groups[0].Time - RetiredAfter)
+                    groups.Add(replay(id, sameMoment));
+                else if (TryReplay(id, sameMoment) is { } idle && idle.Time > groups[0].Time - RetiredAfter)
                     groups.Add(idle);
                 else
                     output($"skipping group {id}, which had no slots, and has no log of that time");
@@ -354,7 +248,7 @@ internal sealed class ClusterReplay(
         }
 
         // The order decides which of the named nodes get which slots, so it must not depend on who wrote last.
-        return [.. groups.OrderBy(group => SlotsOf(group).FirstOrDefault(defaultValue: KeySlot.Count))];
+        return [.. groups.OrderBy(group => group.ListSlots().FirstOrDefault(defaultValue: KeySlot.Count))];
     }
 
     /// <summary>Returns null on failure. If the group turns out to be needed, its replay reports the reason.</summary>

@@ -15,6 +15,11 @@ internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITo
     public IReadOnlyList<SlotRange> Ranges { get; init; } =
         Topology?.Own.Ranges ?? [new SlotRange(0, KeySlot.Count - 1, SlotRole.Stable, 0)];
 
+    /// <summary>The slots of which the group may have keys, or only those in which it has a certain role.</summary>
+    public int[] ListSlots(SlotRole? role = null) =>
+        [.. Ranges.Where(range => role is null || range.Role == role)
+            .SelectMany(range => Enumerable.Range(range.First, range.Last - range.First + 1)).Order()];
+
     /// <summary>Reads whether the group has keys, and which groups its data was restored from.</summary>
     public (bool HasKeys, string[] Origins) ReadSummary()
     {
@@ -25,8 +30,8 @@ internal sealed record ReplayedGroup(string GroupId, string Path, long Time, ITo
 }
 
 /// <summary>
-/// Computes one Raft group's state at the target of a point-in-time restore, which is a time or a log index. It loads
-/// the newest snapshot before the target, and replays the log from there.
+/// Computes one Raft group's state at the target of a point-in-time restore: a time, a log index, or the latest moment.
+/// It loads the newest snapshot before the target (the base), and replays the log from there.
 /// </summary>
 /// <param name="history">The snapshots and entries.</param>
 /// <param name="group">The first 8 characters of the group's id.</param>
@@ -59,7 +64,7 @@ internal sealed class GroupReplay(
         using ReplayNode node = new(context, directory, groupId, start.Id, history.FindSkips(group), stop);
         List<string> problems = [];
         using IEnumerator<LogEntry> entries = history.Read(group, start.Index, start, problems, target).GetEnumerator();
-        IEnumerable<LogRange> files = history.Plan(group, start.Index, target);
+        IEnumerable<LogRange> files = history.RangesToFetch(group, start.Index, target);
         LogPoint last = start;
         long reportedAt = Platform.Timestamp;
         bool hasMore = entries.MoveNext();
@@ -76,30 +81,31 @@ internal sealed class GroupReplay(
             hasMore = entries.MoveNext();
         }
 
-        // The state lasted until a target time. For another target, it lasted until just before the next entry, or is
-        // known only as of the last one.
-        long time;
-        if (!target.IsIndex && !target.IsLatest)
-            time = target.MaxTime;
-        else if (hasMore)
-            time = entries.Current.Time - 1;
-        else
-            time = last.Time;
-
+        long? nextEntryTime = hasMore ? entries.Current.Time : null;
         if (hasMore)
             AppendScriptAnswers(node, entries, last);
-        else if (!IsComplete(last.Index, last.Time, history.FindEnd(group, last.Index)))
+        else if (!ReachesTarget(last.Index, last.Time, history.FindEnd(group, last.Index)))
             throw Unreachable(last.Index, last.Time, problems);
 
         if (target.IsLatest)
         {
-            history.RequireDownloadsFrom(group, last.Time + 1); // a backup may be newer than the archive
+            // Fail if a newer file, such as a backup, could not be fetched.
+            history.RequireDownloadsFrom(group, last.Time + 1);
             problems.ForEach(problem => context.Report($"warning: skipping {problem}"));
         }
 
         ITopology? topology = node.Finish();
         context.Report($"group {group}: replayed {last.Index - start.Index} entries on {name}, up to {last}");
-        return new ReplayedGroup(groupId, path, time, topology);
+        return new ReplayedGroup(groupId, path, EndOfState(last, nextEntryTime), topology);
+    }
+
+    /// <summary>The latest time at which the group is known to have had the replayed state.</summary>
+    private long EndOfState(LogPoint last, long? nextEntryTime)
+    {
+        bool isTargetATime = !target.IsIndex && !target.IsLatest;
+        if (isTargetATime)
+            return target.MaxTime;
+        return nextEntryTime is { } next ? next - 1 : last.Time;
     }
 
     /// <summary>
@@ -117,6 +123,7 @@ internal sealed class GroupReplay(
             if (entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.ScriptAnswer, ..] }
                 && ScriptAnswerPayload.Read(entry.Payload.Span).Entry <= last.Index)
             {
+                // The entries in between are left out, so the answer is renumbered. It must not advance the time.
                 index++;
                 node.Append(entry with { Id = new EntryId(last.Id.Term, index), Time = last.Time });
                 deadline = entry.Time + AnswerWindowMilliseconds;
@@ -136,7 +143,7 @@ internal sealed class GroupReplay(
             LogRange? end = history.FindEnd(group, found.Index);
             long endIndex = end?.Last ?? found.Index;
             long endTime = end?.To ?? found.Time;
-            if (!IsComplete(endIndex, endTime, end))
+            if (!ReachesTarget(endIndex, endTime, end))
                 throw Unreachable(endIndex, endTime, []);
 
             // There is no file to copy if the replay starts from the empty state before the first entry.
@@ -162,7 +169,7 @@ internal sealed class GroupReplay(
             }
         }
 
-        history.RequireDownloadsFrom(group, 0);
+        history.RequireDownloadsFrom(group, 0); // throws if the cause is a failed download
         throw new IOException($"group {group} has no backup or snapshot that is as old as {target}");
     }
 
@@ -180,19 +187,16 @@ internal sealed class GroupReplay(
             context.Error.WriteLine($"  fetched {InfoText.HumanBytes(file.Length)} of {name}");
     }
 
-    /// <summary>
-    /// Whether a log that ends with this entry has everything up to the target. An archived log must reach the target,
-    /// because later entries may exist that have not been uploaded yet. A log from a node's data directory may end
-    /// before a target time, because an idle group appends nothing. A log that ends early in this way counts as
-    /// complete only if no other file has later entries. The same holds for any log if the target is the latest moment.
-    /// </summary>
-    private bool IsComplete(long index, long time, LogRange? end)
+    /// <summary>Whether a log that ends with this entry has everything up to the target.</summary>
+    private bool ReachesTarget(long index, long time, LogRange? end)
     {
         if (target.IsLatest)
             return !history.HasEntriesAfter(group, index, time);
         if (target.IsReachedBy(index, time))
             return true;
 
+        // The log ends before the target. An archive may lack entries that were not uploaded yet. But the log in a
+        // node's directory may end before a target time because the group was idle, unless another file continues it.
         bool endsNodeLog = end is { IsNodeLog: true } && end.Last == index;
         if (target.IsIndex || !endsNodeLog)
             return false;

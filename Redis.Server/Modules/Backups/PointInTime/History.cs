@@ -16,14 +16,15 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     private static readonly Comparer<LogRange> Descending =
         Comparer<LogRange>.Create(static (a, b) => Ascending.Compare(b, a));
 
+    // By file name. A damaged file was fetched and is corrupt, whereas one whose download failed may be intact.
     private readonly HashSet<string> _damaged = [];
-    private readonly Dictionary<string, FailedDownload> _failed = [];
+    private readonly Dictionary<string, FailedDownload> _failedDownloads = [];
     private List<RangeListing> _listings = [.. sources.Select(source => source.ListRanges())];
 
     /// <summary>How many files may be fetched at a time.</summary>
     public int MaxDownloads { get; init; } = 1;
 
-    private DownloadSlots Slots => field ??= new DownloadSlots(MaxDownloads);
+    private DownloadSlots Downloads => field ??= new DownloadSlots(MaxDownloads);
 
     /// <summary>All ranges, as of the last listing. There may be millions, so do not copy them into a list.</summary>
     public IEnumerable<LogRange> Ranges => _listings.SelectMany(listing => listing.All);
@@ -33,14 +34,14 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         field ??= [.. sources.SelectMany(source => source.ListBackedUpClusters())];
 
     /// <summary>
-    /// Whether a range goes beyond this entry. One that was found corrupt does not count, unlike one that could not be
-    /// fetched: a leader that is lost during an upload leaves a truncated file at the end of the archive.
+    /// Whether a range goes beyond this entry. A damaged one does not count, because a leader that is lost during an
+    /// upload leaves a truncated file at the end of the archive.
     /// </summary>
     public bool HasEntriesAfter(string group, long index, long time) => RangesOf(group).Any(range =>
         (range.To, range.Last).CompareTo((time, index)) > 0 && !_damaged.Contains(range.Name));
 
     /// <summary>Records that a listed file was needed, and could not be fetched.</summary>
-    public void OnFailed(FailedDownload download) => _failed[download.Name] = download;
+    public void OnFailed(FailedDownload download) => _failedDownloads[download.Name] = download;
 
     /// <summary>
     /// Throws if a file with writes at or after this time could not be fetched. The group's log must not be taken to
@@ -49,7 +50,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <exception cref="IOException">There is such a file.</exception>
     public void RequireDownloadsFrom(string group, long time)
     {
-        FailedDownload? failed = _failed.Values.Concat(sources.SelectMany(source => source.FailedBackups))
+        FailedDownload? failed = _failedDownloads.Values.Concat(sources.SelectMany(source => source.FailedBackups))
             .Where(file => (file.Group is null || file.Group == group) && file.Time >= time)
             .MinBy(file => file.Time);
         if (failed is not null)
@@ -102,7 +103,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     public string ReadGroupId(string group)
     {
         List<string> problems = [];
-        return Open(group, index: 1, tried: [], new ReadAhead([], Slots), problems)?.Excerpt.GroupId
+        return Open(group, index: 1, tried: [], new ReadAhead([], Downloads), problems)?.Excerpt.GroupId
             ?? throw new IOException(string.Join("; ", problems));
     }
 
@@ -113,12 +114,14 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <param name="problems">Receives a line for each range that was skipped.</param>
     /// <param name="target">Files beyond it are not fetched ahead.</param>
     public IEnumerable<LogEntry> Read(
-        string group, long index, LogPoint? expected, List<string> problems, RecoveryTarget? target = null) =>
-        Read(group, index, expected, new ReadAhead(Plan(group, index, target ?? RecoveryTarget.Latest), Slots),
-            problems);
+        string group, long index, LogPoint? expected, List<string> problems, RecoveryTarget? target = null)
+    {
+        ReadAhead files = new(RangesToFetch(group, index, target ?? RecoveryTarget.Latest), Downloads);
+        return ReadUntilGap(group, index, expected, files, problems);
+    }
 
-    /// <summary>The ranges that hold the entries after an index, in order, without those that others contain.</summary>
-    public IEnumerable<LogRange> Plan(string group, long index, RecoveryTarget target)
+    /// <summary>The archived ranges with entries after an index, in order, without those that others contain.</summary>
+    public IEnumerable<LogRange> RangesToFetch(string group, long index, RecoveryTarget target)
     {
         LogRange? longest = null; // of those that begin at the same index
         foreach (LogRange range in RangesOf(group)
@@ -140,17 +143,20 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <summary>Reads a group's archived entries between two timestamps, across gaps.</summary>
     public IEnumerable<LogEntry> ReadForward(string group, long since, long until, List<string> problems)
     {
-        IEnumerable<LogRange> plan = Plan(group, 0, RecoveryTarget.Until(until)).Where(range => range.To >= since);
-        ReadAhead files = new(plan, Slots);
-        long returned = 0; // the highest index so far; ranges may overlap
-
-        // The filter is lazy, so it skips the ranges that the loop has covered meanwhile.
-        foreach (LogRange range in plan.Where(range => range.Last > returned))
+        IEnumerable<LogRange> plan =
+            RangesToFetch(group, 0, RecoveryTarget.Until(until)).Where(range => range.To >= since);
+        ReadAhead files = new(plan, Downloads);
+        long highestRead = 0;
+        foreach (LogRange range in plan)
         {
-            long before = Math.Max(returned, range.First - 1);
-            foreach (LogEntry entry in Read(group, before, null, files, problems).Take((int)(range.Last - before)))
+            if (range.Last <= highestRead)
+                continue; // ranges may overlap
+
+            long before = Math.Max(highestRead, range.First - 1);
+            IEnumerable<LogEntry> entries = ReadUntilGap(group, before, expected: null, files, problems);
+            foreach (LogEntry entry in entries.Take((int)(range.Last - before)))
             {
-                returned = entry.Index;
+                highestRead = entry.Index;
                 if (entry.Time >= since && entry.Time <= until)
                     yield return entry;
             }
@@ -165,18 +171,20 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
             .Where(range => range.First <= range.Last && range.To >= since && range.From <= until);
 
         // For each range, fetch ahead the file that Open will choose for its first entry.
-        ReadAhead files = new(plan.Select(range => Best(Containing(group, range.First)) ?? range), Slots);
-        long returned = long.MaxValue; // the lowest index so far; ranges may overlap
-
-        // The filter is lazy, so it skips the ranges that the loop has covered meanwhile.
-        foreach (LogRange range in plan.Where(range => range.First < returned))
+        ReadAhead files = new(plan.Select(range => Best(Containing(group, range.First)) ?? range), Downloads);
+        long lowestRead = long.MaxValue;
+        foreach (LogRange range in plan)
         {
-            // A range that began earlier may reach further.
+            if (range.First >= lowestRead)
+                continue; // ranges may overlap
+
+            // A range that began earlier may reach further. Its later entries must be returned now, to keep the order.
             long last = Containing(group, range.First).Append(range).Max(other => other.Last);
-            long count = Math.Min(last, returned - 1) - range.First + 1;
-            foreach (LogEntry entry in Read(group, range.First - 1, null, files, problems).Take((int)count).Reverse())
+            long count = Math.Min(last, lowestRead - 1) - range.First + 1;
+            IEnumerable<LogEntry> entries = ReadUntilGap(group, range.First - 1, expected: null, files, problems);
+            foreach (LogEntry entry in entries.Take((int)count).Reverse())
             {
-                returned = entry.Index;
+                lowestRead = entry.Index;
                 if (entry.Time >= since && entry.Time <= until)
                     yield return entry;
             }
@@ -206,7 +214,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     private IEnumerable<LogRange> Containing(string group, long index) =>
         _listings.SelectMany(listing => listing.Containing(group, index));
 
-    private IEnumerable<LogEntry> Read(
+    private IEnumerable<LogEntry> ReadUntilGap(
         string group, long index, LogPoint? expected, ReadAhead files, List<string> problems)
     {
         List<LogRange> tried = [];
@@ -238,21 +246,20 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     }
 
     /// <summary>
-    /// Opens a range that contains the given index. Archived entries are preferred, because they are known to be
-    /// committed, whereas a node's log may end with uncommitted entries.
+    /// Opens a range that contains the index and is not among those tried, to which it is added. Archived entries are
+    /// preferred, because they are known to be committed, whereas a node's log may end with uncommitted entries.
     /// </summary>
     private (LogRange Range, LogExcerpt Excerpt)? Open(
         string group, long index, List<LogRange> tried, ReadAhead files, List<string> problems)
     {
         tried.RemoveAll(range => range.Last < index);
-        while (Best(Containing(group, index).Where(range => !tried.Exists(other => other.Name == range.Name)))
-            is { } next)
+        while (Best(Containing(group, index).Where(IsUntried)) is { } next)
         {
             tried.Add(next);
             try
             {
                 LogExcerpt excerpt = files.Read(next);
-                _failed.Remove(next.Name);
+                _failedDownloads.Remove(next.Name);
                 return (next, excerpt);
             }
             catch (Exception exception) when (exception is IOException or InvalidDataException)
@@ -273,5 +280,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         }
 
         return null;
+
+        bool IsUntried(LogRange range) => !tried.Exists(other => other.Name == range.Name);
     }
 }

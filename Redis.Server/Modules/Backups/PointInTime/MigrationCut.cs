@@ -1,0 +1,131 @@
+using Raft.Core;
+
+namespace Redis.Server.Modules.Backups;
+
+/// <summary>Makes the replayed groups of a point-in-time restore fit together if slots were migrating.</summary>
+/// <remarks>
+/// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment. The
+/// keys of a migrating slot could then be in both groups or in neither. If the operator has named the moment, it is
+/// refused. For the latest moment, some groups go back to earlier states instead.
+/// </remarks>
+internal sealed class MigrationCut(
+    History history, Func<string, RecoveryTarget, ReplayedGroup> replay, Action<string> output)
+{
+    /// <summary>The difference between the clocks of groups up to which no migrating key is lost.</summary>
+    private const long ClockTolerance = TimeSpan.MillisecondsPerSecond;
+
+    /// <summary>Returns the states to restore.</summary>
+    /// <exception cref="IOException">There are none that fit together.</exception>
+    public List<ReplayedGroup> Reconcile(List<ReplayedGroup> groups, RecoveryTarget target)
+    {
+        long earliestEnd = groups.Min(group => group.Time);
+        if (AreAllSettled(groups))
+            return groups;
+
+        if (target.IsLatest && FindCut(groups, earliestEnd) is { } cut)
+            return cut;
+        throw new IOException(
+            $"slots were migrating between groups at {LogPoint.Format(earliestEnd)}: "
+            + "choose a time before or after that, or restore a backup, without --until");
+    }
+
+    /// <summary>
+    /// Finds the latest states from which the restore can complete a migration; null if there are none. A source group
+    /// deletes a key after the importing group has stored it, so the source's state must not be the later one. It may
+    /// be the earlier one: the key is then in both groups, and migrates again.
+    /// </summary>
+    /// <param name="ends">The groups at the ends of their logs.</param>
+    /// <param name="earliestEnd">The earliest of these ends.</param>
+    private List<ReplayedGroup>? FindCut(List<ReplayedGroup> ends, long earliestEnd)
+    {
+        List<ReplayedGroup> groups = ends.ConvertAll(group => StateBeforeMoves(group, earliestEnd));
+        int mostKnownGroups = groups.Max(group => group.Topology?.Groups.Count ?? 1);
+        if (mostKnownGroups < groups.Count)
+        {
+            throw new IOException("groups were being added, removed or restored at the end of the logs: "
+                + $"choose a time up to {LogPoint.Format(earliestEnd)}, or another cluster with --cluster");
+        }
+
+        if (!AreAllSettled(groups))
+            groups = RewindSources(groups, earliestEnd - ClockTolerance);
+
+        if (!HasEachSlotOneOwner(groups))
+            return null;
+
+        foreach (ReplayedGroup group in groups.Where((group, number) => group.Time < ends[number].Time))
+        {
+            output($"warning: slots moved near the end of the logs, so group {BackupName.ShortId(group.GroupId)} "
+                + $"goes only to {LogPoint.Format(group.Time)}");
+        }
+
+        return groups;
+    }
+
+    /// <summary>Takes the sources of a migration back to a time. The other groups import their slots again.</summary>
+    private List<ReplayedGroup> RewindSources(List<ReplayedGroup> groups, long time)
+    {
+        // If no group is importing, the destination has completed a batch, and the source does not know that yet.
+        bool hasImporter = groups.Exists(group => HasSlotIn(group, SlotRole.Importing));
+        Dictionary<string, ReplayedGroup> sources =
+            groups.Where(MayBeSource).ToDictionary(group => group.GroupId, group => StateBeforeMoves(group, time));
+        HashSet<int> slots = [.. sources.Values.SelectMany(group => group.ListSlots())];
+        return groups.ConvertAll(group => sources.GetValueOrDefault(group.GroupId) ?? ImportAgain(group, slots));
+
+        bool MayBeSource(ReplayedGroup group) =>
+            hasImporter ? !HasSlotIn(group, SlotRole.Importing) : HasSlotIn(group, SlotRole.Migrating);
+
+        static bool HasSlotIn(ReplayedGroup group, SlotRole role) => group.ListSlots(role).Length > 0;
+    }
+
+    /// <summary>A group's state before its first entry after this time that may have moved a key or a slot.</summary>
+    private ReplayedGroup StateBeforeMoves(ReplayedGroup group, long time)
+    {
+        string id = BackupName.ShortId(group.GroupId);
+
+        // The log is read backward, so the last match is the earliest entry. The index is 0 if there is none.
+        long index = history.ReadBackward(id, time + 1, long.MaxValue, []).LastOrDefault(
+            entry => entry is { Type: EntryType.Application, Payload.Span: [EntryPayload.Shards, ..] }).Index;
+        history.RequireDownloadsFrom(id, time + 1); // throws if the search has missed a file that it could not fetch
+        return index == 0 ? group : replay(id, RecoveryTarget.Before(index));
+    }
+
+    /// <summary>Marks a group's slots as importing if a source of the migration still has them.</summary>
+    private static ReplayedGroup ImportAgain(ReplayedGroup group, HashSet<int> slotsOfSources)
+    {
+        List<SlotRange> ranges = [];
+        foreach (SlotRange range in group.Ranges)
+        {
+            for (int slot = range.First; slot <= range.Last; slot++)
+                SlotRange.Add(ranges, slot, slotsOfSources.Contains(slot) ? SlotRole.Importing : range.Role, 0);
+        }
+
+        return group with { Ranges = ranges };
+    }
+
+    /// <summary>Whether no slot is migrating, in two groups, or assigned but in no group.</summary>
+    private static bool AreAllSettled(List<ReplayedGroup> groups)
+    {
+        int[] slots = [.. groups.SelectMany(group => group.ListSlots())];
+        bool hasSharedSlot = slots.Distinct().Count() != slots.Length;
+        return !hasSharedSlot && groups.TrueForAll(group => IsSettled(group, slots.Length));
+    }
+
+    /// <summary>Whether a group migrates no slot, and knows of no more assigned slots than all groups own.</summary>
+    private static bool IsSettled(ReplayedGroup group, int ownedSlots)
+    {
+        if (group.Topology is not { } topology)
+            return true;
+
+        return topology.AssignedSlotCount <= ownedSlots
+            && topology.Own.Ranges.All(range => range.Role == SlotRole.Stable);
+    }
+
+    /// <summary>Whether each assigned slot has exactly one owner, which may be migrating it.</summary>
+    private static bool HasEachSlotOneOwner(List<ReplayedGroup> groups)
+    {
+        int[] stable = [.. groups.SelectMany(group => group.ListSlots(SlotRole.Stable))];
+        int presentSlots = groups.SelectMany(group => group.ListSlots()).Distinct().Count();
+        bool hasTwoOwners = stable.Distinct().Count() != stable.Length;
+        return !hasTwoOwners && !groups.Exists(group => group.Topology?.AssignedSlotCount > presentSlots);
+    }
+}
