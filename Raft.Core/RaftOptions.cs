@@ -12,6 +12,7 @@ public sealed record RaftOptions
 {
     private const long DefaultLimit = 1L << 30;
 
+    // Null unless set explicitly, which WithDefaultLimits must know.
     private readonly long? _maxUncommittedBytes;
     private readonly long? _maxEntryBytes;
 
@@ -21,7 +22,7 @@ public sealed record RaftOptions
     /// </summary>
     public TimeSpan ElectionTimeout { get; init; } = TimeSpan.FromMilliseconds(1000);
 
-    /// <summary>How often an idle leader sends heartbeats. More than 0, default 200 ms.</summary>
+    /// <summary>How often a leader sends heartbeats if it has no new entries. More than 0, default 200 ms.</summary>
     public TimeSpan HeartbeatInterval { get; init; } = TimeSpan.FromMilliseconds(200);
 
     /// <summary>
@@ -113,7 +114,8 @@ public sealed record RaftOptions
     /// Lets the leader serve reads without a heartbeat round while it holds a lease (thesis, section 6.4.1). The leader
     /// gets the lease when a majority answers a round. Counted from the start of that round, the lease lasts for the
     /// shortest election timeout of that majority minus <see cref="LeaseMargin"/>. A server without this option grants
-    /// no lease. To turn it off or to lower the election timeout, use <see cref="RaftRestart.GrantedLease"/>.
+    /// no lease. A lease outlasts a restart, so set <see cref="RaftRestart.GrantedLease"/> when restarting without this
+    /// option or with a shorter election timeout.
     /// The host must call <see cref="RaftServer.Periodic"/> between receiving a read and requesting it. Reads can be
     /// stale if clocks drift by more than the margin. Default false.
     /// </summary>

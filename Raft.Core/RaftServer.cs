@@ -14,6 +14,8 @@ namespace Raft.Core;
 /// </remarks>
 public sealed class RaftServer
 {
+    private const int TicksPerHeartbeat = 4;
+
     private readonly RaftState _state;
     private readonly Election _election;
     private readonly LeaderReplication _replication;
@@ -28,7 +30,6 @@ public sealed class RaftServer
     private readonly Compaction _compaction;
     private readonly InputFinalizer _finalizer;
 
-    // Set by Enter and cleared by FinishInput. An input that has nothing to commit or deliver clears it directly.
     private bool _isBusy;
 
     /// <summary>Creates a server from its persistent state. No callback is invoked.</summary>
@@ -59,7 +60,8 @@ public sealed class RaftServer
         _replication = new LeaderReplication(_state, new SnapshotSender(_state), new WitnessReplication(_state));
         _followerReads = new FollowerReads(_state);
 
-        // The first read request id is random and positive, so it also serves as the id of this run.
+        // The first read request id is random and positive, so it also serves as the run id, by which a leader
+        // notices that this server has restarted.
         _append = new FollowerAppend(_state, runId: _followerReads.NextRequestId);
         _snapshots = new SnapshotReceiver(_state, _append);
         _leaderReads = new LeaderReads(_state);
@@ -102,7 +104,7 @@ public sealed class RaftServer
     /// appended.
     /// </summary>
     public long SyncTarget => _state.Leadership is { IsSoleVoter: false } leadership
-        ? leadership.SentToVoter(_state.Log.Last.Index) : _state.Log.Last.Index;
+        ? leadership.HighestSentToVoters(_state.Log.Last.Index) : _state.Log.Last.Index;
 
     /// <summary>
     /// Payload bytes that wait at this leader to be committed and passed to the state machine; 0 on other servers. A
@@ -181,20 +183,20 @@ public sealed class RaftServer
     {
         get
         {
-            // A follower needs the usual tick interval in three cases: it awaits a read index; it has heard from the
-            // leader since the last tick, so the next tick must restart the election timer; or the leader has not
-            // announced that it is idle (QuietFor is zero). Otherwise only the election timeout matters.
-            TimeSpan usual = Options.HeartbeatInterval / 4;
+            TimeSpan usual = Options.HeartbeatInterval / TicksPerHeartbeat;
             TimeSpan due;
             if (_state.Role == RaftRole.Leader)
                 due = _transfer.IsInProgress ? usual : _replication.UntilDue(usual);
-            else if (_followerReads.IsRequestPending || _state.HeardLeader || _state.QuietFor == TimeSpan.Zero)
-                due = usual;
             else
-                due = TimeSpan.MaxValue;
+                due = FollowerNeedsTicks ? usual : TimeSpan.MaxValue;
             return due < UntilCampaign ? due : UntilCampaign;
         }
     }
+
+    private bool FollowerNeedsTicks =>
+        _followerReads.IsRequestPending
+        || _state.HeardLeader // the next tick must restart the election timer
+        || _state.QuietFor == TimeSpan.Zero; // the leader is not idle
 
     /// <summary>The shared internal state, exposed for invariant checks and tests.</summary>
     internal RaftState State => _state;
@@ -219,7 +221,7 @@ public sealed class RaftServer
     public void Periodic(TimeSpan elapsed)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(elapsed, TimeSpan.Zero);
-        Enter();
+        BeginInput();
         _state.Tick(elapsed);
         if (_state.Role == RaftRole.Leader)
         {
@@ -242,7 +244,7 @@ public sealed class RaftServer
     /// </exception>
     public void Receive(int from, in VoteRequest message)
     {
-        Enter(from);
+        BeginMessage(from);
         _election.Receive(from, message);
         FinishInput();
     }
@@ -250,7 +252,7 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in VoteReply message)
     {
-        Enter(from);
+        BeginMessage(from);
         _election.Receive(from, message);
         FinishInput();
     }
@@ -262,7 +264,7 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in AppendRequest message)
     {
-        Enter(from);
+        BeginMessage(from);
         _append.Receive(from, message);
         FinishInput();
     }
@@ -270,7 +272,7 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in AppendReply message)
     {
-        Enter(from);
+        BeginMessage(from);
         if (_state.Role == RaftRole.Leader)
             _replication.Receive(from, message);
 
@@ -281,7 +283,7 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in SnapshotRequest message)
     {
-        Enter(from);
+        BeginMessage(from);
         _snapshots.Receive(from, message);
         FinishInput();
     }
@@ -289,7 +291,7 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in SnapshotReply message)
     {
-        Enter(from);
+        BeginMessage(from);
         if (_state.Role == RaftRole.Leader)
             _replication.Receive(from, message);
 
@@ -299,7 +301,7 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in TimeoutNow message)
     {
-        Enter(from);
+        BeginMessage(from);
         _election.Receive(from, message);
         FinishInput();
     }
@@ -307,7 +309,7 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in ReadIndexRequest message)
     {
-        Enter(from);
+        BeginMessage(from);
         _leaderReads.Receive(from, message);
         if (_leaderReads.NeedsRound)
             _finalizer.BeginRound();
@@ -318,7 +320,7 @@ public sealed class RaftServer
     /// <inheritdoc cref="Receive(int, in VoteRequest)"/>
     public void Receive(int from, in ReadIndexReply message)
     {
-        Enter(from);
+        BeginMessage(from);
         _followerReads.Receive(from, message);
         FinishInput();
     }
@@ -334,13 +336,13 @@ public sealed class RaftServer
     /// <returns>Whether it was appended, or why not.</returns>
     public ProposeResult Propose(ReadOnlyMemory<byte> payload, out EntryId id)
     {
-        Enter();
+        BeginInput();
         ProposeResult result = _admission.CheckProposal(payload.Length);
         id = default;
         if (result == ProposeResult.Accepted)
             id = _state.AppendOwn(EntryType.Application, payload);
 
-        _isBusy = false;
+        FinishInputWithoutDelivery();
         return result;
     }
 
@@ -350,7 +352,7 @@ public sealed class RaftServer
     /// </summary>
     public void Replicate()
     {
-        Enter();
+        BeginInput();
         if (_leaderReads.NeedsRound)
             _finalizer.BeginRound(); // also sends the new entries
         else if (_state.Role == RaftRole.Leader)
@@ -369,7 +371,7 @@ public sealed class RaftServer
     /// <param name="nodeId">The member's id.</param>
     public void TellCommitted(int nodeId)
     {
-        Enter();
+        BeginInput();
         if (_state.Role == RaftRole.Leader)
             _replication.SendCommitIndex(nodeId);
 
@@ -385,7 +387,7 @@ public sealed class RaftServer
     /// <param name="nodeId">The follower's id.</param>
     public void AnnounceSync(int nodeId)
     {
-        Enter();
+        BeginInput();
         _state.Leadership?.Find(nodeId)?.AwaitedIndex = _state.Log.Last.Index;
         FinishInput();
     }
@@ -401,7 +403,7 @@ public sealed class RaftServer
     /// </returns>
     public bool RequestRead(long readId)
     {
-        Enter();
+        BeginInput();
         bool isServed = _state.Leader != 0 && !_state.IsWitness;
         if (_state.Role == RaftRole.Leader)
             _leaderReads.Register(readId);
@@ -419,7 +421,7 @@ public sealed class RaftServer
     /// <returns>The number of the round; 0 when this server does not lead.</returns>
     public long BeginRound()
     {
-        Enter();
+        BeginInput();
         if (_state.Role == RaftRole.Leader)
             _finalizer.BeginRound();
 
@@ -433,7 +435,7 @@ public sealed class RaftServer
     /// </summary>
     public void MarkRound()
     {
-        Enter();
+        BeginInput();
         if (_state.Leadership is { } leadership && leadership.Round == leadership.ConfirmedRound)
             leadership.MarkRound(_state.Now);
 
@@ -451,13 +453,13 @@ public sealed class RaftServer
     public void SetPipelineDepth(int nodeId, int depth)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(depth);
-        Enter();
+        BeginInput();
         depth = Math.Min(depth, Pipelining.MaxDepth);
         _state.Leadership?.Find(nodeId)?.Depth = depth;
         if (nodeId == _state.Leader)
             _followerReads.Depth = depth;
 
-        _isBusy = false;
+        FinishInputWithoutDelivery();
     }
 
     /// <summary>
@@ -474,7 +476,7 @@ public sealed class RaftServer
     public void SetMaxUnsyncedBytes(int nodeId, long bytes)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(bytes);
-        Enter();
+        BeginInput();
         if (_state.Leadership?.Find(nodeId) is { } peer)
         {
             peer.MaxUnsyncedBytes = bytes;
@@ -484,7 +486,7 @@ public sealed class RaftServer
                 peer.AwaitsCommitIndex = true;
         }
 
-        _isBusy = false;
+        FinishInputWithoutDelivery();
     }
 
     /// <summary>
@@ -494,9 +496,9 @@ public sealed class RaftServer
     /// <param name="synced">The last durable entry. It is ignored if the log no longer contains it.</param>
     public void LogSynced(EntryId synced)
     {
-        Enter();
+        BeginInput();
         _state.StalledUntil = TimeSpan.Zero;
-        if (_state.Sync(synced))
+        if (_state.TryAdvanceSynced(synced))
             _append.Synced();
 
         FinishInput();
@@ -508,7 +510,7 @@ public sealed class RaftServer
     /// </exception>
     public void EntriesApplied(long index)
     {
-        Enter();
+        BeginInput();
         _feed.Applied(index);
         FinishInput();
     }
@@ -521,7 +523,7 @@ public sealed class RaftServer
     /// <param name="reason">A short description of the cause, for logging.</param>
     public void DiskStalled(string reason)
     {
-        Enter();
+        BeginInput();
         _state.StalledUntil = _state.Now + (2 * _state.Options.ElectionTimeout);
         if (_state.Role == RaftRole.Leader && _transfer.MostUpToDate() is { } successor)
             _finalizer.StepDownFor(successor, reason);
@@ -541,13 +543,13 @@ public sealed class RaftServer
     /// <param name="term">The term in which it sent the data.</param>
     public void Receiving(int from, long term)
     {
-        Enter();
+        BeginInput();
         if (term == _state.Term && _state.Leadership?.Find(from) is { IsWiped: false } peer)
             peer.OnContact();
         else if (term == _state.Term && _state.Role == RaftRole.Follower && from == _state.Leader && from != 0)
             _append.OnReceiving();
 
-        _isBusy = false;
+        FinishInputWithoutDelivery();
     }
 
     /// <summary>
@@ -557,7 +559,7 @@ public sealed class RaftServer
     /// </summary>
     public void PeerDisconnected(int nodeId)
     {
-        Enter();
+        BeginInput();
         _state.Disconnected.Add(nodeId);
         if (_state.Role == RaftRole.Leader)
             _replication.Disconnected(nodeId);
@@ -575,7 +577,7 @@ public sealed class RaftServer
     public void Bootstrap(string address)
     {
         ArgumentNullException.ThrowIfNull(address);
-        EnterWith(() => _membership.Bootstrap(address));
+        BeginInputWith(() => _membership.Bootstrap(address));
         _election.Campaign(isTransfer: false, "bootstrapped a cluster");
         FinishInput();
     }
@@ -612,7 +614,7 @@ public sealed class RaftServer
                 nameof(founders));
         }
 
-        EnterWith(() => _membership.BootstrapTogether(configuration));
+        BeginInputWith(() => _membership.BootstrapTogether(configuration));
         FinishInput();
     }
 
@@ -630,7 +632,7 @@ public sealed class RaftServer
     /// <param name="minTerm">The lowest term in which the recovered cluster continues.</param>
     public void RecoverAlone(long minTerm)
     {
-        EnterWith(() => _membership.RecoverAlone(minTerm));
+        BeginInputWith(() => _membership.RecoverAlone(minTerm));
         _state.NeedsSnapshot = false; // no member is left that could send a snapshot
         _election.Campaign(isTransfer: false, "forced recovery as the only member");
         FinishInput();
@@ -658,7 +660,7 @@ public sealed class RaftServer
     {
         ArgumentNullException.ThrowIfNull(address);
         ThrowIfUnknown(role);
-        return Change(
+        return ChangeMembers(
             (Membership membership, out EntryId entry) => membership.Add(nodeId, address, role, out entry), out id);
     }
 
@@ -674,7 +676,7 @@ public sealed class RaftServer
     public ProposeResult ChangeRole(int nodeId, MemberRole role, out EntryId id)
     {
         ThrowIfUnknown(role);
-        return Change(
+        return ChangeMembers(
             (Membership membership, out EntryId entry) => membership.ChangeRole(nodeId, role, out entry), out id);
     }
 
@@ -692,7 +694,7 @@ public sealed class RaftServer
     {
         ArgumentNullException.ThrowIfNull(incoming);
         ArgumentNullException.ThrowIfNull(outgoing);
-        return Change(
+        return ChangeMembers(
             (Membership members, out EntryId entry) => members.ReplaceVoters(incoming, outgoing, out entry), out id);
     }
 
@@ -702,7 +704,7 @@ public sealed class RaftServer
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
     public ProposeResult MoveMember(int nodeId, string address, out EntryId id) =>
-        Change((Membership members, out EntryId entry) => members.Move(nodeId, address, out entry), out id);
+        ChangeMembers((Membership members, out EntryId entry) => members.Move(nodeId, address, out entry), out id);
 
     /// <summary>
     /// Removes a member. A leader that removes itself leads until that is committed (thesis, section 4.2.2).
@@ -711,7 +713,7 @@ public sealed class RaftServer
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
     public ProposeResult RemoveMember(int nodeId, out EntryId id) =>
-        Change((Membership membership, out EntryId entry) => membership.Remove(nodeId, out entry), out id);
+        ChangeMembers((Membership membership, out EntryId entry) => membership.Remove(nodeId, out entry), out id);
 
     /// <summary>
     /// Demotes a voter to a non-voter. It is promoted again after <see cref="AllowPromotion"/> or a change of leader.
@@ -720,13 +722,13 @@ public sealed class RaftServer
     /// <param name="id">The configuration entry's id.</param>
     /// <returns>Whether the change was appended, or why not.</returns>
     public ProposeResult DemoteMember(int nodeId, out EntryId id) =>
-        Change((Membership membership, out EntryId entry) => membership.Demote(nodeId, out entry), out id);
+        ChangeMembers((Membership membership, out EntryId entry) => membership.Demote(nodeId, out entry), out id);
 
     /// <summary>Allows a demoted member to be promoted again once it has caught up.</summary>
     /// <param name="nodeId">The member's id.</param>
     public void AllowPromotion(int nodeId)
     {
-        Enter();
+        BeginInput();
         _state.Leadership?.Demoted.Remove(nodeId);
         FinishInput();
     }
@@ -742,11 +744,11 @@ public sealed class RaftServer
     /// <param name="reason">A short description of the cause, for logging.</param>
     public void RequireSnapshot(string reason)
     {
-        Enter();
+        BeginInput();
         _state.NeedsSnapshot = true;
         if (_state.Role == RaftRole.Leader && _transfer.MostUpToDate() is { } successor)
             _finalizer.StepDownFor(successor, reason);
-        else if (_state.Role != RaftRole.Follower)
+        else if (_state.Role != RaftRole.Follower) // unlike in DiskStalled, even a leader without a successor
             _state.BecomeFollower(_state.Term, 0, reason);
 
         FinishInput();
@@ -761,7 +763,7 @@ public sealed class RaftServer
     public void HoldAt(long index)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(index);
-        Enter();
+        BeginInput();
         _state.HeldAt = index;
         FinishInput();
     }
@@ -774,7 +776,7 @@ public sealed class RaftServer
     /// <returns>False when this server does not lead, has no snapshot, or there is no such member.</returns>
     public bool SendSnapshot(int nodeId)
     {
-        Enter();
+        BeginInput();
         bool begun = _state.Leadership is not null && _replication.SendSnapshot(nodeId);
         FinishInput();
         return begun;
@@ -791,7 +793,7 @@ public sealed class RaftServer
     /// </returns>
     public bool TransferLeadership(int target)
     {
-        Enter();
+        BeginInput();
         bool begun = _state.Role == RaftRole.Leader && _transfer.Begin(target);
         FinishInput();
         return begun;
@@ -804,7 +806,7 @@ public sealed class RaftServer
     /// </summary>
     public void Campaign()
     {
-        Enter();
+        BeginInput();
         if (_state.Role != RaftRole.Leader && _state.MayCampaign)
         {
             if (_state.Options.LeaseReads || _election.IsBoundByEarlierRun)
@@ -829,9 +831,9 @@ public sealed class RaftServer
     public void SnapshotTaken(SnapshotId snapshot)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(snapshot.Size, _state.IsWitness ? 0 : 1, nameof(snapshot));
-        Enter();
+        BeginInput();
         _compaction.SnapshotTaken(snapshot);
-        if (_state.Sync(snapshot.Last))
+        if (_state.TryAdvanceSynced(snapshot.Last))
         {
             // The local sync lagged behind the commit index, and the snapshot has now made those entries durable.
             _append.Synced();
@@ -847,7 +849,7 @@ public sealed class RaftServer
     /// <returns>False if the latest snapshot does not reach the index; nothing is changed then.</returns>
     public bool CompactLog(long through)
     {
-        Enter();
+        BeginInput();
         bool isCovered = _compaction.Discard(through);
         FinishInput();
         return isCovered;
@@ -860,7 +862,7 @@ public sealed class RaftServer
     /// <exception cref="InvalidOperationException">This snapshot is not being installed.</exception>
     public void SnapshotInstalled(SnapshotId snapshot)
     {
-        Enter();
+        BeginInput();
         _snapshots.Installed(snapshot);
         _feed.Applied(_state.Applied); // the entries that the snapshot covers no longer count as unapplied
         FinishInput();
@@ -873,7 +875,7 @@ public sealed class RaftServer
     /// <exception cref="InvalidOperationException">This snapshot is not being installed.</exception>
     public void SnapshotRejected(SnapshotId snapshot)
     {
-        Enter();
+        BeginInput();
         _snapshots.Rejected(snapshot);
         FinishInput();
     }
@@ -884,9 +886,9 @@ public sealed class RaftServer
             throw new ArgumentOutOfRangeException(nameof(role), role, "There is no such role.");
     }
 
-    private ProposeResult Change(MembershipChange change, out EntryId id)
+    private ProposeResult ChangeMembers(MembershipChange change, out EntryId id)
     {
-        Enter();
+        BeginInput();
         ProposeResult result = _admission.CheckMembershipChange();
         id = default;
         if (result == ProposeResult.Accepted)
@@ -898,9 +900,9 @@ public sealed class RaftServer
 
     /// <summary>
     /// Begins an input. The busy flag rejects reentrant calls, and it stays set after an exception because the state
-    /// may then be inconsistent. A message's <paramref name="sender"/> no longer counts as disconnected.
+    /// may then be inconsistent.
     /// </summary>
-    private void Enter(int sender = 0)
+    private void BeginInput()
     {
         if (_isBusy)
         {
@@ -908,19 +910,23 @@ public sealed class RaftServer
                 "An input from within a callback, or after an input that failed: Raft takes one input at a time.");
         }
 
+        _isBusy = true;
+    }
+
+    private void BeginMessage(int sender)
+    {
+        BeginInput();
         if (_state.Disconnected.Count > 0)
             _state.Disconnected.Remove(sender);
-
-        _isBusy = true;
     }
 
     /// <summary>
     /// Begins an input and runs an action. If the action rejects the call before it changes any state, the server stays
     /// usable.
     /// </summary>
-    private void EnterWith(Action change)
+    private void BeginInputWith(Action change)
     {
-        Enter();
+        BeginInput();
         try
         {
             change();
@@ -932,11 +938,15 @@ public sealed class RaftServer
         }
     }
 
+    /// <summary>Ends an input: advances the commit index, delivers entries and answers reads.</summary>
     private void FinishInput()
     {
         _finalizer.FinishInput();
         _isBusy = false;
     }
+
+    /// <summary>Ends an input that leaves nothing to commit or deliver.</summary>
+    private void FinishInputWithoutDelivery() => _isBusy = false;
 
     private delegate ProposeResult MembershipChange(Membership membership, out EntryId id);
 }

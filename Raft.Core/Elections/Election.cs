@@ -15,7 +15,7 @@ internal sealed class Election
     /// An election that is lost, or looks like a split vote, is retried within this fraction of the election timeout.
     /// The fraction doubles with each further failure, so that candidates that keep splitting the vote drift apart.
     /// </summary>
-    private const double RetryFraction = 0.2;
+    private const double FirstRetryFraction = 0.2;
 
     /// <summary>
     /// When the connection to the leader closes, followers start a pre-vote at a random time within this fraction of
@@ -28,41 +28,37 @@ internal sealed class Election
 
     private readonly RaftState _state;
 
-    // The replies to the current pre-vote or election.
-    private readonly Dictionary<int, bool> _votes = [];
-
-    // The votes granted in the last election, which outlast the pre-votes that follow it.
-    private readonly Dictionary<int, bool> _grantedVotes = [];
+    // Two tallies, by voter. Each pre-vote or election clears the first. Only an election clears the second, so that
+    // late votes can still win that election while this server has gone back to pre-votes.
+    private readonly Dictionary<int, bool> _currentReplies = [];
+    private readonly Dictionary<int, bool> _grantedInLastElection = [];
 
     // Until this time after startup, this server neither votes nor campaigns (see the constructor).
     private readonly TimeSpan _refuseUntil;
 
-    private double _retryFraction = RetryFraction;
+    private double _retryFraction = FirstRetryFraction;
+    private bool _isSplitVoteRetryScheduled;
 
-    // Whether the current election has already been rescheduled because a voter refused.
-    private bool _isContested;
-
-    public Election(RaftState state, TimeSpan grantedLease)
+    public Election(RaftState state, TimeSpan leaseBeforeRestart)
     {
         _state = state;
-        bool isAlone = state.IsVoter && state.Configuration.Members.Count(member => member.IsVoter) == 1;
+        bool isSoleVoter = state.IsVoter && state.Configuration.Members.Count(member => member.IsVoter) == 1;
 
         // With lease reads, a leader may hold a lease that this server granted before it restarted. This server
-        // therefore neither votes nor campaigns for one election timeout, or for its earlier one if that was longer.
-        // Even a sole voter waits if it ever had a peer, because the lease may belong to a leader that has since
-        // removed itself from the cluster.
+        // therefore neither votes nor campaigns until that lease has expired. Even a sole voter waits if it ever had a
+        // peer, because the lease may belong to a leader that has since removed itself from the cluster.
         bool hadPeers = state.Configuration.UsedIds.Count > 1;
         TimeSpan lease = state.Options.LeaseReads ? state.Options.ElectionTimeout : TimeSpan.Zero;
-        if (grantedLease > lease)
-            lease = grantedLease;
-        _refuseUntil = isAlone && !hadPeers ? TimeSpan.Zero : lease;
-        state.ElectionDeadline = isAlone ? _refuseUntil : state.RandomElectionTimeout();
+        if (leaseBeforeRestart > lease)
+            lease = leaseBeforeRestart;
+        _refuseUntil = isSoleVoter && !hadPeers ? TimeSpan.Zero : lease;
+        state.ElectionDeadline = isSoleVoter ? _refuseUntil : state.RandomElectionTimeout();
     }
 
     /// <summary>Whether a lease that this server granted before a restart may still be valid.</summary>
     public bool IsBoundByEarlierRun => _state.Now < _refuseUntil;
 
-    /// <summary>Whether this server must refuse votes.</summary>
+    /// <summary>Whether this server refuses votes, unless the request overrides stickiness.</summary>
     private bool IsSticky => _state.HasLeaderContact || IsBoundByEarlierRun;
 
     public void Periodic()
@@ -71,7 +67,7 @@ internal sealed class Election
             return;
 
         // A campaign that times out without any refusal may have met slow voters, so the next one waits longer.
-        if (_state.Role == RaftRole.Candidate && !_votes.ContainsValue(false))
+        if (_state.Role == RaftRole.Candidate && !_currentReplies.ContainsValue(false))
             _state.TimedOutCampaigns = Math.Min(_state.TimedOutCampaigns + 1, MaxExtraTimeouts);
 
         string reason = _state.Leader == 0 ? "no leader was heard" : "the leader fell silent";
@@ -100,8 +96,8 @@ internal sealed class Election
         else if (_state.Role == RaftRole.Follower)
         {
             _state.LeaderSuspected = true;
-            _retryFraction = RetryFraction;
-            RetryWithin(SuspicionFraction);
+            _retryFraction = FirstRetryFraction;
+            ScheduleCampaignWithin(SuspicionFraction);
         }
     }
 
@@ -130,8 +126,8 @@ internal sealed class Election
     public void Campaign(bool isTransfer, string reason)
     {
         _state.BecomeCandidate(reason);
-        _grantedVotes.Clear();
-        _grantedVotes[_state.NodeId] = true;
+        _grantedInLastElection.Clear();
+        _grantedInLastElection[_state.NodeId] = true;
         RequestVotes(new VoteRequest(_state.Term, _state.NodeId, _state.Log.Last, IsPreVote: false, isTransfer));
     }
 
@@ -172,16 +168,23 @@ internal sealed class Election
             AnswerVote(from, request, mustRefuse, isUpToDate);
     }
 
-    /// <summary>Replies to a pre-vote, which may also change when this server campaigns itself.</summary>
     private void AnswerPreVote(int from, in VoteRequest request, bool mustRefuse, bool isUpToDate)
     {
         bool wouldGrant = request.Term > _state.Term && !mustRefuse && isUpToDate;
         long replyTerm = wouldGrant ? request.Term : _state.Term;
         _state.Callbacks.Send(from, new VoteReply(replyTerm, IsPreVote: true, wouldGrant, _state.StoreId));
+        AdjustOwnCampaign(from, request, wouldGrant);
+    }
 
+    /// <summary>
+    /// Advances, defers or repeats this server's own pre-vote after it has answered another's, so that the better
+    /// candidate goes first.
+    /// </summary>
+    private void AdjustOwnCampaign(int from, in VoteRequest request, bool wouldGrant)
+    {
         if (!wouldGrant && !IsSticky && _state.Role == RaftRole.Follower)
         {
-            CampaignIfMoreUpToDate(request);
+            CampaignSoonIfMoreUpToDate(request);
         }
         else if (wouldGrant && _state.Role == RaftRole.PreCandidate)
         {
@@ -213,7 +216,7 @@ internal sealed class Election
             if (granted)
                 _state.RestartElectionTimer();
             else if (isNewTerm && request.IsTransfer)
-                CampaignIfMoreUpToDate(request);
+                CampaignSoonIfMoreUpToDate(request); // other elections do this at their pre-vote
         }
 
         _state.Callbacks.Send(from, new VoteReply(_state.Term, IsPreVote: false, granted, _state.StoreId));
@@ -248,35 +251,45 @@ internal sealed class Election
         }
 
         if (reply is { IsPreVote: false, Granted: true } && reply.Term == _state.Term && _state.IsCampaignOpen)
-        {
-            // A vote waits for the voter's disk, which may take longer than any timeout. It stays valid for its term,
-            // so it counts although this server has stopped waiting for it.
-            _grantedVotes[from] = true;
-            if (_state.Role != RaftRole.Candidate && _state.MayCampaign && Tally(_grantedVotes) == VoteOutcome.Won)
-                Win("elected by a majority, after the timeout");
-        }
+            CountTowardsLateWin(from);
 
+        CountReplyIfCurrent(from, reply);
+    }
+
+    /// <summary>
+    /// A vote waits for the voter's disk, which may take longer than any timeout. It stays valid for its term, so it
+    /// can win an election that has timed out. A server that is still a candidate wins in CountReplyIfCurrent.
+    /// </summary>
+    private void CountTowardsLateWin(int from)
+    {
+        _grantedInLastElection[from] = true;
+        if (_state.Role != RaftRole.Candidate && _state.MayCampaign && Tally(_grantedInLastElection) == VoteOutcome.Won)
+            Win("elected by a majority, after the timeout");
+    }
+
+    private void CountReplyIfCurrent(int from, in VoteReply reply)
+    {
         // A granted pre-vote carries the term that was asked for, and any other reply the voter's own term.
         bool answersPreVote = _state.Role == RaftRole.PreCandidate && reply.IsPreVote
             && (!reply.Granted || reply.Term == _state.Term + 1);
         bool answersVote = _state.Role == RaftRole.Candidate && !reply.IsPreVote && reply.Term == _state.Term;
         if (answersPreVote || answersVote)
         {
-            _votes[from] = reply.Granted;
-            CountVotes();
+            _currentReplies[from] = reply.Granted;
+            ActOnReplies();
         }
         else if (_state.Role == RaftRole.Candidate && !reply.IsPreVote && !reply.Granted)
         {
             // A voter that sticks to its leader rejects with that leader's term, which is lower than ours.
-            bool isFirstReply = _votes.TryAdd(from, false);
+            bool isFirstReply = _currentReplies.TryAdd(from, false);
             if (isFirstReply)
-                CountVotes();
+                ActOnReplies();
         }
     }
 
     /// <summary>Whether a voter has refused this server's current pre-vote.</summary>
     private bool HasRefused(int voter) =>
-        _state.Role == RaftRole.PreCandidate && _votes.TryGetValue(voter, out bool isGranted) && !isGranted;
+        _state.Role == RaftRole.PreCandidate && _currentReplies.TryGetValue(voter, out bool isGranted) && !isGranted;
 
     private void RequestVotes(in VoteRequest request)
     {
@@ -284,21 +297,21 @@ internal sealed class Election
         if (!request.IsPreVote)
             _state.ElectionDeadline += _state.TimedOutCampaigns * _state.Options.ElectionTimeout;
 
-        _isContested = false;
-        _votes.Clear();
-        _votes[_state.NodeId] = true;
+        _isSplitVoteRetryScheduled = false;
+        _currentReplies.Clear();
+        _currentReplies[_state.NodeId] = true;
         foreach (Member member in _state.Configuration.Members)
         {
             if (member.IsVoter && member.Id != _state.NodeId)
                 _state.Callbacks.Send(member.Id, request);
         }
 
-        CountVotes();
+        ActOnReplies();
     }
 
-    private void CountVotes()
+    private void ActOnReplies()
     {
-        switch (Tally(_votes))
+        switch (Tally(_currentReplies))
         {
             case VoteOutcome.Won when _state.Role == RaftRole.PreCandidate:
                 Campaign(isTransfer: false, "a majority would vote for this server");
@@ -309,11 +322,11 @@ internal sealed class Election
             case VoteOutcome.Lost when _state.Role == RaftRole.Candidate || _state.LeaderSuspected:
                 RetryWithBackoff();
                 break;
-            case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isContested
-                && _votes.ContainsValue(false):
+            case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isSplitVoteRetryScheduled
+                && _currentReplies.ContainsValue(false):
                 // A voter has refused, and the outcome is still open. The vote is probably split, and only the failed
                 // leader could break the tie. Retry early instead of waiting for its reply.
-                _isContested = true;
+                _isSplitVoteRetryScheduled = true;
                 RetryWithBackoff();
                 break;
             default:
@@ -323,13 +336,13 @@ internal sealed class Election
 
     private void RetryWithBackoff()
     {
-        RetryWithin(_retryFraction);
+        ScheduleCampaignWithin(_retryFraction);
         _retryFraction = Math.Min(1, 2 * _retryFraction);
     }
 
     private void Win(string reason)
     {
-        _retryFraction = RetryFraction;
+        _retryFraction = FirstRetryFraction;
         _state.BecomeLeader(reason);
     }
 
@@ -379,14 +392,14 @@ internal sealed class Election
     /// Campaigns early if the candidate's log is less up to date than this server's, because that candidate may be
     /// unable to win. The candidate is first given enough time to finish its election.
     /// </summary>
-    private void CampaignIfMoreUpToDate(in VoteRequest request)
+    private void CampaignSoonIfMoreUpToDate(in VoteRequest request)
     {
         if (request.LastEntry >= _state.Log.Last)
             return;
 
         // Only ever move the deadline earlier.
         TimeSpan before = _state.ElectionDeadline;
-        DeferCampaign();
+        ScheduleCampaignAfterOther();
         if (before < _state.ElectionDeadline)
             _state.ElectionDeadline = before;
     }
@@ -405,21 +418,21 @@ internal sealed class Election
         bool suspected = _state.LeaderSuspected;
         _state.BecomeFollower(_state.Term, 0, "another server asks, too");
         _state.LeaderSuspected = suspected;
-        DeferCampaign();
+        ScheduleCampaignAfterOther();
     }
 
     /// <summary>Schedules the next campaign late enough for another server's election to finish first.</summary>
-    private void DeferCampaign()
+    private void ScheduleCampaignAfterOther()
     {
-        RetryWithin(RetryFraction / 2);
-        _state.ElectionDeadline += _state.Options.ElectionTimeout * (RetryFraction / 2);
+        ScheduleCampaignWithin(FirstRetryFraction / 2);
+        _state.ElectionDeadline += _state.Options.ElectionTimeout * (FirstRetryFraction / 2);
     }
 
     /// <summary>
     /// Schedules a campaign at a random time within a fraction of the election timeout, plus a delay if this server has
     /// a low election priority. The campaign never starts before <see cref="_refuseUntil"/>.
     /// </summary>
-    private void RetryWithin(double fraction)
+    private void ScheduleCampaignWithin(double fraction)
     {
         TimeSpan wait = _state.RandomUpTo(_state.Options.ElectionTimeout * fraction)
             + (_state.PriorityDelay * fraction);

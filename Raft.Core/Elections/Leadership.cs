@@ -6,7 +6,9 @@ namespace Raft.Core;
 /// <remarks>
 /// Every AppendEntries and InstallSnapshot request carries the current round number, which the reply echoes. A reply
 /// with round N therefore proves that the peer followed this leader after round N began. Reads, leases, flow control
-/// and quiescence (fewer heartbeats while the cluster is idle) all rely on this.
+/// and quiescence (fewer heartbeats while the cluster is idle) all rely on this. BeginRound starts a broadcast round,
+/// which every voter is asked to answer. MarkRound only gives the next requests a new number. A round of either kind
+/// is confirmed once a majority has echoed its number or a later one.
 /// </remarks>
 internal sealed class Leadership
 {
@@ -18,14 +20,14 @@ internal sealed class Leadership
     private readonly List<Peer> _peers = [];
 
     // The index of the last entry in each size class. Class N holds the payloads of 2^N to 2^(N+1)-1 bytes.
+    // Admission uses it to keep small proposals from starving a large one.
     private readonly long[] _lastOfSizeClass = new long[32];
 
     // Scratch space for quorum computations, with one element per voter. Its length is thus the number of voters.
     private long[] _quorumValues = [];
 
-    // The last round that all voters were asked to confirm. MarkRound advances Round without changing this field.
-    private long _broadcastRound;
-    private int _roundDepth; // the pipeline depth of the slowest link that the last confirmed round needed
+    private long _lastBroadcastRound;
+    private int _pipelineDepth; // how many rounds are worth sending per round trip to the majority that answered last
     private bool _isSelfVoter;
     private MemberVote _ownVoteKind;
     private bool _isJoint;
@@ -49,11 +51,16 @@ internal sealed class Leadership
     /// <summary>Payload bytes of the entries that have not yet been passed to the state machine.</summary>
     public long WaitingBytes { get; set; }
 
-    /// <summary>Number of the latest confirmation round.</summary>
+    /// <summary>The number of the latest round, broadcast or marked.</summary>
     public long Round { get; private set; }
 
     /// <summary>The latest round that a majority answered.</summary>
     public long ConfirmedRound { get; private set; }
+
+    public TimeSpan LastBroadcastBegan { get; private set; }
+
+    /// <summary>Time of the last read or write.</summary>
+    public TimeSpan LastUsed { get; set; }
 
     /// <summary>How many reads and followers' read requests have arrived in this term.</summary>
     public long Reads { get; set; }
@@ -66,13 +73,13 @@ internal sealed class Leadership
     {
         get
         {
-            if (_broadcastRound <= ConfirmedRound)
+            if (_lastBroadcastRound <= ConfirmedRound)
                 return true;
 
             long roundsInFlight = Round - ConfirmedRound;
-            long waitingReads = ReadsSince(_broadcastRound);
+            long waitingReads = ReadsSince(_lastBroadcastRound);
             long readsInFlight = ReadsSince(ConfirmedRound) - waitingReads;
-            return Pipelining.Allows(_roundDepth, roundsInFlight, readsInFlight, waitingReads);
+            return Pipelining.Allows(_pipelineDepth, roundsInFlight, readsInFlight, waitingReads);
         }
     }
 
@@ -103,7 +110,7 @@ internal sealed class Leadership
     /// the commit index yet. With witnesses, the result is <paramref name="last"/>, the end of the log, because a
     /// witness is sent an entry only after the leader has synced it.
     /// </summary>
-    public long SentToVoter(long last)
+    public long HighestSentToVoters(long last)
     {
         if (HasWitnesses)
             return last;
@@ -193,14 +200,11 @@ internal sealed class Leadership
     /// <summary>Begins a round that all voters are about to be asked to confirm.</summary>
     public void BeginRound(TimeSpan now)
     {
-        _broadcastRound = MarkRound(now);
-        LastRoundStart = now;
+        _lastBroadcastRound = MarkRound(now);
+        LastBroadcastBegan = now;
     }
 
-    /// <summary>
-    /// Advances the round number without asking the voters to confirm it. The number marks a point in the message
-    /// stream: a peer that echoes it has received a message sent after this call.
-    /// </summary>
+    /// <summary>Returns a new round number. A peer that echoes it has received a request sent after this.</summary>
     public long MarkRound(TimeSpan now)
     {
         Round++;
@@ -208,9 +212,6 @@ internal sealed class Leadership
         _readsBeforeRound[Round % RememberedRounds] = Reads;
         return Round;
     }
-
-    /// <summary>Time of the last read or write.</summary>
-    public TimeSpan LastUsed { get; set; }
 
     /// <summary>Updates <see cref="LastUsed"/> if the log has grown since the last call.</summary>
     public void RecordLastIndex(long lastIndex, TimeSpan now)
@@ -234,12 +235,9 @@ internal sealed class Leadership
         bool isNew = agreed > ConfirmedRound;
         ConfirmedRound = Math.Max(ConfirmedRound, agreed);
         if (isNew)
-            _roundDepth = MaxDepthOfVotersThatAnswered(agreed);
+            _pipelineDepth = MaxDepthOfVotersThatAnswered(agreed);
         return isNew;
     }
-
-    /// <summary>When all voters were last asked to confirm a round.</summary>
-    public TimeSpan LastRoundStart { get; private set; }
 
     /// <summary>
     /// Whether <see cref="MarkRound"/> may be called for something that can wait, such as a latency measurement. Only
@@ -257,12 +255,11 @@ internal sealed class Leadership
             ? _roundBegan[ConfirmedRound % RememberedRounds] : null;
 
     /// <summary>
-    /// Discards the peers' outdated promises, and returns for how long after the confirmed round began a majority has
-    /// promised to elect nobody else. The leader's own election timeout is the upper limit.
+    /// Returns for how long after the confirmed round began a majority has promised to elect nobody else. The leader's
+    /// own election timeout is the upper limit. Promises from earlier rounds can never count again, and are discarded.
     /// </summary>
     public TimeSpan LeaseDuration(TimeSpan own)
     {
-        // A promise for an earlier round does not count.
         foreach (Peer peer in _peers)
         {
             if (peer.Lease.Round < ConfirmedRound)

@@ -7,6 +7,10 @@ namespace Raft.Core;
 /// the configuration records its store id, a random id of its data directory that later reveals a wiped disk. A
 /// non-voter's store id is 0. A witness is a member that votes but stores no data.
 /// </summary>
+/// <remarks>
+/// A member's IsVoter says whether it votes now, and its Role whether it is meant to. A non-voter catches up in rounds:
+/// each ends when the member has reached the index that was the leader's last when the round began (CatchUpTarget).
+/// </remarks>
 internal sealed class Membership(RaftState state)
 {
     /// <summary>
@@ -128,8 +132,8 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// Makes a voter a non-voter. For quorums this is the same as removing one voter, so the old and the new majorities
-    /// still overlap.
+    /// Takes a member's vote for the time being. Unlike with ChangeRole, the member keeps its role, so the next leader
+    /// promotes it again. For quorums this is the same as removing one voter.
     /// </summary>
     public ProposeResult Demote(int nodeId, out EntryId id)
     {
@@ -205,7 +209,7 @@ internal sealed class Membership(RaftState state)
             if (joint.Find(nodeId) is not { IsVoter: false } member)
                 return ProposeResult.InvalidChange;
 
-            if (state.Leadership!.Find(nodeId) is not { } peer || !IsCaughtUp(peer))
+            if (state.Leadership!.Find(nodeId) is not { } peer || !IsReadyToReplaceVoter(peer))
                 return ProposeResult.NotCaughtUp;
 
             joint = joint.With(member with
@@ -251,10 +255,10 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// Whether a peer can be promoted: it responds, has reached the index that ends its current catch-up round, and has
-    /// been sent all committed entries. A witness is exempt from the last, because its entries wait for heartbeats.
+    /// Whether ReplaceVoters may promote a peer. Unlike PromoteCaughtUp, it must decide at once and cannot time another
+    /// round. It requires that all committed entries were sent, except to a witness, whose entries wait for heartbeats.
     /// </summary>
-    private bool IsCaughtUp(Peer peer) =>
+    private bool IsReadyToReplaceVoter(Peer peer) =>
         peer is { State: PeerState.Replicate, IsDisconnected: false }
         && peer.RespondedWithin(state.Now, state.Options.ElectionTimeout)
         && peer.Match >= peer.CatchUpTarget

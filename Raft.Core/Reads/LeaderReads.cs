@@ -5,6 +5,10 @@ namespace Raft.Core;
 /// so a read waits for two things. First, a majority must answer a heartbeat round that began after the read arrived.
 /// Second, the state machine must be given every entry that was committed before the read arrived.
 /// </summary>
+/// <remarks>
+/// The leader announces entries that a follower may commit before the leader does (see FollowerCommit), so a
+/// read index at first covers them. It is lowered to the commit index once replies show that no follower was ahead.
+/// </remarks>
 internal sealed class LeaderReads(RaftState state)
 {
     private const long NoRoundYet = long.MaxValue;
@@ -14,14 +18,13 @@ internal sealed class LeaderReads(RaftState state)
     private readonly RingBuffer<Batch> _local = new();
     private readonly RingBuffer<Batch> _remote = new();
 
-    // Followers' reads whose read index covers announced entries, which a follower may commit before the leader does
-    // (see FollowerCommit). A round may show that the leader's commit index is enough for these reads.
+    // Followers' reads that were answered already, but get a second answer if their read index is lowered.
     private readonly RingBuffer<Batch> _provisional = new();
 
     /// <summary>
     /// Whether to begin a round now: some reads have no round yet, and the rounds in flight allow another.
     /// </summary>
-    public bool NeedsRound => (IsWaiting(_local) || IsWaiting(_remote) || IsWaiting(_provisional))
+    public bool NeedsRound => (LacksRound(_local) || LacksRound(_remote) || LacksRound(_provisional))
         && state.Leadership is { MayBeginRound: true };
 
     /// <summary>Registers this server's own reads, with ids up to <paramref name="readId"/>.</summary>
@@ -31,7 +34,7 @@ internal sealed class LeaderReads(RaftState state)
         Batch batch = CreateBatch(state.NodeId, readId);
         // A sole voter, or a leader with a lease, needs no new heartbeat round. Reads are released in order, so this
         // shortcut is not taken while an earlier read still waits for a round.
-        if ((leadership.IsSoleVoter || HasLease(leadership)) && !IsWaiting(_local))
+        if ((leadership.IsSoleVoter || HasLease(leadership)) && !LacksRound(_local))
             batch = batch with { Round = leadership.ConfirmedRound };
 
         if (_local.Count > 0)
@@ -71,11 +74,8 @@ internal sealed class LeaderReads(RaftState state)
         {
             // The follower sent this request in the current term after its reads arrived, and the follower and this
             // leader together are a majority. So no later leader can have committed anything before those reads, and no
-            // heartbeat round is needed. The request carries no store id, so the follower itself must check that its
-            // disk was not wiped. It can do so only if the configuration at the read index lists its store id
-            // (IsVoterAt).
+            // heartbeat round is needed.
             Reply(batch);
-            // That read index is not committed here yet. AnswerFollowers may send a lower one after the next round.
             if (leadership.Announced > state.Committed)
                 _provisional.Add(batch);
         }
@@ -99,12 +99,17 @@ internal sealed class LeaderReads(RaftState state)
         while (_remote.Count > 0 && _remote[0].Round <= state.Leadership!.ConfirmedRound)
             Reply(_remote.Take());
 
-        // If a provisional read index has proved higher than necessary, reply again with the commit index.
-        // IndexOf is the index after lowering, and batch.Index is the one that was sent.
-        while (_provisional.Count > 0 && IndexOf(_provisional[0]) <= state.Committed)
+        SendLoweredIndexes();
+    }
+
+    /// <summary>Drops the provisional batches that the commit index now satisfies, and corrects their answer.</summary>
+    private void SendLoweredIndexes()
+    {
+        while (_provisional.Count > 0 && CurrentIndexOf(_provisional[0]) <= state.Committed)
         {
             Batch batch = _provisional.Take();
-            if (batch.Index > state.Committed)
+            bool wasLowered = batch.Index > state.Committed;
+            if (wasLowered)
             {
                 state.Callbacks.Send(batch.NodeId, new ReadIndexReply(state.Term, batch.ReadId, state.Committed));
                 state.Leadership!.Find(batch.NodeId)?.AwaitsCommitIndex = true;
@@ -118,7 +123,7 @@ internal sealed class LeaderReads(RaftState state)
     public void Release()
     {
         while (_local.Count > 0 && _local[0].Round <= state.Leadership!.ConfirmedRound
-            && IndexOf(_local[0]) <= state.Delivered)
+            && CurrentIndexOf(_local[0]) <= state.Delivered)
         {
             state.Callbacks.ReadReady(_local.Take().ReadId);
         }
@@ -149,14 +154,14 @@ internal sealed class LeaderReads(RaftState state)
         return any;
     }
 
-    /// <summary>
-    /// Returns the batch's read index. The index is lowered to the commit index once it is known that no follower had
-    /// committed more when the reads arrived.
-    /// </summary>
-    private long IndexOf(in Batch batch) =>
-        batch.Index > state.Committed && FollowerCommit.IsCommitIndexCurrent(state, batch.NextRound)
+    private long CurrentIndexOf(in Batch batch) =>
+        batch.Index > state.Committed && FollowerCommit.IsCommitIndexCurrent(state, batch.FirstRoundAfter)
             ? state.Committed : batch.Index;
 
+    /// <summary>
+    /// A read request does not identify the follower's disk, so the follower itself must check that it was not wiped.
+    /// It can do so only if the configuration at the read index has the id of that disk (StoreId).
+    /// </summary>
     private bool IsVoterAt(long index, Peer peer) =>
         state.Configurations.At(index).Find(peer.Id) is { IsVoter: true } voter && voter.StoreId == peer.StoreId;
 
@@ -167,7 +172,7 @@ internal sealed class LeaderReads(RaftState state)
     }
 
     /// <summary>Whether any batch has no round yet. Such batches are always the newest.</summary>
-    private static bool IsWaiting(RingBuffer<Batch> batches) =>
+    private static bool LacksRound(RingBuffer<Batch> batches) =>
         batches.Count > 0 && batches[batches.Count - 1].Round == NoRoundYet;
 
     private static void Join(RingBuffer<Batch> batches, long round)
@@ -193,7 +198,7 @@ internal sealed class LeaderReads(RaftState state)
             Index: Math.Max(index, leadership.Announced),
             LastProposed: state.Log.Last.Index,
             Round: NoRoundYet,
-            NextRound: leadership.Round + 1);
+            FirstRoundAfter: leadership.Round + 1);
     }
 
     /// <summary>
@@ -210,10 +215,10 @@ internal sealed class LeaderReads(RaftState state)
     /// <summary>Reads that share a read index and a round.</summary>
     /// <param name="NodeId">The server that requested them.</param>
     /// <param name="ReadId">The requester's id of the newest read in the batch.</param>
-    /// <param name="Index">The read index.</param>
+    /// <param name="Index">The read index at their arrival, before any lowering.</param>
     /// <param name="LastProposed">The last entry of the log when they were requested.</param>
     /// <param name="Round">The round that confirms them; NoRoundYet until one is assigned.</param>
-    /// <param name="NextRound">The first round after their arrival. Unlike Round, it is known at once.</param>
+    /// <param name="FirstRoundAfter">The first round after their arrival, whose replies can lower the index.</param>
     private readonly record struct Batch(
-        int NodeId, long ReadId, long Index, long LastProposed, long Round, long NextRound);
+        int NodeId, long ReadId, long Index, long LastProposed, long Round, long FirstRoundAfter);
 }

@@ -5,7 +5,7 @@ namespace Raft.Core;
 /// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2). Every
 /// message carries a round number, which the reply echoes, so the leader knows which message was answered. A witness is
 /// a voter that stores entry ids without payloads. An idle leader asks its peers to quiesce, that is, to accept a
-/// longer heartbeat interval.
+/// longer heartbeat interval (QuietFor in the request, IsQuiet in the reply).
 /// </summary>
 /// <remarks>
 /// To mark a round is to advance its number without asking the voters to confirm it. A peer is probed, one
@@ -70,7 +70,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
         // Renew the read lease.
         if (state.Options.LeaseReads && !IsIdle
-            && state.Now - Leadership.LastRoundStart >= state.Options.HeartbeatInterval)
+            && state.Now - Leadership.LastBroadcastBegan >= state.Options.HeartbeatInterval)
         {
             BeginRound();
         }
@@ -106,7 +106,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         if (Leadership.Find(from) is not { } peer || !AcceptReply(peer, reply.Term, reply.Round, reply.StoreId))
             return;
 
-        peer.OnReport(reply);
+        peer.RecordLeaseAndRun(reply);
         if (reply.Success)
             OnAcknowledged(peer, reply.Match, reply.Round);
         else
@@ -164,11 +164,14 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
         peer.Disconnect();
         if (peer.State == PeerState.Replicate)
-        {
-            // Marking the probe as sent holds back all entries until the peer answers a heartbeat.
-            peer.BecomeProbe(peer.Match + 1);
-            peer.IsProbeSent = true;
-        }
+            PauseUntilReply(peer, next: peer.Match + 1);
+    }
+
+    /// <summary>Holds back all entries until the peer answers a heartbeat, as if a probe were outstanding.</summary>
+    private static void PauseUntilReply(Peer peer, long next)
+    {
+        peer.BecomeProbe(next);
+        peer.IsProbeSent = true;
     }
 
     /// <summary>Sends a member the latest snapshot even if it does not need one.</summary>
@@ -216,11 +219,11 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     public void SendRemainingEntries(Peer peer)
     {
         long end = state.Log.Last.Index;
-        if (peer.State != PeerState.Snapshot && (peer.Match > 0 || peer.Next <= end))
+        bool isMatchKnown = peer.Match > 0;
+        if (peer.State != PeerState.Snapshot && (isMatchKnown || peer.Next <= end))
         {
-            // Rewind to the first unacknowledged entry, which BecomeProbe does, and stream from there. A Match of 0
-            // means that the peer's position is unknown, so Next stays as it is.
-            peer.BecomeProbe(peer.Match > 0 ? peer.Match + 1 : peer.Next);
+            // BecomeProbe only serves to rewind Next, from where the entries are then streamed.
+            peer.BecomeProbe(isMatchKnown ? peer.Match + 1 : peer.Next);
             peer.BecomeReplicate();
             long bytesLeft = state.Options.MaxAppendsInFlight * state.Options.MaxAppendBytes;
             while (peer.State == PeerState.Replicate && peer.Next <= end && bytesLeft > 0)
@@ -251,17 +254,17 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// peer gets normal heartbeats until it agrees.
     /// </summary>
     /// <returns>The interval to request, or zero.</returns>
-    private TimeSpan RequestQuiescence(Peer peer)
+    private TimeSpan RequestOrEndQuiescence(Peer peer)
     {
         // The leader recognizes the peer's agreement by the round number that the reply echoes. A new request can
         // therefore be made only if it can get a round number of its own.
-        bool mayRequest = IsIdle && (!peer.IsNewQuiescenceRequest || Leadership.MayMarkRound);
+        bool mayRequest = IsIdle && (peer.IsQuiescencePending || Leadership.MayMarkRound);
         bool shouldQuiesce = mayRequest
             && peer is { State: PeerState.Replicate, IsPendingVoter: false, IsDisconnected: false }
             && peer.Match == state.Log.Last.Index;
         if (!shouldQuiesce)
             peer.EndQuiescence();
-        else if (peer.IsNewQuiescenceRequest)
+        else if (!peer.IsQuiescencePending)
             peer.RequestQuiescence(Leadership.MarkRound(state.Now));
 
         return shouldQuiesce ? state.Options.IdleHeartbeatInterval : TimeSpan.Zero;
@@ -275,15 +278,21 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             SendHeartbeat(peer);
     }
 
+    /// <summary>
+    /// Sends the commit index, as far as the peer has been sent the entries. Leaves AwaitsCommitIndex set if the call
+    /// must be repeated: after a probe or a snapshot, or while committed entries remain to be sent ahead of a sync.
+    /// </summary>
     private void SendCommitIndex(Peer peer)
     {
-        // A peer that is being probed or sent a snapshot gets the commit index once normal replication resumes.
         peer.AwaitsCommitIndex = peer.State != PeerState.Replicate;
         if (peer.AwaitsCommitIndex)
             return;
 
         if (peer.MaxUnsyncedBytes > 0 && peer is { IsWitness: false, IsWiped: false })
+        {
             SendAheadOfSync(peer);
+            peer.AwaitsCommitIndex = peer.Next <= state.Committed;
+        }
 
         // Check the state again, because SendAheadOfSync may have begun a probe or a snapshot.
         if (peer.State == PeerState.Replicate && peer.SentCommitIndex < Math.Min(state.Committed, peer.Next - 1))
@@ -304,8 +313,6 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             peer.AheadOfSyncRound = Leadership.MarkRound(state.Now);
             SendAppend(peer, withEntries: true);
         }
-
-        peer.AwaitsCommitIndex = peer.Next <= state.Committed;
     }
 
     /// <summary>
@@ -318,7 +325,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             return false;
 
         bool sent = false;
-        while (CanSendEntries(peer) && state.Log.TryPrefetch(peer.Next))
+        while (CanSendEntries(peer) && state.Log.TryPrefetch(peer.Next)) // false while the entry is read from disk
         {
             sent = true;
             SendAppend(peer, withEntries: true);
@@ -343,17 +350,20 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
     private long UnsentEntries(Peer peer) => state.Log.Last.Index + 1 - peer.Next;
 
+    /// <summary>Whether a slow link justifies a further message, although CanSendBatch would wait.</summary>
     private bool CanPipeline(Peer peer) =>
         Pipelining.Allows(peer.Depth, peer.InFlight, EntriesInFlight(peer), UnsentEntries(peer))
-        && (peer.InFlight < state.Options.MaxAppendsInFlight || HasCapacity(peer));
+        && (peer.InFlight < state.Options.MaxAppendsInFlight || FitsFullMessage(peer));
 
     /// <summary>
     /// Whether a full message fits beside the bytes in flight. Many small messages must not queue more bytes on a link
     /// than the full messages that <see cref="RaftOptions.MaxAppendsInFlight"/> allows.
     /// </summary>
-    // The quotient counts the bytes in flight as full messages, rounded down. The 1 is the new message.
-    private bool HasCapacity(Peer peer) =>
-        peer.BytesInFlight / FullAppendBytes(peer) < state.Options.MaxAppendsInFlight - 1;
+    private bool FitsFullMessage(Peer peer)
+    {
+        long fullMessagesInFlight = peer.BytesInFlight / FullAppendBytes(peer);
+        return fullMessagesInFlight + 1 < state.Options.MaxAppendsInFlight; // 1 for the remainder of the division
+    }
 
     private long FullAppendBytes(Peer peer) => Math.Min(peer.Window.Bytes, state.Options.MaxAppendBytes);
 
@@ -405,33 +415,36 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
         if (sendsEntries && entries.IsEmpty)
         {
-            // The entry is damaged on this leader's disk. The peer's reply to the next heartbeat triggers another
-            // attempt.
-            peer.BecomeProbe(peer.Next);
-            peer.IsProbeSent = true;
+            PauseUntilReply(peer, peer.Next); // the entry is damaged on this leader's disk, so retry later
             return;
         }
 
         if (peer.IsWitness)
             entries = witnesses.WithoutPayloads(entries.Span);
 
+        SendAndRecord(peer, entries, lastSendable: end);
+    }
+
+    private void SendAndRecord(Peer peer, ReadOnlyMemory<LogEntry> entries, long lastSendable)
+    {
+        long previous = peer.Next - 1;
         long last = previous + entries.Length;
         long bytes = 0;
         foreach (ref readonly LogEntry entry in entries.Span)
             bytes += entry.Payload.Length;
 
-        // If more entries are waiting, measure this message's round-trip time, which is used to size the send window.
-        // Do the same if pipelined messages have filled the window, so that the next entry would wait.
-        bool isLimitedByWindow = last < end || (peer.Depth > 1 && peer.BytesInFlight + bytes >= peer.Window.Bytes);
+        // The window limits the bytes in flight. Its size follows the round-trip time of requests that it has limited.
+        bool isLimitedByWindow = last < lastSendable
+            || (peer.Depth > 1 && peer.BytesInFlight + bytes >= peer.Window.Bytes); // pipelined requests have filled it
         if (entries.Length > 0 && isLimitedByWindow && peer.Window.CanMeasure && Leadership.MayMarkRound)
             peer.Window.StartMeasurement(Leadership.MarkRound(state.Now), state.Now);
 
-        TimeSpan quietFor = RequestQuiescence(peer);
+        TimeSpan quietFor = RequestOrEndQuiescence(peer);
         long announced = FollowerCommit.Announce(state, peer, last);
         AppendRequest request = new(
             state.Term,
             state.NodeId,
-            new EntryId(log.TermAt(previous), previous),
+            new EntryId(state.Log.TermAt(previous), previous),
             Math.Min(state.Committed, last),
             Leadership.Round,
             entries)
@@ -441,7 +454,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         if (peer.State == PeerState.Probe)
             peer.IsProbeSent = true;
         else if (entries.Length > 0)
-            peer.SentThrough(last, bytes);
+            peer.RecordInFlight(last, bytes);
 
         state.Callbacks.Send(peer.Id, request);
     }

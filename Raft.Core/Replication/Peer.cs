@@ -2,9 +2,10 @@ namespace Raft.Core;
 
 /// <summary>The leader's view of another member: its replication progress and liveness.</summary>
 /// <remarks>
-/// A round is a numbered broadcast of heartbeats; replies echo the number. A store id is the random id of a member's
-/// data directory, and changes when its disk is wiped. A peer is quiescent when it has agreed to the longer heartbeat
-/// interval of an idle cluster. To announce an index is to let the peer commit it early, that is, before the leader.
+/// Every request carries a round number, which the reply echoes; catch-up rounds are unrelated to these. A store id is
+/// the random id of a member's data directory, and changes when its disk is wiped. A peer is quiescent when it has
+/// agreed to the longer heartbeat interval of an idle cluster. To announce an index is to let the peer commit it
+/// early, that is, before the leader.
 /// </remarks>
 /// <param name="member">The member in the configuration.</param>
 /// <param name="next">The initial next index.</param>
@@ -15,17 +16,12 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     // The last index and the payload bytes of each unacknowledged request, oldest first.
     private readonly RingBuffer<(long Last, long Bytes)> _inFlight = new();
     private bool _repliedThisTick = true; // a new peer counts as in contact for its first election timeout
-    // The round in which the peer was asked to quiesce; 0 if it was not asked.
-    private long _quiescenceRound;
+    private long _quiescenceRound; // the round in which the peer was asked to quiesce; 0 if it was not asked
 
-    // A run lasts from a start of the peer to its next restart. This is the run id in the latest acknowledgement.
-    private long _runId;
-
-    // The latest round that the peer has echoed in an acknowledgement with a run id.
-    private long _reportedRound;
-
-    // The value of HighestAnnounced when the run id last changed. An earlier run may have committed that far.
-    private long _announcedToEarlierRun;
+    // For MayHaveCommittedBeyond. A run lasts from a start of the peer to its next restart.
+    private long _runId; // from the latest acknowledgement that had one
+    private long _acknowledgedRound; // the latest round that such an acknowledgement echoed
+    private long _announcedToEarlierRun; // HighestAnnounced when the run id last changed
 
     public int Id { get; } = member.Id;
 
@@ -48,6 +44,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public bool IsWiped { get; private set; }
 
+    /// <summary>A peer is probed, one request at a time, until the leader knows where their logs match.</summary>
     public PeerState State { get; private set; } = PeerState.Probe;
 
     /// <summary>The highest index known to be durable on the peer (matchIndex).</summary>
@@ -100,7 +97,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>The commit index last sent to the peer; 0 if that message may have been lost.</summary>
     public long SentCommitIndex { get; set; }
 
-    /// <summary>Whether to send the peer the commit index as soon as it is in the Replicate state.</summary>
+    /// <summary>Whether the peer needs the commit index before the next heartbeat, and is still owed it.</summary>
     public bool AwaitsCommitIndex { get; set; }
 
     /// <summary>
@@ -108,13 +105,13 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public long ReadIndex { get; set; }
 
-    /// <summary>The last entry that the host wants the peer to commit early (<see cref="FollowerCommit"/>).</summary>
+    /// <summary>The index that the host has asked to announce to the peer (<see cref="FollowerCommit"/>).</summary>
     public long AwaitedIndex { get; set; }
 
-    /// <summary>The <see cref="AppendRequest.Announced"/> of the last request to the peer.</summary>
+    /// <summary>The index that the last request announced; 0 if it announced none.</summary>
     public long Announced { get; set; }
 
-    /// <summary>The highest index that the peer was allowed to commit in this term.</summary>
+    /// <summary>The highest index that any request of this term announced.</summary>
     public long HighestAnnounced { get; set; }
 
     /// <summary>
@@ -134,10 +131,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public int Depth { get; set; }
 
-    /// <summary>See <see cref="RaftServer.SetMaxUnsyncedBytes"/>.</summary>
+    /// <summary>How far committed entries may be sent ahead of the peer's syncs; 0 for not at all.</summary>
     public long MaxUnsyncedBytes { get; set; }
 
-    /// <summary>The round of the last request that was sent because of <see cref="MaxUnsyncedBytes"/>.</summary>
+    /// <summary>The round of the last request that was sent ahead of the peer's syncs.</summary>
     public long AheadOfSyncRound { get; set; }
 
     /// <summary>The limit on bytes in flight to the peer.</summary>
@@ -195,8 +192,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         AnsweredRound = Math.Max(AnsweredRound, round);
     }
 
-    /// <summary>Records what a reply says about the peer's lease and its early commits.</summary>
-    public void OnReport(in AppendReply reply)
+    public void RecordLeaseAndRun(in AppendReply reply)
     {
         if (reply.Round >= Lease.Round)
             Lease = (reply.Round, reply.Lease);
@@ -210,7 +206,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
             _announcedToEarlierRun = HighestAnnounced;
         }
 
-        _reportedRound = Math.Max(_reportedRound, reply.Round);
+        _acknowledgedRound = Math.Max(_acknowledgedRound, reply.Round);
     }
 
     /// <summary>
@@ -220,8 +216,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public bool MayHaveCommittedBeyond(long committed, long round)
     {
-        bool hasReportedInRound = _reportedRound >= round;
-        long highestInDoubt = hasReportedInRound ? _announcedToEarlierRun : HighestAnnounced;
+        bool hasAcknowledgedInRound = _acknowledgedRound >= round;
+        long highestInDoubt = hasAcknowledgedInRound ? _announcedToEarlierRun : HighestAnnounced;
         return highestInDoubt > committed;
     }
 
@@ -233,10 +229,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>
-    /// Whether the next request to quiesce needs a new round number. False while an earlier request is unanswered,
-    /// because the next request then only repeats it.
+    /// Whether a request to quiesce is unanswered. Every idle heartbeat asks anew, and the peer is not quiescent again
+    /// until it has answered.
     /// </summary>
-    public bool IsNewQuiescenceRequest => _quiescenceRound == 0 || IsQuiescent;
+    public bool IsQuiescencePending => _quiescenceRound != 0 && !IsQuiescent;
 
     /// <summary>
     /// Whether the leader may sleep until this peer's next idle heartbeat: the peer is quiescent, and
@@ -269,18 +265,18 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
 
     /// <summary>Advances <see cref="LastContact"/> at the end of a tick.</summary>
     /// <param name="time">The current monotonic time.</param>
-    /// <param name="quietFor">How long a quiescent peer counts as in contact after the last message sent to it.</param>
-    public void Tick(TimeSpan time, TimeSpan quietFor)
+    /// <param name="idleInterval">The heartbeat interval of a quiescent peer.</param>
+    public void Tick(TimeSpan time, TimeSpan idleInterval)
     {
         if (_repliedThisTick)
         {
             _repliedThisTick = false;
             LastContact = time;
         }
-        else if (IsQuiescent && LastSent + quietFor > LastContact)
+        else if (IsQuiescent && LastSent + idleInterval > LastContact)
         {
             // A quiescent peer counts as in contact up to now, but not beyond the time when its next heartbeat is due.
-            LastContact = time < LastSent + quietFor ? time : LastSent + quietFor;
+            LastContact = time < LastSent + idleInterval ? time : LastSent + idleInterval;
         }
     }
 
@@ -304,7 +300,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
             BytesInFlight -= _inFlight.Take().Bytes;
     }
 
-    public void SentThrough(long last, long bytes)
+    public void RecordInFlight(long last, long bytes)
     {
         Check.That(State == PeerState.Replicate && last >= Next, "entries in flight are consecutive");
         _inFlight.Add((last, bytes));

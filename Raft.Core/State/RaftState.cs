@@ -4,6 +4,10 @@ namespace Raft.Core;
 /// The state that the components of a server share: term, vote, role, log indexes, configuration and time. Its methods
 /// maintain the invariants between these.
 /// </summary>
+/// <remarks>
+/// A follower doubts its leader in two degrees. While it probes the leader (IsProbingLeader), it still waits for an
+/// election timeout. Once it suspects the leader (LeaderSuspected), it votes and campaigns without that wait.
+/// </remarks>
 internal sealed class RaftState
 {
     private RaftChange _notified; // the last change that the host was notified of
@@ -50,7 +54,7 @@ internal sealed class RaftState
 
     /// <summary>
     /// Whether this server has campaigned in <see cref="Term"/> since its start, and has known no leader in that term.
-    /// Its log and its configuration are then still those with which it requested the votes.
+    /// Its log and its configuration are then unchanged, so late votes can still elect it, whatever its role is by now.
     /// </summary>
     public bool IsCampaignOpen { get; private set; }
 
@@ -60,7 +64,7 @@ internal sealed class RaftState
     /// <summary>The leader's volatile state; null unless this server is the leader.</summary>
     public Leadership? Leadership { get; private set; }
 
-    /// <summary>The entries that voters acknowledged while this server was the leader.</summary>
+    /// <summary>What voters acknowledged when this server last led, which reveals their lost entries later.</summary>
     public AcknowledgedEntries AcknowledgedEntries { get; } = new();
 
     /// <summary>
@@ -104,7 +108,7 @@ internal sealed class RaftState
     /// </summary>
     public bool NeedsSnapshot { get; set; }
 
-    /// <summary>The first entry that must not be delivered (<see cref="RaftServer.HoldAt"/>), or 0.</summary>
+    /// <summary>An entry that the state machine cannot apply, before which delivery stops; 0 if none.</summary>
     public long HeldAt { get; set; }
 
     /// <summary>The last entry that may be delivered.</summary>
@@ -144,12 +148,10 @@ internal sealed class RaftState
     /// </summary>
     public TimeSpan QuietFor { get; set; }
 
-    /// <summary>Whether this follower is probing an idle leader that may have failed.</summary>
+    /// <summary>Whether this follower sends requests to an idle leader, to find out if it has failed.</summary>
     public bool IsProbingLeader { get; private set; }
 
-    /// <summary>
-    /// Whether the connection to the leader has closed. If so, this server need not wait for the election timeout.
-    /// </summary>
+    /// <summary>Whether the connection to the leader has closed.</summary>
     public bool LeaderSuspected { get; set; }
 
     /// <summary>Nodes whose connection closed and that have sent nothing since.</summary>
@@ -251,7 +253,13 @@ internal sealed class RaftState
 
     /// <summary>Records that a message of the current leader is arriving, which shows that the leader runs.</summary>
     /// <returns>False if the leader was heard in this tick already, or its connection has closed.</returns>
-    public bool TryHearLeader() => !HeardLeader && !LeaderSuspected && Follow(Term, Leader);
+    public bool TryHearLeader()
+    {
+        if (HeardLeader || LeaderSuspected)
+            return false;
+
+        return Follow(Term, Leader);
+    }
 
     /// <summary>
     /// Called when an idle leader may have failed. Cancels the extension of the election timeout, so that the leader
@@ -336,7 +344,7 @@ internal sealed class RaftState
 
     /// <summary>Records that the log is durable up to an entry.</summary>
     /// <returns>False if the report is stale: the entry was already synced, or has been truncated.</returns>
-    public bool Sync(EntryId id)
+    public bool TryAdvanceSynced(EntryId id)
     {
         if (id.Index <= Synced || !Contains(id))
             return false;
@@ -384,9 +392,8 @@ internal sealed class RaftState
         id.Index >= Log.Base.Index && id.Index <= Log.Last.Index && Log.TermAt(id.Index) == id.Term;
 
     /// <summary>
-    /// Whether the state machine is faulty and a snapshot that ends at <paramref name="last"/> can replace its state.
-    /// The snapshot must cover every delivered entry, or installing it would roll the state back. A state machine that
-    /// cannot apply the entry at HeldAt is repaired by a snapshot that includes that entry.
+    /// Whether a snapshot that ends at <paramref name="last"/> lets a faulty or held state machine continue. It must
+    /// cover every delivered entry, or installing it would roll the state back.
     /// </summary>
     public bool IsRepairedBy(EntryId last)
     {
@@ -416,7 +423,7 @@ internal sealed class RaftState
         Configurations.RestartFrom(last.Index, snapshot.Configuration, keepLater: isInLog);
         ConfigurationTookEffect();
         Snapshot = snapshot;
-        Synced = Math.Max(isInLog ? Synced : 0, last.Index);
+        Synced = isInLog ? Math.Max(Synced, last.Index) : last.Index;
         Committed = Math.Max(Committed, last.Index);
         Delivered = last.Index;
         Applied = last.Index;
@@ -460,12 +467,12 @@ internal sealed class RaftState
 
     private void ConfigurationTookEffect()
     {
-        UpdateOwnRole();
+        UpdateOwnMembership();
         Leadership?.Reconfigure(this);
         Callbacks.ConfigurationChanged(Configuration);
     }
 
-    private void UpdateOwnRole()
+    private void UpdateOwnMembership()
     {
         IsVoter = IsVoterIn(Configuration);
         IsWitness = Configuration.Find(NodeId) is { Role: MemberRole.Witness };
@@ -502,6 +509,6 @@ internal sealed class RaftState
             next += entries.Length;
         }
 
-        UpdateOwnRole();
+        UpdateOwnMembership();
     }
 }
