@@ -5,6 +5,10 @@ using Raft.Storage.Node;
 namespace Raft.Storage.Typed;
 
 /// <summary>The first byte of an entry of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>.</summary>
+/// <remarks>
+/// An entry is a command, or a tick that fires a timer. Each has three generations: plain (release 0.3.0), legacy
+/// (0.4.0), and image (since 0.5.0), which is the exact JSON of an object graph. A timer stores a command of its own.
+/// </remarks>
 internal static class TypedEntry
 {
     /// <summary>A command follows, which is read with the program's own options, as release 0.3.0 reads it.</summary>
@@ -48,23 +52,25 @@ internal static class TypedEntry
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
 /// <param name="logger">Gets the warnings about members that arrive in another form.</param>
-/// <param name="hasOlderReaders">See <see cref="ImageFormat.HasOlderReaders"/>.</param>
+/// <param name="hasOlderReaders">Whether a member may read only the first form of images, of release 0.5.0.</param>
 internal sealed class CommandCodec<TCommand>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
     private readonly ValueCodec<TCommand> _codec = new(serializer, owner, logger, hasOlderReaders);
     private readonly ValueCodec<TCommand> _newest = new(serializer, owner, logger); // disregards older readers
 
+    /// <summary>False for a custom serializer, which writes the same bytes in all generations.</summary>
+    private bool UsesJson => _codec.Image is not null;
+
     /// <exception cref="SerializationException">The command would not arrive as it is.</exception>
     public byte[] Encode(TCommand command, NodeMember member)
     {
         ArgumentNullException.ThrowIfNull(command);
-
-        // Image is null for a custom serializer, whose commands always take the second path.
-        return _codec.Image is not null && member.Upgrades.ExpectsImages
+        return UsesJson && member.Upgrades.ExpectsImages
             ? _codec.Encode(command) : EncodeForUpgrade(command, member.Protocol.Required);
     }
 
+    /// <summary>Encodes a command that is no image: during an upgrade, and always with a custom serializer.</summary>
     /// <exception cref="SerializationException">A member with this protocol would not read all of it.</exception>
     public byte[] EncodeForUpgrade(TCommand command, int protocol)
     {
@@ -86,13 +92,13 @@ internal sealed class CommandCodec<TCommand>(
     {
         try
         {
-            // EncodeImageTimer also serves a custom serializer, which has only one form.
-            return _codec.Image is not null && TypedEntry.ProtocolOf(entry) < NodeCodec.ImagesVersion
-                ? EncodeLegacyTimer(name, command, TypedEntry.ProtocolOf(entry), protocol) : EncodeImageTimer(command);
+            return UsesJson && TypedEntry.ProtocolOf(entry) < NodeCodec.ImagesVersion
+                ? EncodeLegacyTimer(name, command, TypedEntry.ProtocolOf(entry), protocol)
+                : EncodeImageOrCustomTimer(command);
         }
-        catch (SerializationException exception) when (_codec.Image is null && TypedEntry.ProtocolOf(entry) == 0)
+        catch (SerializationException exception) when (!UsesJson && IsPlain(entry))
         {
-            // A custom serializer, and an entry in the form of release 0.3.0: the timer is set all the same.
+            // An entry in the form of release 0.3.0 sets the timer all the same, as in EncodeLegacyTimer.
             ReportLoss(name, exception.Message);
             return serializer.ToBytes(command);
         }
@@ -123,7 +129,7 @@ internal sealed class CommandCodec<TCommand>(
     {
         try
         {
-            return _codec.Decode(command, isPlain: TypedEntry.ProtocolOf(entry) == 0)
+            return _codec.Decode(command, isPlain: IsPlain(entry))
                 ?? throw new InvalidDataException("It is null.");
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
@@ -152,7 +158,7 @@ internal sealed class CommandCodec<TCommand>(
         }
         catch (SerializationException)
         {
-            // The node stops when this timer fires.
+            // An unreadable command adds nothing to the digest. The node stops when this timer fires.
         }
 
         return digest.ToArray();
@@ -162,13 +168,13 @@ internal sealed class CommandCodec<TCommand>(
     /// Encodes the command for older readers if possible, and otherwise in the newest form. Members learn of an upgrade
     /// at different entries, so a refusal must not depend on whether there are older readers.
     /// </summary>
-    private byte[] EncodeImageTimer(TCommand command)
+    private byte[] EncodeImageOrCustomTimer(TCommand command)
     {
         try
         {
             return _codec.Encode(command);
         }
-        catch (SerializationException) when (_codec.Image is not null)
+        catch (SerializationException) when (UsesJson)
         {
             return _newest.Encode(command);
         }
@@ -178,7 +184,7 @@ internal sealed class CommandCodec<TCommand>(
     /// Accepts or refuses the timer as the release that wrote the entry did. If that release accepted a timer that
     /// loses data, the loss is only logged.
     /// </summary>
-    private byte[] EncodeLegacyTimer(string name, TCommand command, int entryProtocol, int protocol)
+    private byte[] EncodeLegacyTimer(string name, TCommand command, int entryProtocol, int clusterProtocol)
     {
         LegacyFormat legacy = _codec.Legacy!;
         byte[] bytes = legacy.WriteTimer(command, serializer, out string? loss);
@@ -187,7 +193,7 @@ internal sealed class CommandCodec<TCommand>(
 
         try
         {
-            _codec.EnsureRead(command, bytes, protocol >= NodeCodec.TypedVersion ? legacy : serializer);
+            _codec.EnsureRead(command, bytes, clusterProtocol >= NodeCodec.TypedVersion ? legacy : serializer);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
@@ -196,6 +202,8 @@ internal sealed class CommandCodec<TCommand>(
 
         return bytes;
     }
+
+    private static bool IsPlain(ReadOnlySpan<byte> entry) => TypedEntry.ProtocolOf(entry) == 0;
 
     private void ReportLoss(string name, string loss) => logger().LogError(
         "The command of the timer '{Timer}' loses data, because it was set before the upgrade: {Loss}", name, loss);

@@ -15,7 +15,7 @@ internal sealed record DictionaryChange(string Key, byte[]? Value, long Version)
 /// user's code.
 /// </summary>
 /// <param name="Items">The latest change of each existing key, in ordinal order of the keys.</param>
-/// <param name="History">The latest changes. Their versions are consecutive, except after a restore.</param>
+/// <param name="History">The latest changes, for watches. Versions are consecutive unless Apply made them jump.</param>
 /// <param name="HistoryBytes">The size of the keys and values in the history.</param>
 /// <param name="Version">The version of the latest change.</param>
 /// <param name="HistoryBase">The version before the first change of the history.</param>
@@ -41,6 +41,7 @@ internal sealed record DictionaryState(
     private const int KeyLengthAt = 9;
     private const int HeaderSize = 13;
     private const byte SnapshotFormat = 1;
+    private const long BytesPerChar = 2;
 
     private static readonly Comparer<DictionaryChange> ByVersion =
         Comparer<DictionaryChange>.Create(static (a, b) => a.Version.CompareTo(b.Version));
@@ -66,6 +67,8 @@ internal sealed record DictionaryState(
         // Read the items that are older than the history, then replay the history. See Write.
         DictionaryState older = Empty with { Items = Empty.Items.Union(ReadChanges(reader)) };
         DictionaryState all = ReadChanges(reader).Aggregate(older, static (state, change) => state.With(change));
+
+        // The snapshot does not store HistoryBase.
         return all.History.IsEmpty ? all : all with { HistoryBase = all.History[0].Version - 1 };
     }
 
@@ -85,11 +88,11 @@ internal sealed record DictionaryState(
         HeaderSize + BinaryPrimitives.ReadInt32LittleEndian(command[KeyLengthAt..]);
 
     public DictionaryChange? Find(string key) =>
-        Items.TryGetValue(new DictionaryChange(key, null, 0), out DictionaryChange? item) ? item : null;
+        Items.TryGetValue(SearchKey(key), out DictionaryChange? item) ? item : null;
 
     public IEnumerable<DictionaryChange> StartingWith(string prefix)
     {
-        int index = Items.IndexOf(new DictionaryChange(prefix, null, 0));
+        int index = Items.IndexOf(SearchKey(prefix));
         if (index < 0)
             index = ~index;
         for (; index < Items.Count && Items[index].Key.StartsWith(prefix, StringComparison.Ordinal); index++)
@@ -121,7 +124,8 @@ internal sealed record DictionaryState(
 
         byte[]? value = removes ? null : command[(HeaderSize + keyLength)..].ToArray();
 
-        // After a restore, the term makes the version jump above all versions of the old cluster.
+        // A cluster that is restored or recovered gets a very high term, which makes the version jump above all
+        // versions of the old cluster. In any other cluster, FirstVersion is 0.
         return With(new DictionaryChange(key, value, Math.Max(Version + 1, RestoredTerms.FirstVersion(term))));
     }
 
@@ -160,7 +164,10 @@ internal sealed record DictionaryState(
         }
     }
 
-    private static long SizeOf(DictionaryChange change) => (2L * change.Key.Length) + (change.Value?.Length ?? 0);
+    private static DictionaryChange SearchKey(string key) => new(key, null, 0);
+
+    private static long SizeOf(DictionaryChange change) =>
+        (BytesPerChar * change.Key.Length) + (change.Value?.Length ?? 0);
 
     private DictionaryState With(DictionaryChange change)
     {

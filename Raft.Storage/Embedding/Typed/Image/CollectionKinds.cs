@@ -8,9 +8,10 @@ using System.Runtime.Serialization;
 
 namespace Raft.Storage.Typed;
 
-// In all these shapes, Value is null for a collection of single elements, such as a list or a set. Otherwise the
-// elements are pairs, and each takes two consecutive items of a CollectionContent: its key, and then its value.
-// A shell is an empty instance that other objects can refer to before its content has been read.
+// A shape stores one class of collection. A reader collects the items in the list from CreateBuffer, and passes it to
+// Build. Value is null for single elements, as in a list or a set. Otherwise the elements are pairs, and each takes two
+// consecutive items: its key, and then its value. A layout is the numbers that matter besides the elements, such as a
+// hash table's free slots. A shell is an empty instance that others can refer to, until Move gives it its content.
 
 /// <summary>An array. Its layout is the length of each dimension, followed by the lower bounds.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = Kept)]
@@ -67,7 +68,7 @@ internal sealed class ArrayShape : CollectionShape
         if (array.Length != items.Count)
             throw new SerializationException("The array has another length than its elements.");
 
-        if (Type.IsSZArray && items is not ArrayList)
+        if (Type.IsSZArray && items is not ArrayList) // the buffer is a List of the element type
         {
             items.CopyTo(array, 0);
             return array;
@@ -100,10 +101,10 @@ internal sealed class MutableCollectionShape : CollectionShape
 {
     private readonly ConstructorInvoker _create;
     private readonly MethodInvoker _add;
-    private readonly PropertyInfo? _heap;
-    private readonly HashLayout? _layout;
+    private readonly PropertyInfo? _priorityQueueItems;
+    private readonly HashLayout? _hashLayout;
     private readonly bool _isList;
-    private readonly bool _addsInFront;
+    private readonly bool _listsNewestFirst;
 
     public MutableCollectionShape(ShapeCatalog catalog, Type type)
         : base(catalog, type)
@@ -111,26 +112,26 @@ internal sealed class MutableCollectionShape : CollectionShape
         MethodInfo add = AdderOf(type, ItemsPerElement);
         _add = MethodInvoker.Create(add);
         _create = ConstructorInvoker.Create(type.GetConstructor(Comparer is null ? [] : [Comparer.Type])!);
-        _heap = type.GetProperty(nameof(PriorityQueue<,>.UnorderedItems));
-        _layout = HashLayout.For(type);
+        _priorityQueueItems = type.GetProperty(nameof(PriorityQueue<,>.UnorderedItems));
+        _hashLayout = HashLayout.For(type);
         _isList = type.Is(typeof(List<>));
 
-        // These collections list later additions first (a dictionary within each bucket), so Build adds in reverse.
-        _addsInFront =
+        // Build fills these in reverse, to restore their order. For the dictionary, that is the order within a bucket.
+        _listsNewestFirst =
             add.Name == "Push" || type.Is(typeof(ConcurrentBag<>)) || type.Is(typeof(ConcurrentDictionary<,>));
     }
 
     public override bool IsMutable => true;
 
-    public override int[]? LayoutOf(object collection) => _layout?.Read(collection);
+    public override int[]? LayoutOf(object collection) => _hashLayout?.Read(collection);
 
-    public override bool Accepts(int[] layout, int count) => _layout?.Accepts(layout, count) == true;
+    public override bool Accepts(int[] layout, int count) => _hashLayout?.Accepts(layout, count) == true;
 
     // A priority queue lists its elements in the order of its heap. If they are enqueued in that order, none moves, so
     // elements of equal priority are later dequeued in the same order as from the original.
-    public override IEnumerable<(object? Key, object? Value)> Entries(object collection) => _heap is null
+    public override IEnumerable<(object? Key, object? Value)> Entries(object collection) => _priorityQueueItems is null
         ? base.Entries(collection)
-        : ((IEnumerable)_heap.GetValue(collection)!).Cast<ITuple>().Select(pair => (pair[0], pair[1]));
+        : ((IEnumerable)_priorityQueueItems.GetValue(collection)!).Cast<ITuple>().Select(pair => (pair[0], pair[1]));
 
     public override IList CreateBuffer() => _isList ? (IList)_create.Invoke() : base.CreateBuffer();
 
@@ -143,9 +144,10 @@ internal sealed class MutableCollectionShape : CollectionShape
         IList items = content.Items;
         int width = ItemsPerElement;
         int count = items.Count / width;
-        object built = content.Layout is { } layout && Accepts(layout, count) ? _layout!.Build(content, count, Add)
-            : Fill(Comparer is null ? _create.Invoke() : _create.Invoke(content.Comparer));
-        EnsureCount(built, items);
+        object built = content.Layout is { } layout && Accepts(layout, count)
+            ? _hashLayout!.Build(content, count, Add)
+            : Fill(CreateEmpty(content));
+        EnsureKeysWereDistinct(built, items);
         return built;
 
         object Fill(object collection)
@@ -158,11 +160,14 @@ internal sealed class MutableCollectionShape : CollectionShape
 
         void Add(object collection, int number)
         {
-            int index = width * (_addsInFront ? count - 1 - number : number);
+            int index = width * (_listsNewestFirst ? count - 1 - number : number);
             _ = width == 1 ? _add.Invoke(collection, items[index])
                 : _add.Invoke(collection, items[index], items[index + 1]);
         }
     }
+
+    private object CreateEmpty(CollectionContent content) =>
+        Comparer is null ? _create.Invoke() : _create.Invoke(content.Comparer);
 }
 
 /// <summary>A collection of System.Collections.Immutable.</summary>
@@ -216,7 +221,7 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         }
 
         built = _toImmutable?.Invoke(target, null) ?? target;
-        EnsureCount(built, items);
+        EnsureKeysWereDistinct(built, items);
         return built;
     }
 
@@ -258,7 +263,7 @@ internal sealed class BuilderShape : CollectionShape
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "The program has frozen a collection of this type.")]
 internal sealed class FrozenShape : CollectionShape
 {
-    private readonly CollectionShape _source;
+    private readonly CollectionShape _unfrozen;
     private readonly MethodInfo _freeze;
 
     public FrozenShape(ShapeCatalog catalog, Type type)
@@ -266,7 +271,8 @@ internal sealed class FrozenShape : CollectionShape
     {
         Type[] arguments = type.GenericTypeArguments;
         Empty = type.GetProperty("Empty")!.GetValue(null);
-        _source = For(catalog, (Value is null ? typeof(HashSet<>) : typeof(Dictionary<,>)).MakeGenericType(arguments))!;
+        _unfrozen =
+            For(catalog, (Value is null ? typeof(HashSet<>) : typeof(Dictionary<,>)).MakeGenericType(arguments))!;
         _freeze = (Value is null ? typeof(FrozenSet).GetMethods() : typeof(FrozenDictionary).GetMethods())
             .Single(FreezesWithComparer)
             .MakeGenericMethod(arguments);
@@ -287,12 +293,14 @@ internal sealed class FrozenShape : CollectionShape
     {
         object?[][] entries = [.. content.Items.Cast<object?>().Chunk(ItemsPerElement)];
         object frozen = Freeze(entries);
-        return Entries(frozen).Select(entry => entry.Key).SequenceEqual(entries.Select(entry => entry[0]))
-            ? frozen : Freeze(Enumerable.Reverse(entries));
+        return HasOrderOf(frozen, entries) ? frozen : Freeze(Enumerable.Reverse(entries));
 
         object Freeze(IEnumerable<object?[]> order) => _freeze.Invoke(null,
-            [_source.Build(content with { Items = order.SelectMany(entry => entry).ToList() }), content.Comparer])!;
+            [_unfrozen.Build(content with { Items = order.SelectMany(entry => entry).ToList() }), content.Comparer])!;
     }
+
+    private bool HasOrderOf(object frozen, object?[][] entries) =>
+        Entries(frozen).Select(entry => entry.Key).SequenceEqual(entries.Select(entry => entry[0]));
 }
 
 /// <summary>
@@ -323,6 +331,7 @@ internal sealed class FSharpShape(ShapeCatalog catalog, Type type) : CollectionS
 
     public override object Build(CollectionContent content)
     {
+        // The constructor takes a sequence of elements, which for a Map are tuples of key and value.
         Type element = _create.GetParameters()[0].ParameterType.GenericTypeArguments[0];
         IList items = content.Items;
         Array source = Array.CreateInstance(element, Value is null ? items.Count : items.Count / 2);
@@ -333,7 +342,7 @@ internal sealed class FSharpShape(ShapeCatalog catalog, Type type) : CollectionS
         }
 
         object built = _create.Invoke([source]);
-        EnsureCount(built, items);
+        EnsureKeysWereDistinct(built, items);
         return built;
     }
 

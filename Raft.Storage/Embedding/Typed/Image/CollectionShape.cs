@@ -20,6 +20,10 @@ internal readonly record struct CollectionContent(IList Items, object? Comparer,
 /// because its fields hold hash codes that are valid only in one process. All access is by reflection, since Native AOT
 /// cannot instantiate generic code for it.
 /// </summary>
+/// <remarks>
+/// A place describes where a collection holds values of one declared type. So Key, Value and Comparer
+/// belong to the class; Entries and ComparerOf return what an instance holds there.
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
@@ -45,40 +49,39 @@ internal abstract class CollectionShape : Shape
         typeof(ImmutableSortedSet<>), typeof(ImmutableDictionary<,>), typeof(ImmutableSortedDictionary<,>),
     ];
 
-    private readonly PropertyInfo? _comparer;
-    private readonly PropertyInfo? _count;
-    private readonly MethodInfo? _contains;
+    private readonly PropertyInfo? _comparerProperty;
+    private readonly PropertyInfo? _countProperty;
+    private readonly MethodInfo? _containsMethod;
 
     protected CollectionShape(ShapeCatalog catalog, Type type)
         : base(type)
     {
-        Type[] arguments = type.IsArray ? [type.GetElementType()!]
-            : type.IsGenericType ? type.GenericTypeArguments : [typeof(object)];
+        Type[] arguments = ItemTypesOf(type);
         Key = new Place(catalog, arguments[0], "[]");
         Value = arguments.Length == 2 ? new Place(catalog, arguments[1], "[]") : null;
-        _comparer = type.GetProperty("Comparer") ?? type.GetProperty("KeyComparer");
-        Comparer = _comparer is null ? null : new Place(catalog, _comparer.PropertyType, ".Comparer");
-        _count = type.GetProperty("Count");
-        _contains = _comparer is null ? null
+        _comparerProperty = type.GetProperty("Comparer") ?? type.GetProperty("KeyComparer");
+        Comparer = _comparerProperty is null ? null : new Place(catalog, _comparerProperty.PropertyType, ".Comparer");
+        _countProperty = type.GetProperty("Count");
+        _containsMethod = _comparerProperty is null ? null
             : type.GetMethod(Value is null ? "Contains" : "ContainsKey", [arguments[0]]);
     }
 
-    /// <summary>The elements, or the keys.</summary>
+    /// <summary>The place of the elements, or of the keys if the elements are pairs.</summary>
     public Place Key { get; }
 
-    /// <summary>The values or priorities; null unless the elements are pairs.</summary>
+    /// <summary>The place of the values or priorities; null unless the elements are pairs.</summary>
     public Place? Value { get; }
 
     /// <summary>How many items of a content make one element: two for a key and its value, or else one.</summary>
     public int ItemsPerElement => Value is null ? 1 : 2;
 
-    /// <summary>Null unless building the collection compares its elements.</summary>
+    /// <summary>Null unless the class can be given a comparer.</summary>
     public Place? Comparer { get; }
 
     /// <summary>The instance that the framework shares for all empty collections of the type, if any.</summary>
     public object? Empty { get; protected init; }
 
-    /// <summary>Whether the keys must be complete before the collection is built.</summary>
+    /// <summary>Whether Build compares keys, which must then be fully read. Also true for F# maps and sets.</summary>
     public virtual bool ComparesKeys => Comparer is not null;
 
     /// <summary>Whether it is sorted by keys that the default comparer cannot compare.</summary>
@@ -91,7 +94,8 @@ internal abstract class CollectionShape : Shape
     private FieldInfo[] Fields => field ??= [.. Type.AllFields()];
 
     // Found by building an empty collection without a comparer.
-    private object? DefaultComparer => field ??= _comparer?.GetValue(Build(new(CreateBuffer(), null, null)));
+    private object? DefaultComparer =>
+        field ??= _comparerProperty?.GetValue(Build(new(CreateBuffer(), null, null)));
 
     /// <summary>Null if the type is not one of the known collections.</summary>
     [DynamicDependency(Used, typeof(List<>))]
@@ -137,7 +141,7 @@ internal abstract class CollectionShape : Shape
 
     /// <summary>Null for the default comparer.</summary>
     public virtual object? ComparerOf(object collection) =>
-        _comparer?.GetValue(collection) is { } comparer && comparer != DefaultComparer ? comparer : null;
+        _comparerProperty?.GetValue(collection) is { } comparer && comparer != DefaultComparer ? comparer : null;
 
     /// <summary>
     /// Returns the layout: the numbers that affect the collection's behavior besides its elements, such as an array's
@@ -145,7 +149,7 @@ internal abstract class CollectionShape : Shape
     /// </summary>
     public virtual int[]? LayoutOf(object collection) => null;
 
-    /// <summary>Whether a layout, which may be that of another class, is valid for so many elements.</summary>
+    /// <summary>Whether a stored layout fits. It may not, if the member's class has changed since.</summary>
     public virtual bool Accepts(int[] layout, int count) => false;
 
     /// <summary>The elements in the order of iteration, each with its value if they are pairs.</summary>
@@ -163,6 +167,7 @@ internal abstract class CollectionShape : Shape
         }
     }
 
+    /// <summary>Creates the list in which the items for Build are collected.</summary>
     public virtual IList CreateBuffer() => new List<object?>();
 
     public abstract object Build(CollectionContent content);
@@ -200,10 +205,10 @@ internal abstract class CollectionShape : Shape
     /// </summary>
     public void EnsureKeysAreInPlace(object collection)
     {
-        if (_contains is null)
+        if (_containsMethod is null)
             return;
 
-        if (Entries(collection).Any(entry => _contains.Invoke(collection, [entry.Key]) is false))
+        if (Entries(collection).Any(entry => _containsMethod.Invoke(collection, [entry.Key]) is false))
             throw new SerializationException("A key has changed since it was added. Remove it before changing it.");
 
         ShallowCopy(collection); // fails if two keys have become equal
@@ -213,15 +218,20 @@ internal abstract class CollectionShape : Shape
     protected static MethodInfo AdderOf(Type type, int parameters) => type.GetMethods().First(method =>
         method.Name is "Add" or "TryAdd" or "Enqueue" or "Push" && method.GetParameters().Length == parameters);
 
-    protected void EnsureCount(object built, IList items)
+    protected void EnsureKeysWereDistinct(object built, IList items)
     {
         int count = Value is null ? items.Count : items.Count / 2;
-        if (ComparesKeys && _count?.GetValue(built) is int actual && actual != count)
+        if (ComparesKeys && _countProperty?.GetValue(built) is int actual && actual != count)
         {
             throw new SerializationException($"Two keys of a {Type.DisplayName()} are equal. Remove one of them before "
                 + "you change a key, its equality, or the type of the collection.");
         }
     }
+
+    private static Type[] ItemTypesOf(Type type) =>
+        type.IsArray ? [type.GetElementType()!]
+        : type.IsGenericType ? type.GenericTypeArguments
+        : [typeof(object)];
 
     private static bool IsImmutableBuilder(Type type) =>
         type is { Name: "Builder", DeclaringType: { } built } && Immutable.Contains(built);

@@ -6,13 +6,15 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Writes the values that an image stores, for a <see cref="JsonDigest"/>. It leaves out what may differ between
-/// healthy nodes: sharing, the classes and layouts of collections, hash codes, and whether a Lazy has run.
+/// Writes the stored values of a typed state as JSON, which <see cref="JsonDigest"/> hashes regardless of order. It
+/// leaves out what may differ between healthy nodes: sharing, the classes and layouts of collections, hash codes, and
+/// whether a Lazy has run. A shape says how a type is stored, a place is where a value is declared, and a slot is a
+/// stored field.
 /// </summary>
 /// <remarks>
 /// A value is written as a tree if it can be. A graph with many paths or a long chain is written as <i>rows</i>, one
-/// for each object that can change. A row shows another such object only by its scalar fields and the sizes of its
-/// collections, so that the rows grow with the number of references and not of paths.
+/// for each object that can change. A row shows another such object only by a summary: its immutable members and the
+/// sizes of its collections. Thus the rows grow with the number of references and not of paths.
 /// </remarks>
 internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, long limit)
 {
@@ -23,12 +25,12 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
     // The objects on the path from the root. Meeting one of them again means a cycle.
     private readonly HashSet<object> _enclosing = new(ReferenceEqualityComparer.Instance);
     private long _limit = limit;
-
-    // The objects that still need a row; null while a tree is written.
-    private Queue<object>? _referenced;
+    private Queue<object>? _awaitingRow;
 
     // Whether OnSerializing and OnSerialized run around each object, as they do when it is stored.
     private bool _runsCallbacks = true;
+
+    private bool WritesRows => _awaitingRow is not null;
 
     private int Position => checked((int)(json.BytesCommitted + json.BytesPending));
 
@@ -43,31 +45,33 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         if (TryWriteRows(format, value, limit) is not { } rows)
             return null;
 
-        // Equal rows count once, because healthy nodes may share equal objects differently.
-        return digest => JsonDigest.Write(
-            rows.Select(row => JsonDigest.Of(row.Span)).Distinct().Aggregate(static (sum, row) => sum + row), digest);
+        return digest => JsonDigest.Write(SumOfDistinctHashes(rows), digest);
     }
 
     /// <summary>The row of one object, for which no callback runs; null if it cannot be written.</summary>
     public static ReadOnlyMemory<byte>? TryWriteRow(ShapeCatalog catalog, object value, ObjectShape shape) =>
-        TryWrite(json => new DigestWriter(catalog, json, MaxRowBytes) { _referenced = [], _runsCallbacks = false }
+        TryWriteJson(json => new DigestWriter(catalog, json, MaxRowBytes) { _awaitingRow = [], _runsCallbacks = false }
             .WriteComposite(value, shape));
 
-    /// <summary>Null if the value is too large or too deep, or if a converter fails.</summary>
+    /// <summary>Writes a value as a tree. Null if it is too large or too deep, or if a converter fails.</summary>
     public static ReadOnlyMemory<byte>? TryWrite(ImageFormat format, object? value, long limit = long.MaxValue) =>
-        TryWrite(json => new DigestWriter(format.Catalog, json, limit).Write(value, format.Root));
+        TryWriteJson(json => new DigestWriter(format.Catalog, json, limit).Write(value, format.Root));
+
+    // Equal rows count once, because healthy nodes may share equal objects differently.
+    private static UInt128 SumOfDistinctHashes(ReadOnlyMemory<byte>[] rows) =>
+        rows.Select(row => JsonDigest.Of(row.Span)).Distinct().Aggregate(static (sum, row) => sum + row);
 
     private static ReadOnlyMemory<byte>[]? TryWriteRows(ImageFormat format, object? value, long limit)
     {
         List<Range> rows = [];
-        ReadOnlyMemory<byte>? written = TryWrite(json =>
+        ReadOnlyMemory<byte>? written = TryWriteJson(json =>
         {
             HashSet<object> seen = new(ReferenceEqualityComparer.Instance);
-            DigestWriter writer = new(format.Catalog, json, limit) { _referenced = [] };
+            DigestWriter writer = new(format.Catalog, json, limit) { _awaitingRow = [] };
             json.WriteStartArray();
             writer.Write(value, format.Root);
             rows.Add(1..writer.Position); // after the opening bracket
-            while (writer._referenced.TryDequeue(out object? next))
+            while (writer._awaitingRow.TryDequeue(out object? next))
             {
                 if (!seen.Add(next))
                     continue;
@@ -82,7 +86,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         return written is { } bytes ? [.. rows.Select(row => bytes[row])] : null;
     }
 
-    private static ReadOnlyMemory<byte>? TryWrite(Action<Utf8JsonWriter> write)
+    private static ReadOnlyMemory<byte>? TryWriteJson(Action<Utf8JsonWriter> write)
     {
         ArrayBufferWriter<byte> bytes = new();
         try
@@ -102,7 +106,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
     {
         Shape? shape = value is null ? null : ShapeOf(value, place);
 
-        // IsCode is set for types such as Lazy, whose value may have been computed on only some nodes.
+        // Lambdas and unstorable types count as null. So does every Lazy (IsCode), which may have run on some nodes.
         if (shape is null or CodeShape or RefusedShape or PartsShape { IsCode: not null })
             json.WriteNullValue();
         else if (shape is ScalarShape scalar)
@@ -112,9 +116,9 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         else if (shape.Type == typeof(byte[]))
             json.WriteBase64StringValue((byte[])value!);
         else if (shape is PartsShape { Parts.Length: 1 } wrapper)
-            Write(wrapper.Split(value!)[0]);
-        else if (_referenced is not null && HasRow(value!, shape))
-            WriteReference(value!, (ObjectShape)shape);
+            Write(wrapper.Split(value!)[0]); // such as the array in an ImmutableArray
+        else if (WritesRows && HasRow(value!, shape))
+            WriteSummaryAndQueueRow(value!, (ObjectShape)shape);
         else
             WriteComposite(value!, shape);
 
@@ -132,17 +136,17 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         && !shape.Type.IsFramework() && !(shape.Type.IsGenerated() && value is IEnumerable)
         && shape.Type.Namespace != FSharpShape.Namespace;
 
-    private void WriteReference(object value, ObjectShape shape)
+    private void WriteSummaryAndQueueRow(object value, ObjectShape shape)
     {
-        _referenced!.Enqueue(value);
+        _awaitingRow!.Enqueue(value);
         Callbacks? callbacks = _runsCallbacks ? shape.Callbacks : null;
         callbacks?.OnSerializing?.Invoke(value);
         json.WriteStartObject();
         foreach (Slot slot in shape.Slots)
         {
             // A cached hash code differs between processes, so it counts as null.
-            object? part = slot.Field == shape.VisibleHash ? null : slot.Field.GetValue(value);
-            if (slot.Shape is ScalarShape || (part is not null && slot.Type.IsSealed && slot.Shape.IsDeeplyImmutable))
+            object? part = slot.Field == shape.StoredHashCode ? null : slot.Field.GetValue(value);
+            if (IsImmutableMember(slot, part))
             {
                 json.WritePropertyName(slot.JsonName);
                 Write(part, slot);
@@ -157,6 +161,9 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         callbacks?.OnSerialized?.Invoke(value);
     }
 
+    private static bool IsImmutableMember(Slot slot, object? part) =>
+        slot.Shape is ScalarShape || (part is not null && slot.Type.IsSealed && slot.Shape.IsDeeplyImmutable);
+
     private void WriteComposite(object value, Shape shape)
     {
         json.WriteStartArray();
@@ -165,7 +172,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
             WriteContent(value, shape);
             _enclosing.Remove(value);
         }
-        else if (_referenced is null)
+        else if (!WritesRows)
         {
             // A cycle is cut off here, as an empty array. If the tree then exceeds the lower limit, TryCapture falls
             // back to rows.
@@ -209,6 +216,9 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
     private static bool IsBuiltInGeneric(Shape shape) => shape is ObjectShape && shape.Type.IsGenericType
         && (shape.Type.IsFramework() || shape.Type.IsGenerated() || shape.Type.Namespace == FSharpShape.Namespace);
 
+    private static bool IsLinkOfListNode(ObjectShape shape, Slot slot) =>
+        shape.Type.Is(typeof(LinkedListNode<>)) && slot.Name != ".item";
+
     private void WriteFields(object value, ObjectShape shape)
     {
         Callbacks? callbacks = _runsCallbacks ? shape.Callbacks : null;
@@ -217,8 +227,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         json.WriteStartObject();
         foreach (Slot slot in shape.Slots)
         {
-            // Skip a cached hash code, and the links of a LinkedListNode.
-            if (slot.Field == shape.VisibleHash || (shape.Type.Is(typeof(LinkedListNode<>)) && slot.Name != ".item"))
+            if (slot.Field == shape.StoredHashCode || IsLinkOfListNode(shape, slot))
                 continue;
 
             json.WritePropertyName(slot.JsonName);
@@ -227,7 +236,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
 
         json.WriteEndObject();
         if (shape.Collection is { } collection)
-            WriteContent(value, collection);
+            WriteContent(value, collection); // the class derives from a collection
 
         callbacks?.OnSerialized?.Invoke(value);
     }

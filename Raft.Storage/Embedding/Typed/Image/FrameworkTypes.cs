@@ -25,6 +25,10 @@ namespace Raft.Storage.Typed;
 /// The closed lists of the framework's classes that can be stored, besides collections. The fields of any other may
 /// hold hash codes, handles or caches that mean nothing in another process, so it is refused.
 /// </summary>
+/// <remarks>
+/// A listed type is stored in one of three ways: as its fields, as the name of a shared instance (Singletons), or as
+/// its parts, which are the arguments that create it again. CanChange says that such a value is mutable.
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "The type has a member of this array type.")]
@@ -36,8 +40,7 @@ internal static class FrameworkTypes
         | DynamicallyAccessedMemberTypes.PublicMethods | DynamicallyAccessedMemberTypes.PublicProperties
         | DynamicallyAccessedMemberTypes.PublicFields | DynamicallyAccessedMemberTypes.NonPublicFields;
 
-    // Their fields are plain data.
-    private static readonly HashSet<Type> ByFields =
+    private static readonly HashSet<Type> PlainClasses =
     [
         typeof(object), typeof(LinkedList<>), typeof(LinkedListNode<>), typeof(Collection<>),
         typeof(KeyedCollection<,>), typeof(ObservableCollection<>), typeof(ReadOnlyCollection<>),
@@ -48,9 +51,8 @@ internal static class FrameworkTypes
         typeof(ImmutableArray<>.Builder), typeof(DnsEndPoint),
     ];
 
-    // These have plain fields too. They are listed by name, so that a program without them does not load or link their
-    // assemblies.
-    private static readonly HashSet<string> ByFieldsElsewhere =
+    // These are listed by name, so that a program without them does not load or link their assemblies.
+    private static readonly HashSet<string> PlainClassNames =
     [
         "System.Net.Mail.MailAddress", "System.Security.Claims.Claim", "System.Security.Claims.ClaimsIdentity",
         "System.Security.Claims.ClaimsPrincipal", "System.Xml.Linq.XDeclaration", "System.Xml.Linq.XObject",
@@ -60,7 +62,7 @@ internal static class FrameworkTypes
     ];
 
     // Their instances have internal classes, whose names must not be stored.
-    private static readonly HashSet<Type> Families =
+    private static readonly HashSet<Type> PublicBases =
     [
         typeof(FrozenSet<>), typeof(FrozenDictionary<,>), typeof(StringComparer), typeof(Comparer<>),
         typeof(EqualityComparer<>), typeof(Type), typeof(JsonValue), typeof(IPAddress), typeof(Encoding),
@@ -82,7 +84,7 @@ internal static class FrameworkTypes
 
     /// <summary>The public type that stands for a runtime type.</summary>
     public static Type Nominal(Type type) => !type.IsFramework() ? type
-        : type.SelfAndBases().FirstOrDefault(level => Families.Contains(level.Definition()))
+        : type.SelfAndBases().FirstOrDefault(level => PublicBases.Contains(level.Definition()))
             ?? Lookups.InterfaceOf(type) ?? type;
 
     /// <summary>Whether the fields that a framework type declares can be stored.</summary>
@@ -109,8 +111,8 @@ internal static class FrameworkTypes
             }.Where(known => Nominal(known.Instance.GetType()) == type);
 
     /// <summary>
-    /// Null unless the type is stored as its parts, which are the arguments that create it. Each case gives the types
-    /// of the parts, a function that splits a value into them, and one that joins them again.
+    /// Null unless the type is stored as its parts. Each case gives the types of the parts, a function that splits a
+    /// value into them, and one that joins them again.
     /// </summary>
     public static PartsShape? PartsOf(ShapeCatalog catalog, Type type)
     {
@@ -128,59 +130,55 @@ internal static class FrameworkTypes
 
         if (IsConcreteJsonNode(type))
         {
-            // A node in a state keeps its place in its tree, which may be stored through other members too. The parts
-            // are the parent and the index in it, or else the JSON text and whether names ignore case.
-            bool hasParents = catalog.Purpose == ImagePurpose.State;
+            // A node in a state keeps its place in its tree, which may be stored through other members too.
+            bool keepsParent = catalog.Purpose == ImagePurpose.State;
             return Of<JsonNode>(
                 [typeof(JsonNode), typeof(int), typeof(string), typeof(bool)],
-                node => hasParents && node.Parent is { } parent
-                    ? [parent, IndexIn(parent, node), null, false]
-                    : [null, 0, node.ToJsonString(), node.Options?.PropertyNameCaseInsensitive == true],
-                parts => parts[0] is JsonNode parent ? parent[(int)parts[1]!]! : JsonNode.Parse(
-                    (string)parts[2]!, parts[3] is true ? new() { PropertyNameCaseInsensitive = true } : null,
-                    AnyDepth)!,
+                node => SplitJsonNode(node, keepsParent),
+                JoinJsonNode,
                 canChange: true);
         }
 
-        return Text<StringBuilder>(text => text.ToString(), text => new StringBuilder(text), canChange: true)
-            ?? Text<Version>(version => version.ToString(), Version.Parse)
-            ?? Text<IPAddress>(address => address.ToString(), IPAddress.Parse)
-            ?? Text<IPEndPoint>(endPoint => endPoint.ToString(), IPEndPoint.Parse, canChange: true)
-            ?? Text<CultureInfo>(
+        return TextIfType<StringBuilder>(text => text.ToString(), text => new StringBuilder(text), canChange: true)
+            ?? TextIfType<Version>(version => version.ToString(), Version.Parse)
+            ?? TextIfType<IPAddress>(address => address.ToString(), IPAddress.Parse)
+            ?? TextIfType<IPEndPoint>(endPoint => endPoint.ToString(), IPEndPoint.Parse, canChange: true)
+            ?? TextIfType<CultureInfo>(
                 culture => culture.IsReadOnly ? culture.Name : throw new NotSupportedException(
                     "This culture can be changed. Use CultureInfo.GetCultureInfo."),
                 CultureInfo.GetCultureInfo)
-            ?? Text<CompareInfo>(order => order.Name, CompareInfo.GetCompareInfo)
-            ?? Text<TimeZoneInfo>(FormatZone, ParseZone)
-            ?? Text<Type>(named => catalog.Names.NameOf(named, typeof(object)),
+            ?? TextIfType<CompareInfo>(order => order.Name, CompareInfo.GetCompareInfo)
+            ?? TextIfType<TimeZoneInfo>(FormatZone, ParseZone)
+            ?? TextIfType<Type>(named => catalog.Names.NameOf(named, typeof(object)),
                 name => catalog.Names.Resolve(name, typeof(object)))
-            ?? Text<JsonElement>(json => json.ValueKind == JsonValueKind.Undefined ? "" : json.GetRawText(),
+            ?? TextIfType<JsonElement>(json => json.ValueKind == JsonValueKind.Undefined ? "" : json.GetRawText(),
                 text => text.Length == 0 ? default : JsonElement.Parse(text, AnyDepth))
-            ?? Text<JsonDocument>(json => json.RootElement.GetRawText(), text => JsonDocument.Parse(text, AnyDepth))
-            ?? Exactly<Uri>([typeof(string), typeof(bool)], uri => [uri.OriginalString, uri.IsAbsoluteUri],
+            ?? TextIfType<JsonDocument>(
+                json => json.RootElement.GetRawText(), text => JsonDocument.Parse(text, AnyDepth))
+            ?? PartsIfType<Uri>([typeof(string), typeof(bool)], uri => [uri.OriginalString, uri.IsAbsoluteUri],
                 parts => new Uri((string)parts[0]!, parts[1] is true ? UriKind.Absolute : UriKind.Relative))
-            ?? Exactly<Regex>([typeof(string), typeof(RegexOptions), typeof(TimeSpan)],
+            ?? PartsIfType<Regex>([typeof(string), typeof(RegexOptions), typeof(TimeSpan)],
                 regex => [regex.ToString(), regex.Options, regex.MatchTimeout],
                 parts => new Regex((string)parts[0]!, (RegexOptions)parts[1]!, (TimeSpan)parts[2]!))
-            ?? Exactly<BitArray>([typeof(int), typeof(byte[])], bits => [bits.Length, BytesOf(bits)],
+            ?? PartsIfType<BitArray>([typeof(int), typeof(byte[])], bits => [bits.Length, BytesOf(bits)],
                 parts => new BitArray((byte[])parts[1]!) { Length = (int)parts[0]! }, canChange: true)
-            ?? Exactly<MemoryStream>([typeof(byte[]), typeof(long)], stream => [stream.ToArray(), stream.Position],
+            ?? PartsIfType<MemoryStream>([typeof(byte[]), typeof(long)], stream => [stream.ToArray(), stream.Position],
                 parts => StreamOf((byte[])parts[0]!, (long)parts[1]!), canChange: true)
-            ?? Exactly<Hashtable>(
+            ?? PartsIfType<Hashtable>(
                 UntypedMaps.HashtableParts, UntypedMaps.Split, UntypedMaps.JoinHashtable, canChange: true)
-            ?? Exactly<ExpandoObject>(
+            ?? PartsIfType<ExpandoObject>(
                 UntypedMaps.ExpandoParts, UntypedMaps.Split, UntypedMaps.JoinExpando, canChange: true)
-            ?? Exactly<StringComparer>([typeof(string), typeof(CompareOptions)],
+            ?? PartsIfType<StringComparer>([typeof(string), typeof(CompareOptions)],
                 comparer => StringComparer.IsWellKnownCultureAwareComparer(
                     comparer, out CompareInfo? culture, out CompareOptions options)
                     ? [culture.Name, options] : throw new NotSupportedException("The comparer is unknown."),
                 parts => CompareInfo.GetCompareInfo((string)parts[0]!).GetStringComparer((CompareOptions)parts[1]!));
 
-        PartsShape? Text<T>(Func<T, string> format, Func<string, T> parse, bool canChange = false)
+        PartsShape? TextIfType<T>(Func<T, string> format, Func<string, T> parse, bool canChange = false)
             where T : notnull =>
-            Exactly<T>([typeof(string)], value => [format(value)], parts => parse((string)parts[0]!), canChange);
+            PartsIfType<T>([typeof(string)], value => [format(value)], parts => parse((string)parts[0]!), canChange);
 
-        PartsShape? Exactly<T>(
+        PartsShape? PartsIfType<T>(
             Type[] parts, Func<T, object?[]> split, Func<object?[], object> join, bool canChange = false) =>
             type == typeof(T) ? Of(parts, split, join, canChange) : null;
 
@@ -232,8 +230,8 @@ internal static class FrameworkTypes
 
         if (type.Is(typeof(Lazy<>)))
         {
-            // A Lazy that has run is stored as its value. Until then it holds only a delegate, and so counts as code,
-            // for which only its origin is stored (see CodeValues).
+            // A Lazy that has run is stored as its value. Until then it holds only a delegate (IsCode), so a reader
+            // must get it from the program's own initializer (see CodeValues).
             ConstructorInfo create = type.GetConstructor(type.GenericTypeArguments)!;
             return new PartsShape(type, Places(catalog, type.GenericTypeArguments),
                 value => [type.GetProperty("Value")!.GetValue(value)], create.Invoke)
@@ -267,7 +265,7 @@ internal static class FrameworkTypes
             CanChange = true,
         };
 
-        // The constructor counts the elements, so they must be complete by then.
+        // The constructor in Join counts the elements, so the inner collection must be complete by then.
         object?[] Split(object value) => inner.GetValue(value) is { } items && items.GetType().IsFramework()
             ? [items, type.GetProperty("BoundedCapacity")!.GetValue(value),
                 type.GetProperty("IsAddingCompleted")!.GetValue(value)]
@@ -286,9 +284,9 @@ internal static class FrameworkTypes
     }
 
     private static bool IsPlainClass(Type type) =>
-        ByFields.Contains(type.Definition())
+        PlainClasses.Contains(type.Definition())
         || type.IsAssignableTo(typeof(ITuple))
-        || ByFieldsElsewhere.Contains(type.FullName ?? "")
+        || PlainClassNames.Contains(type.FullName ?? "")
         || IsPlainBindingList(type)
         || IsNestedInPlainCollection(type)
         || type.IsAssignableTo(typeof(Exception))
@@ -306,9 +304,19 @@ internal static class FrameworkTypes
     private static bool IsRandomAlgorithm(Type type) =>
         type.DeclaringType == typeof(Random) && !type.Name.StartsWith("ThreadSafe", StringComparison.Ordinal);
 
-    // JsonValue is abstract, but stands for its internal subclasses (see Families).
+    // JsonValue is abstract, but stands for its internal subclasses (see PublicBases).
     private static bool IsConcreteJsonNode(Type type) =>
         type.IsAssignableTo(typeof(JsonNode)) && (!type.IsAbstract || type == typeof(JsonValue));
+
+    // Two of the four parts are used: the parent and the index in it, or else the text and whether names ignore case.
+    private static object?[] SplitJsonNode(JsonNode node, bool keepsParent) => keepsParent && node.Parent is { } parent
+        ? [parent, IndexIn(parent, node), null, false]
+        : [null, 0, node.ToJsonString(), node.Options?.PropertyNameCaseInsensitive == true];
+
+    private static JsonNode JoinJsonNode(object?[] parts) => parts[0] is JsonNode parent
+        ? parent[(int)parts[1]!]!
+        : JsonNode.Parse(
+            (string)parts[2]!, parts[3] is true ? new() { PropertyNameCaseInsensitive = true } : null, AnyDepth)!;
 
     private static int IndexIn(JsonNode parent, JsonNode node) =>
         parent is JsonObject map ? map.IndexOf(node.GetPropertyName()) : node.GetElementIndex();

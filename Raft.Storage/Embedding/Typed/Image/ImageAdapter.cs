@@ -14,10 +14,14 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// A shape says how this build stores a type. A place is where a value is declared, and a slot is a place that is a
 /// field. Follow resolves a stored reference, and Bare takes a value out of the JSON object that holds its metadata.
+/// Unwrap also steps into wrappers such as a ReadOnlyCollection. A sequence is any type that can be built from the
+/// elements of another collection. A collection shape's Value is null unless its elements are pairs.
 /// </remarks>
 internal sealed class ImageAdapter(
     ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json, Func<string, bool> warn)
 {
+    private const int JsonLevelsPerObject = 3; // at most: a wrapper, its array, and a pair
+
     private readonly StoredGraph _graph = new(image);
     private readonly JsonElement? _notes = Member(image[image.GetArrayLength() - 1], ImageFormat.Notes);
 
@@ -59,11 +63,12 @@ internal sealed class ImageAdapter(
             return;
         }
 
-        if (TryConvert(stored, place.Shape))
+        if (TryWriteConverted(stored, place.Shape))
             return;
 
-        Shape? shape = ShapeOf(stored, storedAs ?? place);
-        if (shape != place.Shape && Member(stored, ImageFormat.Value) is { } inner && TryConvert(inner, shape))
+        // The stored class may have a converter although the declared type has none.
+        Shape? shape = ShapeOfStored(stored, storedAs ?? place);
+        if (shape != place.Shape && Member(stored, ImageFormat.Value) is { } inner && TryWriteConverted(inner, shape))
             return;
 
         shape = ShapeToWrite(shape, place);
@@ -93,20 +98,19 @@ internal sealed class ImageAdapter(
             json.Flush();
     }
 
-    /// <summary>
-    /// A value that its converter could not read is written as if there were none. A list that must become like its
-    /// member's initializer takes the member's shape. A collection with a comparer is left to ReplaceLostComparer.
-    /// </summary>
     private Shape? ShapeToWrite(Shape? shape, Place place) =>
-        shape is ConvertedShape ? catalog.WithoutConverter(shape.Type)
-        : shape is not (null or CollectionShape { Comparer: not null }) && TakesInitialKind(place, shape) ? place.Shape
+        shape is ConvertedShape ? catalog.WithoutConverter(shape.Type) // the converter could not read the value
+        : MustBecomeGrowable(shape, place) ? place.Shape
         : shape;
+
+    private bool MustBecomeGrowable(Shape? shape, Place place) =>
+        shape is not (null or CollectionShape { Comparer: not null }) && HasInitializerChanged(place, shape);
 
     /// <summary>
     /// Reads a value with its JsonConverter, and passes the result to the reader. False if there is no converter, or if
     /// it was added after the value was stored.
     /// </summary>
-    private bool TryConvert(JsonElement stored, Shape? shape)
+    private bool TryWriteConverted(JsonElement stored, Shape? shape)
     {
         if (shape is not ConvertedShape converted)
             return false;
@@ -131,7 +135,7 @@ internal sealed class ImageAdapter(
     /// Chooses this build's shape for a stored value. Null if the stored type matters, and this build has none that
     /// fits.
     /// </summary>
-    private Shape? ShapeOf(JsonElement stored, Place place)
+    private Shape? ShapeOfStored(JsonElement stored, Place place)
     {
         Shape declared = Sequences.ClassFor(place, catalog);
         if (Member(stored, ImageFormat.Type)?.GetString() is not { } name)
@@ -172,9 +176,9 @@ internal sealed class ImageAdapter(
             .Where(shape => shape is null || Array.TrueForAll(fields, field => shape.TryFind(field.Name, out _)))
             .ToArray();
 
-    /// <summary>Whether a stored collection must become like its member's initializer, which has changed.</summary>
-    private bool TakesInitialKind(Place place, Shape shape) =>
-        place is Slot slot && slot.NeedsInitialKind(shape) && ImageNotes.IsOwnKind(_notes, slot, shape) == false;
+    /// <summary>Whether the member's initializer has since gained a comparer, or become a list that can grow.</summary>
+    private bool HasInitializerChanged(Place place, Shape shape) =>
+        place is Slot slot && slot.DiffersFromInitializer(shape) && ImageNotes.IsOwnKind(_notes, slot, shape) == false;
 
     /// <summary>
     /// Writes the type, and for a shared object its id or a reference. Returns true for a reference; otherwise the
@@ -196,8 +200,8 @@ internal sealed class ImageAdapter(
         {
             forms.Add((shape, id = ++_lastId));
 
-            // One level of objects takes up to three levels of JSON: a wrapper, its array, and a pair.
-            if (json.CurrentDepth < 3 * ImageWriter.InlineDepth
+            // Write the object here, unless it is too deep and the reader can fill in its fields later.
+            if (json.CurrentDepth < JsonLevelsPerObject * ImageWriter.InlineDepth
                 || shape is not ObjectShape { IsDeeplyImmutable: false } fields || !HasFieldsOf(value, fields))
             {
                 json.WriteNumber(ImageFormat.Id, id);
@@ -231,8 +235,8 @@ internal sealed class ImageAdapter(
 
     private bool IsComparerLost(JsonElement value, CollectionShape shape, Place comparerPlace, Place place) =>
         Member(value, ImageFormat.Comparer) is { } comparer
-            ? ShapeOf(comparer, comparerPlace) is null
-            : Member(value, ImageFormat.Static) is null && TakesInitialKind(place, shape);
+            ? ShapeOfStored(comparer, comparerPlace) is null
+            : Member(value, ImageFormat.Static) is null && HasInitializerChanged(place, shape);
 
     /// <summary>Whether a value was stored field by field, in a form that this shape can read.</summary>
     private bool HasFieldsOf(JsonElement value, ObjectShape shape)
@@ -266,12 +270,12 @@ internal sealed class ImageAdapter(
         }
         else if (shape is FSharpShape && FieldsOf(value) is [{ Name: FSharpShape.EarlierField }])
         {
-            json.WriteNull(FSharpShape.EarlierField);
+            json.WriteNull(FSharpShape.EarlierField); // the form of release 0.5.0, which the reader handles
         }
-        else if (Member(value, ImageFormat.Json) is { } foreign)
+        else if (Member(value, ImageFormat.Json) is { } packageJson)
         {
             json.WritePropertyName(ImageFormat.Json);
-            Copy(foreign);
+            Copy(packageJson);
         }
         else if (Member(value, ImageFormat.Static) is null && Sequences.ContentOf(shape, catalog) is { } content)
         {
@@ -281,7 +285,7 @@ internal sealed class ImageAdapter(
         {
             json.WritePropertyName(ImageFormat.Value);
             if (shape.Type == typeof(Uri) && value.ValueKind == JsonValueKind.String)
-                WriteUri(new Uri(value.GetString()!, UriKind.RelativeOrAbsolute));
+                WriteAsUriParts(new Uri(value.GetString()!, UriKind.RelativeOrAbsolute));
             else if (shape is PartsShape { IsText: false } parts)
                 WriteParts(Bare(value), parts.Parts);
             else
@@ -289,7 +293,7 @@ internal sealed class ImageAdapter(
         }
     }
 
-    private void WriteUri(Uri uri)
+    private void WriteAsUriParts(Uri uri)
     {
         json.WriteStartArray();
         json.WriteStringValue(uri.OriginalString);
@@ -324,7 +328,7 @@ internal sealed class ImageAdapter(
             json.WritePropertyName(slot?.StoredName ?? field.Name);
             if (slot is null)
                 json.WriteBooleanValue(!ImageNotes.IsZero(JsonMarshal.GetRawUtf8Value(field.Value)));
-            else if (!TryConvert(field.Value, shape.FindFormerConverter(slot, field.Name)))
+            else if (!TryWriteConverted(field.Value, shape.FindFormerConverter(slot, field.Name)))
                 Write(field.Value, slot);
         }
 
@@ -339,7 +343,7 @@ internal sealed class ImageAdapter(
     private void WriteSequence(
         JsonElement value, Shape shape, CollectionShape content, string? storedType, bool isShared)
     {
-        if (content.Value is null && IsArrayInStruct(value, shape, content, storedType))
+        if (content.Value is null && WasArrayInStruct(value, shape, content, storedType))
             value = Bare(value)[0];
 
         if (shape is PartsShape parts)
@@ -361,8 +365,12 @@ internal sealed class ImageAdapter(
         WriteItems(value, items, content, element, isShared);
     }
 
-    /// <summary>An ImmutableArray or a Memory is stored like a list whose only element is the array.</summary>
-    private bool IsArrayInStruct(JsonElement value, Shape shape, CollectionShape content, string? storedType)
+    /// <summary>
+    /// Whether a value was stored as an ImmutableArray or a Memory. Those are written as [array], which looks like a
+    /// list with one element. The stored type name decides, or else the form of that element. The shape is a PartsShape
+    /// if this build declares such a struct.
+    /// </summary>
+    private bool WasArrayInStruct(JsonElement value, Shape shape, CollectionShape content, string? storedType)
     {
         if (storedType is not null || !IsArrayOf(value, 1))
             return IsArrayOf(Bare(value), 1) && Sequences.IsArrayInStruct(storedType);
@@ -372,9 +380,9 @@ internal sealed class ImageAdapter(
             return shape is PartsShape && content.Statics?.InstanceOf(name.GetString()!) is not null;
 
         if (Bare(only).ValueKind == JsonValueKind.String)
-            return content.Key.Type == typeof(byte);
+            return content.Key.Type == typeof(byte); // a byte array is a Base64 string
 
-        // If both readings fit, or neither, this level is taken to be unchanged.
+        // If both readings fit, or neither, the type is taken to be unchanged.
         bool fitsAsList = _graph.HasFormOf(value, content), fitsAsStruct = _graph.HasFormOf(Bare(only), content);
         return Bare(only).ValueKind is JsonValueKind.Array or JsonValueKind.Null
             && (fitsAsList == fitsAsStruct ? shape is PartsShape : fitsAsStruct);
@@ -385,7 +393,7 @@ internal sealed class ImageAdapter(
     {
         if (shape.Comparer is not null && Member(value, ImageFormat.Comparer) is { } comparer)
         {
-            if (ShapeOf(comparer, shape.Comparer) is null)
+            if (ShapeOfStored(comparer, shape.Comparer) is null)
             {
                 warn($"A {shape.Type.DisplayName()} was stored with the comparer {Member(comparer, ImageFormat.Type)}, "
                     + "which is gone or does not fit. It gets that of its member's initializer, or else the default.");
@@ -407,7 +415,7 @@ internal sealed class ImageAdapter(
         json.WritePropertyName(ImageFormat.Value);
         if (items is null)
         {
-            Copy(FieldsOf(value).Length > 0 ? value : Bare(value));
+            Copy(FieldsOf(value).Length > 0 ? value : Bare(value)); // Base64 bytes, or what the reader will refuse
             return;
         }
 
@@ -441,9 +449,12 @@ internal sealed class ImageAdapter(
     /// <summary>As in System.Text.Json, a dictionary's keys may change between integers and strings.</summary>
     private static JsonElement RespellKey(JsonElement key, Place place) =>
         place.Shape is ScalarShape && place.Type != typeof(char) && key.ToString() is var text
-        && long.TryParse(text, CultureInfo.InvariantCulture, out long number)
-        && number.ToString(CultureInfo.InvariantCulture) == text
+        && IsCanonicalInteger(text)
             ? JsonElement.Parse(place.Type == typeof(string) ? $"\"{text}\"" : text) : key;
+
+    private static bool IsCanonicalInteger(string text) =>
+        long.TryParse(text, CultureInfo.InvariantCulture, out long number)
+        && number.ToString(CultureInfo.InvariantCulture) == text;
 
     private void Pass(JsonEncodedText name, object value)
     {

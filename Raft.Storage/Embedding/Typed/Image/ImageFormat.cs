@@ -21,15 +21,16 @@ namespace Raft.Storage.Typed;
 /// <item><term>$type</term><description>The runtime type, unless the declared one implies it.</description></item>
 /// <item><term>$id, $ref</term><description>An object that is shared, and a reference to it.</description></item>
 /// <item><term>$static</term><description>The field that holds the instance.</description></item>
-/// <item><term>$code</term><description>See <see cref="CodeValues"/>.</description></item>
-/// <item><term>$comparer, $layout</term><description>See <see cref="CollectionContent"/>.</description></item>
+/// <item><term>$code</term><description>Where the program creates this code.</description></item>
+/// <item><term>$comparer, $layout</term><description>A collection's comparer, and bounds or slots.</description></item>
 /// <item><term>$value</term><description>The value itself, unless it consists of fields.</description></item>
-/// <item><term>$json</term><description>See <see cref="PackageClass"/>.</description></item>
-/// <item><term>$notes</term><description>In a last element; see <see cref="ImageNotes"/>.</description></item>
+/// <item><term>$json</term><description>A third-party class, as System.Text.Json writes it.</description></item>
+/// <item><term>$notes</term><description>In a last element: hints for a build with other types.</description></item>
 /// </list>
 /// <para>
 /// A shape describes how one runtime type is stored. A place is a field, an element or the root. Code is a
-/// value that cannot be stored as data, such as a comparer made from a lambda.
+/// value that cannot be stored as data, such as a comparer made from a lambda. Reading has two attempts: if the
+/// image does not fit this build's types as it is, it is adapted to them, and read again.
 /// </para>
 /// <para>
 /// The format is frozen: it gains no further shapes, and infers nothing more about a program. A case that it does not
@@ -61,7 +62,7 @@ internal sealed class ImageFormat
     private readonly FlatReader _flat; // a fast path for objects that hold only scalars and byte arrays
     private readonly ConcurrentDictionary<string, bool> _warned = new();
     private readonly Dictionary<string, object> _initialCode = [];
-    private readonly ConcurrentBag<Scratch> _scratchPool = [];
+    private readonly ConcurrentBag<BufferedWriter> _idleWriters = [];
 
     /// <param name="catalog">The shapes.</param>
     /// <param name="root">The declared type of the values.</param>
@@ -79,7 +80,7 @@ internal sealed class ImageFormat
 
     public StaticContents Statics => field ??= new StaticContents(this);
 
-    /// <summary>Whether a member may run release 0.5.0, which must read what is written now.</summary>
+    /// <summary>Whether a node may run release 0.5.0, which must read what is written now.</summary>
     public Func<bool>? HasOlderReaders { get; init; }
 
     /// <summary>Whether members of type object are stored as their JSON, and arrive as that.</summary>
@@ -92,7 +93,7 @@ internal sealed class ImageFormat
         {
             using Utf8JsonWriter discarded = new(Stream.Null, ImageWriter.Options);
             new ImageWriter(this) { InitialCode = _initialCode }
-                .WriteFirst(discarded, initial, Root, skipsScalars: true);
+                .WriteFirstPass(discarded, initial, Root, isDryRun: true);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
@@ -123,14 +124,16 @@ internal sealed class ImageFormat
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
     public byte[] ToBytes(object? value, ReadOnlySpan<byte> header = default)
     {
-        Scratch scratch = _scratchPool.TryTake(out Scratch? idle) ? idle : new Scratch(new ImageWriter(this));
-        byte[] bytes = [.. header, .. scratch.Write(value, Root)];
-        bool needsReadBack = scratch.Writer.NeedsReadBack;
-        if (bytes.Length < MaxReusedBytes && !scratch.Writer.HasSharedObjects)
-            _scratchPool.Add(scratch);
+        BufferedWriter buffered =
+            _idleWriters.TryTake(out BufferedWriter? idle) ? idle : new BufferedWriter(new ImageWriter(this));
+        byte[] bytes = [.. header, .. buffered.Write(value, Root)];
+        bool needsReadBack = buffered.Writer.NeedsReadBack;
+        if (bytes.Length < MaxReusedBytes && !buffered.Writer.HasSharedObjects)
+            _idleWriters.Add(buffered);
 
+        // Reading this image runs code of the program. If that fails, it must do so now, before the image is stored.
         if (needsReadBack)
-            ReadExactly(bytes.AsSpan(header.Length), Root);
+            ReadAsItIs(bytes.AsSpan(header.Length), Root);
 
         return bytes;
     }
@@ -154,16 +157,16 @@ internal sealed class ImageFormat
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
     public bool TryOut(object? value, long limit)
     {
-        Scratch scratch = new(new ImageWriter(this) { Limit = limit });
+        BufferedWriter buffered = new(new ImageWriter(this) { Limit = limit });
         try
         {
-            ReadOnlySpan<byte> image = scratch.Write(value, Root);
-            if (scratch.Writer.NeedsReadBack)
-                ReadExactly(image, Root);
+            ReadOnlySpan<byte> image = buffered.Write(value, Root);
+            if (buffered.Writer.NeedsReadBack)
+                ReadAsItIs(image, Root);
 
             return true;
         }
-        catch (SerializationException) when (scratch.Writer.HasExceededLimit)
+        catch (SerializationException) when (buffered.Writer.HasExceededLimit)
         {
             return false;
         }
@@ -177,7 +180,7 @@ internal sealed class ImageFormat
     {
         try
         {
-            return ReadExactly(image, root);
+            return ReadAsItIs(image, root);
         }
         catch (SerializationException refusal)
         {
@@ -191,7 +194,7 @@ internal sealed class ImageFormat
         long start = image.Position;
         try
         {
-            return ReadExactly(image, new ImageReader(this), Root);
+            return ReadAsItIs(image, new ImageReader(this), Root);
         }
         catch (SerializationException refusal) when (image.Length < Array.MaxLength)
         {
@@ -206,10 +209,10 @@ internal sealed class ImageFormat
         if (Catalog.Of(value.GetType()).IsDeeplyImmutable)
             return value;
 
-        Scratch scratch = new(new ImageWriter(this) { Passed = [] });
-        JsonCursor json = new(scratch.Write(value, Root));
-        return scratch.Writer.HasMutableObjects
-            ? Read(ref json, new ImageReader(this, scratch.Writer.Passed), Root) : value;
+        BufferedWriter buffered = new(new ImageWriter(this) { Passed = [] });
+        JsonCursor json = new(buffered.Write(value, Root));
+        return buffered.Writer.HasMutableObjects
+            ? RunReader(ref json, new ImageReader(this, buffered.Writer.Passed), Root) : value;
     }
 
     /// <summary>The path to the first member in which two values differ; null if there is none.</summary>
@@ -265,15 +268,15 @@ internal sealed class ImageFormat
 
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
     public static byte[] ToBytes(ImageWriter writer, object value, Place root) =>
-        new Scratch(writer).Write(value, root).ToArray();
+        new BufferedWriter(writer).Write(value, root).ToArray();
 
-    private static object? ReadExactly(Stream image, ImageReader reader, Place root)
+    private static object? ReadAsItIs(Stream image, ImageReader reader, Place root)
     {
         JsonCursor json = new(image);
-        return Read(ref json, reader, root);
+        return RunReader(ref json, reader, root);
     }
 
-    private static object? Read(ref JsonCursor json, ImageReader reader, Place root)
+    private static object? RunReader(ref JsonCursor json, ImageReader reader, Place root)
     {
         try
         {
@@ -281,25 +284,26 @@ internal sealed class ImageFormat
         }
         catch (Exception exception) when (exception is not (OutOfMemoryException or IOException or StorageException))
         {
-            // Add advice if an adapted image (see ReadAdapted) has failed with another kind of exception than a
-            // refusal.
-            throw reader.Path.Describe(root.Type, exception, !reader.IsAdapted || exception is SerializationException
-                ? "" : " If the member's type has changed, change it back, or give the member a [JsonConverter] that "
-                    + "also reads the earlier form.");
+            throw reader.Path.Describe(root.Type, exception, AdviceFor(exception, reader));
         }
     }
 
-    private object? ReadExactly(ReadOnlySpan<byte> image, Place root)
+    private static string AdviceFor(Exception exception, ImageReader reader) =>
+        !reader.IsAdapted || exception is SerializationException
+            ? ""
+            : " If the member's type has changed, change it back, or give the member a [JsonConverter] that "
+                + "also reads the earlier form.";
+
+    private object? ReadAsItIs(ReadOnlySpan<byte> image, Place root)
     {
         JsonCursor json = new(image);
-        object? value = Read(ref json, new ImageReader(this), root);
+        object? value = RunReader(ref json, new ImageReader(this), root);
         if (root == Root)
-            _flat.Learn(image);
+            _flat.Learn(image); // so that later images of this type can take the fast path
 
         return value;
     }
 
-    // The second attempt at a refused image: it is rewritten to fit this build's types, and then read again.
     private object? ReadAdapted(Stream image, Place root, SerializationException refusal)
     {
         using ChunkStream adapted = new();
@@ -319,7 +323,7 @@ internal sealed class ImageFormat
         }
 
         adapted.Position = 0;
-        return ReadExactly(adapted, new ImageReader(this, adapter.Passed) { IsAdapted = true }, root);
+        return ReadAsItIs(adapted, new ImageReader(this, adapter.Passed) { IsAdapted = true }, root);
     }
 
     private void Write(Stream destination, object? value, ImageWriter writer, bool triesConstructors = false)
@@ -330,9 +334,9 @@ internal sealed class ImageFormat
         {
             // The first pass discards its output. It finds the shared objects, which the second pass writes with ids.
             using Utf8JsonWriter json = new(Stream.Null, ImageWriter.Options);
-            writer.WriteFirst(json, value, Root, skipsScalars: true);
+            writer.WriteFirstPass(json, value, Root, isDryRun: true);
             json.Reset(triesConstructors && writer.HasUntriedConstructor ? trial : destination);
-            writer.WriteSecond(json, value, Root);
+            writer.WriteSecondPass(json, value, Root);
         }
         catch (Exception exception) when (
             exception is not (OutOfMemoryException or IOException or StorageException or OperationCanceledException))
@@ -343,14 +347,14 @@ internal sealed class ImageFormat
         if (trial.Length > 0)
         {
             trial.Position = 0;
-            ReadExactly(trial, new ImageReader(this), Root);
+            ReadAsItIs(trial, new ImageReader(this), Root);
             trial.Position = 0;
             trial.CopyTo(destination);
         }
     }
 
     /// <summary>Writes images to memory. It is not used again after a failure.</summary>
-    private sealed class Scratch(ImageWriter writer)
+    private sealed class BufferedWriter(ImageWriter writer)
     {
         private readonly ArrayBufferWriter<byte> _bytes = new();
 
@@ -363,9 +367,10 @@ internal sealed class ImageFormat
         {
             try
             {
-                writer.WriteFirst(Restart(), value, root);
+                // The output of the first pass is the image, unless it has found shared objects, which need ids.
+                writer.WriteFirstPass(Restart(), value, root);
                 if (writer.HasSharedObjects)
-                    writer.WriteSecond(Restart(), value, root);
+                    writer.WriteSecondPass(Restart(), value, root);
 
                 return _bytes.WrittenSpan;
             }

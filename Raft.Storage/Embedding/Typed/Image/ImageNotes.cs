@@ -5,27 +5,33 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Collects the notes at the end of an image (the JSON of an object graph). They guide a reader whose build lacks a
-/// stored member or class. By default, that reader assumes that a member with null, 0 or false was never set, that any
-/// other value is data, and that an unknown class has moved to another namespace. The notes list the exceptions: true
-/// marks a name that the reader must know, and false marks one that it may ignore. "$enums" gives the number of each
-/// enum value, for a build that has changed a member from an enum to a number. "$kinds" lists the members in which the
-/// program has replaced the initializer's kind of collection.
+/// Collects the notes at the end of an image (the JSON of an object graph), and looks them up in a stored one. They
+/// guide a reader whose build has other types than the writer's.
 /// </summary>
+/// <remarks>
+/// A reader may drop a member that it lacks only if the member is unset, that is, still has its initial value. Without
+/// a note, it takes exactly the zero values (null, 0 and false) to be unset. The notes are:
+/// <list type="bullet">
+/// <item>"Class.member": false if the member is unset although not zero, and true if it was set to zero.</item>
+/// <item>A class name, if another class has the same short name and must not be taken for it.</item>
+/// <item>"$enums": the number of each enum value, for a build that has changed the member to a number.</item>
+/// <item>"$kinds": the members whose collection the program has replaced with another kind than the initializer's,
+/// namely one that lacks its comparer or cannot grow.</item>
+/// </list>
+/// </remarks>
 internal sealed class ImageNotes(ShapeCatalog catalog)
 {
     private static readonly JsonEncodedText Enums = JsonEncodedText.Encode("$enums");
     private static readonly JsonEncodedText Kinds = JsonEncodedText.Encode("$kinds");
 
-    private readonly Dictionary<string, decimal?> _numbers = []; // null if two enums disagree
+    private readonly Dictionary<string, decimal?> _enumNumbers = []; // null if two enums disagree
     private readonly List<InitialValue> _members = [];
-    private readonly HashSet<string> _classes = [];
-    private readonly HashSet<string> _kinds = [];
-    private readonly List<ObjectShape> _holders = [];
-    private Seen[] _seen = [];
+    private readonly HashSet<string> _classesWithNamesake = [];
+    private readonly HashSet<string> _membersWithOwnKind = [];
+    private readonly List<ObjectShape> _writtenClasses = [];
+    private Seen[] _seen = []; // indexed by InitialValue.Number
 
-    // What a member has held in the objects written so far. "Unset" means its initial value, and "zero" means null, 0
-    // or false. The flags ascend in precedence, so comparing a combination with a flag tests the highest one seen.
+    // What a member has held in the objects written so far. Only the highest flag counts, so values are compared.
     [Flags]
     private enum Seen : byte
     {
@@ -35,8 +41,8 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         Data = 8,
     }
 
-    /// <summary>Whether even an empty list of kinds is written. Commands and values save those bytes.</summary>
-    public bool ListsKinds { get; set; }
+    /// <summary>Whether "$kinds" is written even if empty, which tells a reader that nothing was replaced.</summary>
+    public bool AlwaysListsKinds { get; set; }
 
     public static bool IsZero(ReadOnlySpan<byte> json) =>
         json.SequenceEqual("null"u8) || json.SequenceEqual("0"u8) || json.SequenceEqual("false"u8);
@@ -56,8 +62,9 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         : FindInUnknownClasses(notes, member, names);
 
     /// <summary>
-    /// Whether the writer itself has put a collection into a member that <see cref="Slot.NeedsInitialKind"/>; if not,
-    /// the member has changed since. Null if the image does not say, like those of release 0.5.0 and most values.
+    /// Explains a stored collection of another kind than its member's initializer. True: the program put it there.
+    /// False: the member has changed since, as it must have if the keys cannot be sorted without a comparer. Null: the
+    /// image has no "$kinds".
     /// </summary>
     public static bool? IsOwnKind(JsonElement? notes, Slot slot, Shape shape) =>
         IsListedInKinds(notes, slot) ?? (shape is CollectionShape { NeedsComparer: true } ? false : null);
@@ -80,34 +87,34 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
             _seen[member.Number] = 0;
 
         _members.Clear();
-        _classes.Clear();
-        _kinds.Clear();
-        _holders.Clear();
-        ListsKinds = false;
-        _numbers.Clear();
+        _classesWithNamesake.Clear();
+        _membersWithOwnKind.Clear();
+        _writtenClasses.Clear();
+        AlwaysListsKinds = false;
+        _enumNumbers.Clear();
     }
 
-    public void AddClass(string name) => _classes.Add(name);
+    public void AddClassWithNamesake(string name) => _classesWithNamesake.Add(name);
 
-    public void AddKind(Slot slot) => _kinds.Add(slot.StoredName);
+    public void AddOwnKind(Slot slot) => _membersWithOwnKind.Add(slot.StoredName);
 
     /// <summary>Records that the image contains an object of this class.</summary>
     public void AddHolder(ObjectShape shape)
     {
-        foreach (ObjectShape known in _holders)
+        foreach (ObjectShape known in _writtenClasses)
         {
             if (known == shape)
                 return;
         }
 
-        _holders.Add(shape);
+        _writtenClasses.Add(shape);
     }
 
     /// <summary>Notes the number of an enum value, and returns its name.</summary>
     public string AddEnum(string name, object value)
     {
         decimal number = Convert.ToDecimal(value, CultureInfo.InvariantCulture);
-        ref decimal? noted = ref CollectionsMarshal.GetValueRefOrAddDefault(_numbers, name, out bool exists);
+        ref decimal? noted = ref CollectionsMarshal.GetValueRefOrAddDefault(_enumNumbers, name, out bool exists);
         noted = !exists || noted == number ? number : null;
         return name;
     }
@@ -122,7 +129,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
             _members.Add(member);
 
         // Once one object has set the member, a reader that lacks it must fail, whatever the other objects hold.
-        if (seen < Seen.SetToZero)
+        if (!WasSet(seen))
         {
             seen |= member.IsUnset(value, catalog) ? SeenIfUnset(value) : SeenIfSet(value);
         }
@@ -134,35 +141,34 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         int depth = json.CurrentDepth;
         foreach (InitialValue member in _members)
         {
-            // Only UnsetButNotZero and SetToZero contradict what a reader assumes by default.
             Seen seen = _seen[member.Number];
             if (NeedsNote(seen))
-                EnsureOpen().WriteBoolean(member.Name, seen >= Seen.SetToZero);
+                EnsureOpen().WriteBoolean(member.Name, WasSet(seen));
 
-            // Another class may have data in a member of the same name. If that class is renamed, Find would apply the
-            // "false" above to it. A null note without a class name prevents that, since not all notes are false.
-            if (_holders.Count > 1 && IsNotedAsIgnorable(seen) && MayHaveData(member.StoredName))
+            // Suppose A.x is noted as false, B.x holds data, and a later build renames both classes. Find would apply
+            // A's note to B, and drop the data. The extra note ".x": null makes the notes disagree, so none counts.
+            if (_writtenClasses.Count > 1 && IsNotedAsIgnorable(seen) && MayHaveData(member.StoredName))
             {
                 EnsureOpen().WriteNull($".{member.StoredName}");
             }
         }
 
-        if (ListsKinds || _kinds.Count > 0)
+        if (AlwaysListsKinds || _membersWithOwnKind.Count > 0)
         {
             EnsureOpen().WriteStartArray(Kinds);
-            foreach (string name in _kinds)
+            foreach (string name in _membersWithOwnKind)
                 json.WriteStringValue(name);
 
             json.WriteEndArray();
         }
 
-        foreach (string name in _classes)
+        foreach (string name in _classesWithNamesake)
             EnsureOpen().WriteBoolean(name, true);
 
-        if (_numbers.Count > 0)
+        if (_enumNumbers.Count > 0)
             EnsureOpen().WriteStartObject(Enums);
 
-        foreach ((string name, decimal? number) in _numbers)
+        foreach ((string name, decimal? number) in _enumNumbers)
         {
             if (number is not null)
                 json.WriteNumber(name, number.Value);
@@ -187,10 +193,10 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     /// <summary>Whether a member with this name in any of the written classes may hold data without a note.</summary>
     private bool MayHaveData(string name)
     {
-        foreach (ObjectShape holder in _holders)
+        foreach (ObjectShape holder in _writtenClasses)
         {
             if (holder.TryFind(name, out int index) && index != ObjectShape.Dropped
-                && (holder.InitialValues[index] is not { } member || _seen[member.Number] >= Seen.Data))
+                && IsUntrackedOrHasData(holder, index))
             {
                 return true;
             }
@@ -199,9 +205,14 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         return false;
     }
 
+    private bool IsUntrackedOrHasData(ObjectShape holder, int index) =>
+        holder.InitialValues[index] is not { } member || _seen[member.Number] >= Seen.Data;
+
     private static Seen SeenIfUnset(object? value) => InitialValue.IsZero(value) ? Seen.Unset : Seen.UnsetButNotZero;
 
     private static Seen SeenIfSet(object? value) => InitialValue.IsZero(value) ? Seen.SetToZero : Seen.Data;
+
+    private static bool WasSet(Seen seen) => seen >= Seen.SetToZero;
 
     /// <summary>Whether the highest flag is UnsetButNotZero or SetToZero.</summary>
     private static bool NeedsNote(Seen seen) => seen is > Seen.Unset and < Seen.Data;

@@ -11,39 +11,40 @@ namespace Raft.Storage.Typed;
 /// <summary>Reads one image into new objects. <see cref="ImageFormat"/> describes the JSON.</summary>
 /// <remarks>
 /// A shape says how this build stores a type. A place is where a value is declared, and a slot is a place that is a
-/// field. A shell is an empty collection that others can refer to before it is filled.
+/// field. A shell is an empty collection that others can refer to before it is filled. A collection is open if its
+/// keys or its comparer may still be incomplete; it cannot hash or compare them yet, and is filled at the end.
+/// An image comes from storage, from the ImageAdapter after a stored one did not fit this build's types, or from a
+/// writer that copies a value within this process.
 /// </remarks>
 /// <param name="format">The shapes of this build, which may differ from the writer's.</param>
-/// <param name="passed">For a copy, <see cref="ImageWriter.Passed"/>; or <see cref="ImageAdapter.Passed"/>.</param>
+/// <param name="passed">The objects that an adapted image or a copy refers to by their index; otherwise null.</param>
 internal sealed class ImageReader(ImageFormat format, List<object>? passed = null)
 {
     // A placeholder for code, such as a comparer made from a lambda, that the holder's constructor will create.
     private static readonly object FromConstructor = new();
 
     // Most images need none of these collections.
-    private Dictionary<int, object>? _objects;
+    private Dictionary<int, object>? _objectsById;
     private HashSet<int>? _awaited; // referred to, but written after the root
-    private Dictionary<int, byte[]>? _dropped; // first written in a field that this build has removed
+    private Dictionary<int, byte[]>? _inRemovedFields; // the JSON of shared objects in fields that this build lacks
     private HashSet<object>? _sharedOrIncomplete; // a constructor gets these only if they are immutable
     private GraphCompletion? _completion;
-    private ChangeCheck? _changes;
+    private ChangeCheck? _changes; // signs of changed types, which are judged by the writer's notes at the end
     private JsonElement? _notes;
 
-    // The collection just read, if its holder's constructor supplies its comparer. Complete sets this field, and
+    // The collection just read, if its holder's constructor supplies its comparer. BuildOrDefer sets this field, and
     // ReadFields takes and clears it.
     private PendingCollection? _needsComparer;
 
-    // Counts references to objects that may be incomplete. A key that contains such a reference cannot be hashed or
-    // compared yet. Its collection is then called open, and is filled at the end.
-    private int _openReferences;
+    // Counts references to objects that may be incomplete. If it rises while a key is read, the collection is open.
+    private int _incompleteReferences;
 
     public MemberPath Path { get; } = new();
 
     /// <summary>Whether the image comes from the <see cref="ImageAdapter"/>.</summary>
     public bool IsAdapted { get; init; }
 
-    // False for a copy, which this process has just written in order to clone a value.
-    private bool IsStoredImage => passed is null || IsAdapted;
+    private bool MayBeFromOtherBuild => passed is null || IsAdapted;
 
     private GraphCompletion Completion => _completion ??= new GraphCompletion(format.Catalog);
 
@@ -55,15 +56,15 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         json.Next();
         object? root = Read(ref json, place);
         while (json.Next() != JsonTokenType.EndArray)
-            ReadDeferred(ref json);
+            ReadNotesOrDeferred(ref json);
 
         // An object that is still missing may be stored inside a field that this build has removed.
         while (_awaited?.Count > 0)
         {
-            JsonCursor dropped = new(_dropped?.GetValueOrDefault(_awaited.First())
+            JsonCursor dropped = new(_inRemovedFields?.GetValueOrDefault(_awaited.First())
                 ?? throw new FormatException("The data refers to an object that it lacks."));
             dropped.Next();
-            ReadDeferred(ref dropped);
+            ReadNotesOrDeferred(ref dropped);
         }
 
         Path.Start = null;
@@ -74,6 +75,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
     private static SerializationException Mismatch(Shape shape) =>
         new($"The data is not a {shape.Type.DisplayName()}.");
+
+    private static bool IsAtMetadata(ref JsonCursor json) => json.Reader.ValueSpan is [(byte)'$', ..];
 
     private static int[] ReadNumbers(ref JsonCursor json)
     {
@@ -95,8 +98,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return id;
     }
 
-    /// <summary>Reads an element after the root: either the notes, or an object that the writer has deferred.</summary>
-    private void ReadDeferred(ref JsonCursor json)
+    /// <summary>Reads an element after the root: the notes, or an object that was too deep to write in place.</summary>
+    private void ReadNotesOrDeferred(ref JsonCursor json)
     {
         json.Next();
         if (json.TryEnter(ImageFormat.Notes.EncodedUtf8Bytes))
@@ -104,7 +107,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             ReadOnlySpan<byte> notes = json.Capture();
 
             // The notes matter only if this build's types differ from the writer's.
-            _notes = (_changes, _dropped) is (null, null) ? null : JsonElement.Parse(notes);
+            _notes = (_changes, _inRemovedFields) is (null, null) ? null : JsonElement.Parse(notes);
             json.Expect(JsonTokenType.EndObject);
             return;
         }
@@ -115,9 +118,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         int id = ReadId(ref json, ImageFormat.Id);
         if (_awaited?.Remove(id) == true)
         {
-            Path.Start = _objects![id].GetType();
+            Path.Start = _objectsById![id].GetType();
             ObjectShape shape = (ObjectShape)format.Catalog.WithoutConverter(Path.Start);
-            ReadFields(ref json, shape, _objects[id], isReference: true);
+            ReadFields(ref json, shape, _objectsById[id], isReference: true);
             return;
         }
 
@@ -141,11 +144,11 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
                 return null;
 
             if (json.Token == JsonTokenType.StartArray)
-                NoteKind(place, place.Shape);
+                RecordIfOtherKind(place, place.Shape);
             else if (place.Shape is ScalarShape { Aliases: not [] } aliased && !IsAdapted)
-                Changes.AddAliased(aliased);
+                Changes.AddAliased(aliased); // an enum with several names for one value
 
-            object? value = json.Token == JsonTokenType.StartObject && (IsAdapted || place.Shape is not ConvertedShape)
+            object? value = json.Token == JsonTokenType.StartObject && MayHaveMetadata(place)
                 ? ReadWrapped(ref json, place) : ReadBare(ref json, place.Shape);
             return RejectMisplacedCode(value, mayBeCode);
         }
@@ -155,6 +158,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
     }
 
+    // The JSON of a converter is its own, unless the adapter has run the converter and replaced that JSON.
+    private bool MayHaveMetadata(Place place) => IsAdapted || place.Shape is not ConvertedShape;
+
     // Only a field or a comparer may be left to a constructor.
     private static object? RejectMisplacedCode(object? value, bool mayBeCode) =>
         value != FromConstructor || mayBeCode ? value : throw new FormatException("No constructor sets it.");
@@ -162,7 +168,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private object? ReadBare(ref JsonCursor json, Shape shape) => shape switch
     {
         ScalarShape scalar => scalar.Read(ref json),
-        CollectionShape collection => ReadItems(ref json, collection, default, id: 0),
+        CollectionShape collection => ReadCollection(ref json, collection, default, id: 0),
         ConvertedShape converted => converted.Read(json.Capture()),
         PartsShape parts => ReadParts(ref json, parts),
         RefusedShape refused => throw refused.Refusal,
@@ -174,7 +180,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     {
         Shape shape = place.Shape;
         json.Next();
-        if (shape is ObjectShape plain && json.Reader.ValueSpan is not [(byte)'$', ..])
+        if (shape is ObjectShape plain && !IsAtMetadata(ref json))
             return ReadFields(ref json, plain, plain.CreateUninitialized(), place.IsReference);
 
         if (json.TryEnter(ImageFormat.Type.EncodedUtf8Bytes))
@@ -190,7 +196,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         int id = ReadId(ref json, ImageFormat.Id);
-        if (id != 0 && _dropped is not null && _objects?.GetValueOrDefault(id) is { } known)
+        if (id != 0 && _inRemovedFields is not null && _objectsById?.GetValueOrDefault(id) is { } known)
         {
             // This object is inside a removed field, and has already been read for another reference. Skip its JSON.
             for (; json.Token != JsonTokenType.EndObject; json.Next())
@@ -199,7 +205,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
                 json.Capture();
             }
 
-            _openReferences++;
+            _incompleteReferences++;
             return known;
         }
 
@@ -210,7 +216,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             return Register(id, ReadStatic(ref json, shape));
 
         if (!json.Reader.ValueSpan.SequenceEqual(ImageFormat.Comparer.EncodedUtf8Bytes))
-            NoteKind(place, shape);
+            RecordIfOtherKind(place, shape);
 
         object? value;
         if (json.TryEnter(ImageFormat.Code.EncodedUtf8Bytes))
@@ -221,12 +227,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             value = Register(id, format.Catalog.ReadJson(json.Capture(), shape.Type));
         else if (shape is FSharpShape emptied && json.Reader.ValueTextEquals(FSharpShape.EarlierField))
             value = Register(id, ReadEmptied(ref json, emptied));
-        else if (IsAdapted && shape is ObjectShape { Collection: null } && json.Reader.ValueSpan is [(byte)'$', ..])
-            value = Register(id, ReadIntoWrapper(ref json, shape));
+        else if (IsAdapted && shape is ObjectShape { Collection: null } && IsAtMetadata(ref json))
+            value = Register(id, ReadFromOtherCollection(ref json, shape));
         else if (shape is ObjectShape fields)
             return ReadFields(ref json, fields, Register(id, fields.CreateUninitialized()), place.IsReference);
         else if (shape is CollectionShape collection)
-            value = ReadItems(ref json, collection, ReadHeader(ref json, collection), id);
+            value = ReadCollection(ref json, collection, ReadHeader(ref json, collection), id);
         else if (json.TryEnter(ImageFormat.Value.EncodedUtf8Bytes))
             value = ReadBare(ref json, shape) is { } bare ? Register(id, bare) : null;
         else
@@ -236,14 +242,14 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return value;
     }
 
-    private Type ReadType(ref JsonCursor json, Place place) => IsStoredImage
+    private Type ReadType(ref JsonCursor json, Place place) => MayBeFromOtherBuild
         ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
         : (Type)passed![int.Parse(json.GetString(), CultureInfo.InvariantCulture)]; // the image is a copy
 
-    // Records a collection of another kind than its member's initializer. A copy comes from this build, and is exempt.
-    private void NoteKind(Place place, Shape shape)
+    // Called for a value that is stored without a comparer. Its member's initializer may have changed since.
+    private void RecordIfOtherKind(Place place, Shape shape)
     {
-        if (place is Slot slot && IsStoredImage && slot.NeedsInitialKind(shape))
+        if (place is Slot slot && MayBeFromOtherBuild && slot.DiffersFromInitializer(shape))
             Changes.AddOtherKind(slot, shape);
     }
 
@@ -254,9 +260,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return shape.Build(new CollectionContent(shape.CreateBuffer(), null, null));
     }
 
-    private object ReadIntoWrapper(ref JsonCursor json, Shape shape) =>
+    // Creates a class that is stored as fields, such as a LinkedList, from the elements of the member's earlier type.
+    private object ReadFromOtherCollection(ref JsonCursor json, Shape shape) =>
         Sequences.ContentOf(shape, format.Catalog) is { } content
-            ? Sequences.Create(shape.Type, ReadItems(ref json, content, ReadHeader(ref json, content), id: 0))
+            ? Sequences.Create(shape.Type, ReadCollection(ref json, content, ReadHeader(ref json, content), id: 0))
             : throw Mismatch(shape);
 
     private object FindCode(string origin) =>
@@ -266,7 +273,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     {
         if (id != 0)
         {
-            (_objects ??= [])[id] = value;
+            (_objectsById ??= [])[id] = value;
             MarkSharedOrIncomplete(value);
         }
 
@@ -279,12 +286,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     /// <summary>Returns the object with an id. One that comes later in the image is created empty for now.</summary>
     private object Resolve(int id, Shape shape, Place place)
     {
-        if (_objects?.GetValueOrDefault(id) is not { } value)
+        if (_objectsById?.GetValueOrDefault(id) is not { } value)
         {
-            // An object in a removed field is read at once, unless it is an ordinary mutable one, which can be
-            // filled later.
-            if (_dropped?.GetValueOrDefault(id) is { } bytes && (shape is not ObjectShape { Package: null }
-                || IsStatic(bytes) || shape.IsDeeplyImmutable))
+            if (_inRemovedFields?.GetValueOrDefault(id) is { } bytes && CannotBeFilledLater(shape, bytes))
             {
                 JsonCursor dropped = new(bytes);
                 dropped.Next();
@@ -298,13 +302,16 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             }
         }
 
-        _openReferences += IsKnownComplete(id, shape) ? 0 : 1;
+        _incompleteReferences += IsKnownComplete(id, shape) ? 0 : 1;
         return place.IsReference && place.Type.IsInstanceOfType(value) ? value
             : throw new FormatException($"The data is shared with a member of type {value.GetType().DisplayName()}.");
-
-        static bool IsStatic(byte[] value) =>
-            JsonElement.Parse(value, ImageFormat.AnyDepth).TryGetProperty(ImageFormat.Static.EncodedUtf8Bytes, out _);
     }
+
+    private static bool CannotBeFilledLater(Shape shape, byte[] bytes) =>
+        shape is not ObjectShape { Package: null } || IsStatic(bytes) || shape.IsDeeplyImmutable;
+
+    private static bool IsStatic(byte[] value) =>
+        JsonElement.Parse(value, ImageFormat.AnyDepth).TryGetProperty(ImageFormat.Static.EncodedUtf8Bytes, out _);
 
     // Only an immutable object that has been read already is sure to be complete.
     private bool IsKnownComplete(int id, Shape shape) => shape.IsDeeplyImmutable && _awaited?.Contains(id) != true;
@@ -316,7 +323,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             return;
 
         foreach ((int id, JsonElement json) in new StoredGraph(JsonElement.Parse(value, ImageFormat.AnyDepth)).Objects)
-            (_dropped ??= [])[id] = JsonMarshal.GetRawUtf8Value(json).ToArray();
+            (_inRemovedFields ??= [])[id] = JsonMarshal.GetRawUtf8Value(json).ToArray();
     }
 
     private object ReadStatic(ref JsonCursor json, Shape shape)
@@ -340,27 +347,28 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private object ReadFields(ref JsonCursor json, ObjectShape shape, object target, bool isReference)
     {
         Slot[] slots = shape.Slots;
-        bool[]? isStored = null; // null while the fields arrive in order
+        bool[]? isStored = null; // for each slot; null while the fields arrive in the order of the slots
         List<(int Slot, PendingCollection Collection)>? needComparers = null;
         PendingCollection? items = null;
-        int next = 0, codeSlots = 0; // how many slots arrived in order, and how many a constructor fills with code
+        int slotsInOrder = 0, codeSlots = 0; // the latter are left to the constructor
         for (; json.Token != JsonTokenType.EndObject; json.Next())
         {
-            int index = next;
-            if (isStored is null && next < slots.Length && json.TryEnter(slots[next].Utf8Name))
+            int index = slotsInOrder;
+            if (isStored is null && slotsInOrder < slots.Length && json.TryEnter(slots[slotsInOrder].Utf8Name))
             {
-                next++;
+                slotsInOrder++;
             }
-            else if (shape.Collection is { } collection && json.Reader.ValueSpan is [(byte)'$', ..])
+            else if (shape.Collection is { } collection && IsAtMetadata(ref json))
             {
+                // The class derives from a collection, whose elements follow the fields.
                 CollectionContent content = ReadHeader(ref json, collection);
                 content = content with { Items = ReadEntries(ref json, collection, out bool isOpen) };
-                items = new(collection, target, content) { IsOpen = isOpen || IsOpen(content.Comparer) };
+                items = new(collection, target, content) { IsOpen = isOpen || MayBeIncomplete(content.Comparer) };
                 continue;
             }
             else
             {
-                index = FindSlot(ref json, shape, isStored ??= FlagFirst(slots.Length, next));
+                index = EnterOrSkipField(ref json, shape, isStored ??= FlagFirst(slots.Length, slotsInOrder));
             }
 
             if (index == ObjectShape.Dropped)
@@ -370,7 +378,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
 
             // A slot with code counts as not stored, so that Initialize fills it. Clear its flag, and count it.
             if (value == FromConstructor)
-                ((isStored ??= FlagFirst(slots.Length, next))[index], codeSlots) = (false, codeSlots + 1);
+                ((isStored ??= FlagFirst(slots.Length, slotsInOrder))[index], codeSlots) = (false, codeSlots + 1);
             else
                 slots[index].Field.SetValue(target, value);
 
@@ -380,16 +388,16 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             _needsComparer = null;
         }
 
-        int missing = isStored?.AsSpan().Count(false) ?? slots.Length - next;
+        int missing = isStored?.AsSpan().Count(false) ?? slots.Length - slotsInOrder;
         bool lacksMembers = missing > codeSlots;
         if (shape.NeedsConstructor || needComparers is not null || missing > 0
             || shape.Callbacks?.OnDeserializing is not null)
         {
-            Initialize(shape, target, isStored ?? FlagFirst(slots.Length, next), needComparers ?? []);
+            Initialize(shape, target, isStored ?? FlagFirst(slots.Length, slotsInOrder), needComparers ?? []);
         }
 
         if (shape.Collection is not null)
-            Complete(items ?? throw Mismatch(shape.Collection));
+            BuildOrDefer(items ?? throw Mismatch(shape.Collection));
 
         // A struct is copied into its holder, so its callback cannot wait.
         if (shape.Callbacks?.OnDeserialized is not null)
@@ -411,7 +419,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     }
 
     /// <summary>Moves to the value of a field, or past it if it is dropped.</summary>
-    private int FindSlot(ref JsonCursor json, ObjectShape shape, bool[] isStored)
+    private int EnterOrSkipField(ref JsonCursor json, ObjectShape shape, bool[] isStored)
     {
         string name = json.GetString();
         json.Next();
@@ -499,14 +507,15 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             : throw Mismatch(shape);
     }
 
-    private object ReadItems(ref JsonCursor json, CollectionShape shape, CollectionContent header, int id)
+    private object ReadCollection(ref JsonCursor json, CollectionShape shape, CollectionContent header, int id)
     {
         if (json.Token == JsonTokenType.String && shape.Key.Type == typeof(byte) && shape.Value is null)
         {
-            byte[] bytes = json.GetBytes();
+            byte[] bytes = json.GetBytes(); // Base64
             if (shape.Type != typeof(byte[]))
                 return Register(id, shape.Build(header with { Items = bytes.ToList() }));
 
+            // For an empty array, Build decides between the shared instance and a new one.
             return Register(id, bytes.Length > 0 ? bytes : shape.Build(header with { Items = bytes }));
         }
 
@@ -514,12 +523,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         // needs a shell because it is filled only at the end.
         object? shell = id != 0 && shape.CreateShell(header.Layout) is { } early ? Register(id, early) : null;
         CollectionContent content = header with { Items = ReadEntries(ref json, shape, out bool isOpen) };
-        isOpen |= IsOpen(content.Comparer);
+        isOpen |= MayBeIncomplete(content.Comparer);
         shell ??= isOpen ? shape.CreateShell(header.Layout) : null;
         if (shell is null)
             return Register(id, shape.Build(content));
 
-        Complete(new PendingCollection(shape, shell, content) { IsOpen = isOpen });
+        BuildOrDefer(new PendingCollection(shape, shell, content) { IsOpen = isOpen });
         return shell;
     }
 
@@ -539,23 +548,22 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
                 json.Next();
             }
 
-            int references = _openReferences;
+            int references = _incompleteReferences;
             object? key = Read(ref json, shape.Key);
             items.Add(key);
-            if (shape.ComparesKeys && key is not null && shape.Key.Shape is not ScalarShape
-                && format.Catalog.Of(key.GetType()) is ObjectShape { Callbacks.OnDeserialized: not null })
+            if (shape.ComparesKeys && key is not null && IsCompletedByCallback(key, shape))
             {
                 Completion.AddKey(key);
                 isOpen = true;
             }
 
-            isOpen |= !comparesValues && references != _openReferences;
+            isOpen |= !comparesValues && references != _incompleteReferences;
             if (shape.Value is not null)
             {
                 json.Next();
-                references = _openReferences;
+                references = _incompleteReferences;
                 items.Add(Read(ref json, shape.Value));
-                isOpen |= comparesValues && references != _openReferences;
+                isOpen |= comparesValues && references != _incompleteReferences;
                 json.Expect(JsonTokenType.EndArray);
             }
         }
@@ -564,10 +572,13 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return items;
     }
 
-    private bool IsOpen(object? comparer) => comparer == FromConstructor
+    private bool IsCompletedByCallback(object key, CollectionShape shape) => shape.Key.Shape is not ScalarShape
+        && format.Catalog.Of(key.GetType()) is ObjectShape { Callbacks.OnDeserialized: not null };
+
+    private bool MayBeIncomplete(object? comparer) => comparer == FromConstructor
         || (comparer is not null && format.Catalog.Of(comparer.GetType()) is ObjectShape { IsDeeplyImmutable: false });
 
-    private void Complete(PendingCollection collection)
+    private void BuildOrDefer(PendingCollection collection)
     {
         _needsComparer = collection.Content.Comparer == FromConstructor ? collection : null;
         if (!collection.IsOpen)
@@ -576,7 +587,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             return;
         }
 
-        _openReferences++;
+        _incompleteReferences++;
         MarkSharedOrIncomplete(collection.Shell);
         Completion.Add(collection);
     }

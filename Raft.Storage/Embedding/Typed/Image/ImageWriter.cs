@@ -28,6 +28,8 @@ internal enum ImageDetail
 /// that pass is the image. A shape says how a type is stored. A place is where a value is declared, and a slot is a
 /// place that is a field. In a collection's shape, Key is the place of an element, and Value is set only for a map.
 /// Notes follow the data, and help a build with changed types to read it.
+/// Besides images to store, the class writes three other kinds: one to compare (Detail), one that is read at once to
+/// copy a value (Passed), and the content of an object in a static field, for another image to embed (DescribedStatic).
 /// </remarks>
 internal sealed class ImageWriter(ImageFormat format)
 {
@@ -51,22 +53,23 @@ internal sealed class ImageWriter(ImageFormat format)
     private readonly Dictionary<object, int> _ids = new(ReferenceEqualityComparer.Instance);
     private readonly Queue<(object Value, ObjectShape Shape)> _deferred = new();
 
-    // The objects being written that a reader can create only from their complete content.
-    private readonly List<object> _indivisible = [];
+    // The objects being written that a reader creates only from their complete content, which cannot refer to them.
+    private readonly List<object> _unreferenceable = [];
     private Utf8JsonWriter _json = null!;
 
-    // The field that is being written, and its object. Holder is null within elements and parts.
+    // The field that is being written, and its object, whose constructor may supply a lambda (see OriginOf). It can
+    // supply only one that the object holds directly, so Holder is null within elements and parts.
     private (object? Holder, Slot? Slot) _member;
     private object? _root;
     private bool _isFirstPass;
-    private bool _skipsScalars;
+    private bool _isDryRun;
     private bool _isInPackage; // within an object of a package's class, whose fields an update may change
     private bool _takesNotes;
     private bool _hasOlderReaders; // whether release 0.5.0 may have to read the image
     private int _depth;
 
     // Counts references to objects that a reader may not have completed when it meets them.
-    private int _openReferences;
+    private int _incompleteReferences;
 
     public ImageDetail Detail { get; init; }
 
@@ -74,7 +77,7 @@ internal sealed class ImageWriter(ImageFormat format)
     public long Limit { get; init; } = long.MaxValue;
 
     /// <summary>The static instance whose content this writer describes, if any.</summary>
-    public object? Described { get; init; }
+    public object? DescribedStatic { get; init; }
 
     /// <summary>The number of static instances whose content encloses this image.</summary>
     public int Nesting { get; init; }
@@ -102,6 +105,10 @@ internal sealed class ImageWriter(ImageFormat format)
     /// <summary>Whether reading runs the constructor of a class that this process has never restored.</summary>
     public bool HasUntriedConstructor { get; private set; }
 
+    private bool IsCopy => Passed is not null;
+
+    private bool DescribesStatic => DescribedStatic is not null;
+
     public static void WriteLayout(Utf8JsonWriter json, int[] layout)
     {
         json.WriteStartArray(ImageFormat.Layout);
@@ -115,10 +122,10 @@ internal sealed class ImageWriter(ImageFormat format)
     /// <param name="json">The output.</param>
     /// <param name="root">The value.</param>
     /// <param name="place">Its declared type.</param>
-    /// <param name="skipsScalars">Whether the output is discarded, so that only the objects matter.</param>
-    public void WriteFirst(Utf8JsonWriter json, object? root, Place place, bool skipsScalars = false)
+    /// <param name="isDryRun">Whether the output is discarded, so that scalars can be skipped.</param>
+    public void WriteFirstPass(Utf8JsonWriter json, object? root, Place place, bool isDryRun = false)
     {
-        (_isFirstPass, _skipsScalars, NeedsReadBack, HasMutableObjects) = (true, skipsScalars, false, false);
+        (_isFirstPass, _isDryRun, NeedsReadBack, HasMutableObjects) = (true, isDryRun, false, false);
         _hasOlderReaders = HasOlderReaders
             ?? (Detail == ImageDetail.Exact && format.HasOlderReaders?.Invoke() == true);
         _shared.Clear();
@@ -126,16 +133,16 @@ internal sealed class ImageWriter(ImageFormat format)
         _seen.Clear();
     }
 
-    public void WriteSecond(Utf8JsonWriter json, object? root, Place place)
+    public void WriteSecondPass(Utf8JsonWriter json, object? root, Place place)
     {
-        (_isFirstPass, _skipsScalars) = (false, false);
+        (_isFirstPass, _isDryRun) = (false, false);
         WriteAll(json, root, place);
     }
 
     private void WriteAll(Utf8JsonWriter json, object? root, Place place)
     {
         (_json, _root, Path.Start) = (json, root, null);
-        _takesNotes = Detail == ImageDetail.Exact && !_skipsScalars && Passed is null && Described is null;
+        _takesNotes = Detail == ImageDetail.Exact && !_isDryRun && !IsCopy && !DescribesStatic;
         json.WriteStartArray();
         Write(root, place);
         while (_deferred.TryDequeue(out (object Value, ObjectShape Shape) next))
@@ -158,7 +165,7 @@ internal sealed class ImageWriter(ImageFormat format)
         {
             if (value is null)
                 _json.WriteNullValue();
-            else if (_hasOlderReaders && Described is not null && place.Shape is ScalarShape { EarlierText: { } text })
+            else if (_hasOlderReaders && DescribesStatic && place.Shape is ScalarShape { EarlierText: { } text })
                 _json.WriteStringValue(text(value)); // release 0.5.0 compares the text with its own
             else if (_takesNotes && place.Shape is ScalarShape { EnumText: not null } choice)
                 WriteEnum(value, choice);
@@ -170,7 +177,7 @@ internal sealed class ImageWriter(ImageFormat format)
             if (_json.BytesPending > FlushBytes)
                 _json.Flush();
 
-            if (_json.BytesCommitted + _json.BytesPending > Limit && !_skipsScalars)
+            if (_json.BytesCommitted + _json.BytesPending > Limit && !_isDryRun)
             {
                 // The text is for a comparison, which sets Limit to where two images differ, to learn the path there.
                 HasExceededLimit = true;
@@ -202,27 +209,24 @@ internal sealed class ImageWriter(ImageFormat format)
             return;
         }
 
-        if ((Detail == ImageDetail.Content || format.HasUntypedObjects) && place.Type == typeof(object)
-            && value.GetType() != typeof(object))
-        {
+        if (LosesRuntimeType(value, place))
             value = format.Untyped(value);
-        }
 
         Shape shape = value.GetType() == place.Shape.Type ? place.Shape : _catalog.Of(value.GetType());
-        if (TryWriteAsItems(value, shape, place) || (Passed is not null && TryPass(value, shape)))
+        if (TryWriteAsUsualCollection(value, shape, place) || (IsCopy && TryShareWithCopy(value, shape)))
             return;
 
         string? typeName = shape == place.Shape && !IsAmbiguous(value, shape) ? null : TypeNameOf(shape, place);
         if (typeName is not null && _takesNotes && HasNamesake(shape, place, typeName))
-            _notes.AddClass(typeName);
+            _notes.AddClassWithNamesake(typeName);
 
         // Note a collection that the program has put in place of its initializer's kind, so that a reader does not take
         // the difference for a change of the member.
         if (_takesNotes && place is Slot slot && (shape is CollectionShape || value is IEnumerable))
         {
-            _notes.ListsKinds = _catalog is { Purpose: ImagePurpose.State, Infers: true };
-            if (slot.NeedsInitialKind(shape) && (shape as CollectionShape)?.ComparerOf(value) is null)
-                _notes.AddKind(slot);
+            _notes.AlwaysListsKinds = _catalog is { Purpose: ImagePurpose.State, Infers: true };
+            if (slot.DiffersFromInitializer(shape) && (shape as CollectionShape)?.ComparerOf(value) is null)
+                _notes.AddOwnKind(slot);
         }
 
         int id = 0;
@@ -232,7 +236,7 @@ internal sealed class ImageWriter(ImageFormat format)
         if (++_depth > MaxDepth)
             throw new SerializationException($"Collections are nested over {MaxDepth} deep. Link them by a class.");
 
-        HasMutableObjects |= shape.IsMutable || (place.IsReference && shape.Type.IsValueType);
+        HasMutableObjects |= shape.IsMutable || IsBoxed(shape, place);
         if (StaticNameOf(value, shape) is { } name)
             WriteStatic(value, shape, typeName, id, name);
         else
@@ -241,6 +245,12 @@ internal sealed class ImageWriter(ImageFormat format)
         _depth--;
     }
 
+    private bool LosesRuntimeType(object value, Place place) =>
+        (Detail == ImageDetail.Content || format.HasUntypedObjects) && place.Type == typeof(object)
+        && value.GetType() != typeof(object);
+
+    private static bool IsBoxed(Shape shape, Place place) => place.IsReference && shape.Type.IsValueType;
+
     /// <summary>
     /// [null] and [[]] are ambiguous: each can be an ImmutableArray without elements, or a list with one element. Such
     /// values are therefore written with their type.
@@ -248,12 +258,19 @@ internal sealed class ImageWriter(ImageFormat format)
     private bool IsAmbiguous(object value, Shape shape) => _takesNotes && shape switch
     {
         PartsShape { Parts: [{ Shape: ArrayShape items }] } parts when shape.Type.Is(typeof(ImmutableArray<>)) =>
-            parts.Split(value)[0] is not Array array
-            || (array.Length == 0 && items.Key.Shape is CollectionShape or PartsShape or ConvertedShape),
+            LooksLikeListOfOne(value, parts, items),
         CollectionShape { Key.AllowsNull: true } when shape.Type.IsSZArray || !shape.Type.IsArray =>
-            value is IList and [null or (not ValueType and ICollection { Count: 0 })],
+            HasOneNullOrEmptyElement(value),
         _ => false,
     };
+
+    // A default ImmutableArray wraps null. The [] of an empty one can be mistaken only for an element of these shapes.
+    private static bool LooksLikeListOfOne(object value, PartsShape parts, ArrayShape items) =>
+        parts.Split(value)[0] is not Array array
+        || (array.Length == 0 && items.Key.Shape is CollectionShape or PartsShape or ConvertedShape);
+
+    private static bool HasOneNullOrEmptyElement(object value) =>
+        value is IList and [null or (not ValueType and ICollection { Count: 0 })];
 
     /// <summary>
     /// Whether another class has the same name. A build that lacks this class would assume that it has moved, and use
@@ -265,7 +282,7 @@ internal sealed class ImageWriter(ImageFormat format)
 
     // The image for a copy names a type by its position in Passed.
     private string? TypeNameOf(Shape shape, Place place) =>
-        Passed is null ? _catalog.Names.NameOf(shape.Type, place.Type) : $"{Pass(shape.Type)}";
+        !IsCopy ? _catalog.Names.NameOf(shape.Type, place.Type) : $"{Pass(shape.Type)}";
 
     private void WriteContent(object value, Shape shape, string? typeName, int id)
     {
@@ -273,13 +290,13 @@ internal sealed class ImageWriter(ImageFormat format)
         {
             case ObjectShape { Package: { } package } when Detail == ImageDetail.Exact && !_hasOlderReaders
                 && package.TryWriteJson(value) is { } foreign:
-                Begin(typeName, id);
+                BeginWrapper(typeName, id);
                 _json.WritePropertyName(ImageFormat.Json);
                 _json.WriteRawValue(foreign, skipInputValidation: true);
                 _json.WriteEndObject();
                 return;
             case FSharpShape items when _hasOlderReaders:
-                Begin(typeName, id);
+                BeginWrapper(typeName, id);
                 _json.WriteNull(EarlierFieldOrThrow(value, items));
                 _json.WriteEndObject();
                 return;
@@ -293,16 +310,17 @@ internal sealed class ImageWriter(ImageFormat format)
                 throw refused.Refusal;
             case CodeShape:
             case PartsShape { IsCode: { } isCode } when isCode(value):
-                Begin(null, 0);
+                BeginWrapper(typeName: null, id: 0);
                 _json.WriteString(ImageFormat.Code, OriginOf(value));
                 _json.WriteEndObject();
                 return;
         }
 
+        // Three shapes remain, of which one writes the value: a scalar, a converter, or the parts that recreate it.
         bool isWrapped = typeName is not null || id != 0;
         if (isWrapped)
         {
-            Begin(typeName, id);
+            BeginWrapper(typeName, id);
             _json.WritePropertyName(ImageFormat.Value);
         }
 
@@ -337,7 +355,7 @@ internal sealed class ImageWriter(ImageFormat format)
         bool wasMetBefore = _isFirstPass ? !_seen.Add(value) : _ids.TryGetValue(value, out id);
         if (wasMetBefore)
         {
-            if (_indivisible.Contains(value, ReferenceEqualityComparer.Instance))
+            if (_unreferenceable.Contains(value, ReferenceEqualityComparer.Instance))
                 throw new SerializationException($"A {shape.Type.DisplayName()} cannot be a part of itself.");
 
             _shared.Add(value);
@@ -356,14 +374,14 @@ internal sealed class ImageWriter(ImageFormat format)
             return false;
         }
 
-        _openReferences += shape.IsDeeplyImmutable ? 0 : 1;
-        Begin(typeName, 0);
+        _incompleteReferences += shape.IsDeeplyImmutable ? 0 : 1;
+        BeginWrapper(typeName, id: 0);
         _json.WriteNumber(ImageFormat.Reference, id);
         _json.WriteEndObject();
         return true;
     }
 
-    private void Begin(string? typeName, int id)
+    private void BeginWrapper(string? typeName, int id)
     {
         _json.WriteStartObject();
         if (typeName is not null)
@@ -383,7 +401,7 @@ internal sealed class ImageWriter(ImageFormat format)
         _isInPackage |= shape.Package is not null;
 
         // Warn only of the outermost class from a package. The holder of a deferred object (Path.Start) is unknown.
-        if (_isInPackage && !wasInPackage && Path.Start is null && Described is null)
+        if (_isInPackage && !wasInPackage && Path.Start is null && !DescribesStatic)
             WarnOfPackage(shape.Type);
 
         if (shape.Warning is { } warning)
@@ -393,7 +411,7 @@ internal sealed class ImageWriter(ImageFormat format)
             HashCaches.Check(value, shape, format, _shared);
 
         (object?, Slot?) outer = _member;
-        Begin(typeName, id);
+        BeginWrapper(typeName, id);
         InitialValue?[]? initial = _takesNotes ? shape.InitialValues : null;
         if (initial is not null)
             _notes.AddHolder(shape);
@@ -401,7 +419,7 @@ internal sealed class ImageWriter(ImageFormat format)
         for (int i = 0; i < shape.Slots.Length; i++)
         {
             Slot slot = shape.Slots[i];
-            if (_skipsScalars && slot.Shape is ScalarShape)
+            if (_isDryRun && slot.Shape is ScalarShape)
                 continue;
 
             _member = (value, slot);
@@ -414,7 +432,10 @@ internal sealed class ImageWriter(ImageFormat format)
 
         (_member, _isInPackage) = (outer, wasInPackage);
         if (shape.Collection is { } collection)
-            WriteItems(value, collection, ComparerOf(value, collection), LayoutOf(value, collection), isWrapped: true);
+        {
+            WriteHeaderAndEntries(
+                value, collection, ComparerOf(value, collection), LayoutOf(value, collection), isWrapped: true);
+        }
 
         _json.WriteEndObject();
         shape.Callbacks?.OnSerialized?.Invoke(value);
@@ -427,7 +448,7 @@ internal sealed class ImageWriter(ImageFormat format)
         object?[] parts = shape.Split(value);
 
         // Join throws now if a reader could not parse the text.
-        if (shape.IsParsed && _isFirstPass && Passed is null)
+        if (shape.IsParsed && _isFirstPass && !IsCopy)
             shape.Join(parts);
 
         if (shape.IsText)
@@ -437,24 +458,26 @@ internal sealed class ImageWriter(ImageFormat format)
         }
 
         _member.Holder = null;
-        _indivisible.Add(value);
+        _unreferenceable.Add(value);
         _json.WriteStartArray();
         for (int i = 0; i < parts.Length; i++)
             Write(parts[i], shape.Parts[i]);
 
         _json.WriteEndArray();
-        _indivisible.RemoveAt(_indivisible.Count - 1);
+        _unreferenceable.RemoveAt(_unreferenceable.Count - 1);
     }
 
     private void WriteCollection(object value, CollectionShape shape, string? typeName, int id)
     {
         object? comparer = ComparerOf(value, shape);
+
+        // A reader creates a shared array before its elements, and so needs its bounds.
         int[]? layout = id != 0 && value is Array array ? ArrayShape.BoundsOf(array) : LayoutOf(value, shape);
         bool isWrapped = typeName is not null || id != 0 || comparer is not null || layout is not null;
         if (isWrapped)
-            Begin(typeName, id);
+            BeginWrapper(typeName, id);
 
-        WriteItems(value, shape, comparer, layout, isWrapped);
+        WriteHeaderAndEntries(value, shape, comparer, layout, isWrapped);
         if (isWrapped)
             _json.WriteEndObject();
     }
@@ -465,9 +488,10 @@ internal sealed class ImageWriter(ImageFormat format)
     private int[]? LayoutOf(object value, CollectionShape shape) =>
         Detail == ImageDetail.Exact ? shape.LayoutOf(value) : null;
 
-    private void WriteItems(object value, CollectionShape shape, object? comparer, int[]? layout, bool isWrapped)
+    private void WriteHeaderAndEntries(
+        object value, CollectionShape shape, object? comparer, int[]? layout, bool isWrapped)
     {
-        int references = _openReferences;
+        int references = _incompleteReferences;
         if (comparer is not null)
         {
             _json.WritePropertyName(ImageFormat.Comparer);
@@ -481,33 +505,32 @@ internal sealed class ImageWriter(ImageFormat format)
             _json.WritePropertyName(ImageFormat.Value);
 
         if (value.GetType() == typeof(byte[]))
-            _json.WriteBase64StringValue(_skipsScalars ? [] : (byte[])value);
+            _json.WriteBase64StringValue(_isDryRun ? [] : (byte[])value);
         else
-            WriteEntries(value, shape, hasOpenKeys: references != _openReferences);
+            WriteEntries(value, shape, hasIncompleteKeys: references != _incompleteReferences);
     }
 
-    private void WriteEntries(object value, CollectionShape shape, bool hasOpenKeys)
+    private void WriteEntries(object value, CollectionShape shape, bool hasIncompleteKeys)
     {
-        bool isSkipped = _skipsScalars && shape is { Key.Shape: ScalarShape, Value: null or { Shape: ScalarShape } };
+        bool isSkipped = _isDryRun && shape is { Key.Shape: ScalarShape, Value: null or { Shape: ScalarShape } };
         IEnumerable<(object? Key, object? Value)> entries = isSkipped ? [] : shape.Entries(value);
         if (Detail != ImageDetail.Exact && shape.Type.Is(typeof(ConcurrentDictionary<,>)))
             entries = entries.OrderBy(entry => entry.Key!.ToString(), StringComparer.Ordinal);
 
         if (shape is FrozenShape)
-            _indivisible.Add(value);
+            _unreferenceable.Add(value);
 
-        // A constructor can only supply code that its object holds directly.
         _member.Holder = null;
-        bool orderCanChange = _isFirstPass && hasOpenKeys; // the comparer refers to other objects
+        bool orderCanChange = _isFirstPass && hasIncompleteKeys; // the comparer refers to other objects
         _json.WriteStartArray();
         foreach ((object? key, object? item) in entries)
         {
             if (shape.Value is not null)
                 _json.WriteStartArray();
 
-            int references = _openReferences;
+            int references = _incompleteReferences;
             Write(key, shape.Key);
-            hasOpenKeys |= references != _openReferences;
+            hasIncompleteKeys |= references != _incompleteReferences;
             orderCanChange = orderCanChange || (_isFirstPass && IsMutableComparedKey(key, shape));
             if (shape.Value is not null)
             {
@@ -522,8 +545,8 @@ internal sealed class ImageWriter(ImageFormat format)
 
         if (shape is FrozenShape)
         {
-            _indivisible.RemoveAt(_indivisible.Count - 1);
-            if (hasOpenKeys)
+            _unreferenceable.RemoveAt(_unreferenceable.Count - 1);
+            if (hasIncompleteKeys)
                 throw new SerializationException("A frozen collection needs keys that share no mutable object.");
         }
     }
@@ -532,20 +555,26 @@ internal sealed class ImageWriter(ImageFormat format)
         shape.Comparer is not null && key is not null
         && shape.Key.Shape is not ScalarShape && !_catalog.Of(key.GetType()).IsDeeplyImmutable;
 
-    /// <summary>Writes a query as its result, and a collection whose class does not matter as the usual one.</summary>
-    private bool TryWriteAsItems(object value, Shape shape, Place place)
+    /// <summary>
+    /// Writes the value of an interface member as the interface's usual class, such as a List. That applies to a LINQ
+    /// query, which cannot be stored itself, and to a collection whose class a comparison disregards.
+    /// </summary>
+    private bool TryWriteAsUsualCollection(object value, Shape shape, Place place)
     {
         if (shape == place.Shape || !place.Type.IsInterface || place.Shape is not CollectionShape usual)
             return false;
 
         bool isQuery = shape is RefusedShape && _catalog.Purpose != ImagePurpose.State && usual.Value is null
             && usual.Comparer is null;
-        bool isView = Detail == ImageDetail.Content || (Detail == ImageDetail.State && IsReadOnlySequence(place.Type));
-        if (!isQuery && !(isView && CanBeWrittenAs(usual, value, shape)))
+        bool ignoresClass =
+            Detail == ImageDetail.Content || (Detail == ImageDetail.State && IsReadOnlySequence(place.Type));
+        if (!isQuery && !(ignoresClass && CanBeWrittenAs(usual, value, shape)))
             return false;
 
         HasMutableObjects = true;
-        WriteEntries(usual.Value is null ? ((IEnumerable)value).Cast<object?>().ToList() : value, usual, false);
+        WriteEntries(
+            usual.Value is null ? ((IEnumerable)value).Cast<object?>().ToList() : value, usual,
+            hasIncompleteKeys: false);
         return true;
     }
 
@@ -558,7 +587,7 @@ internal sealed class ImageWriter(ImageFormat format)
         && (usual.Value is null || value is IDictionary);
 
     private string? StaticNameOf(object value, Shape shape) =>
-        shape.Statics is null || value == Described || Detail == ImageDetail.Content || IsLiveState(value, shape)
+        shape.Statics is null || value == DescribedStatic || Detail == ImageDetail.Content || IsLiveState(value, shape)
             ? null : shape.Statics.NameOf(value);
 
     // A mutable state that is itself held by a static field is the live state, so it is written as ordinary data.
@@ -572,12 +601,12 @@ internal sealed class ImageWriter(ImageFormat format)
     /// </summary>
     private void WriteStatic(object value, Shape shape, string? typeName, int id, string name)
     {
-        Begin(typeName, id);
+        BeginWrapper(typeName, id);
         _json.WriteString(ImageFormat.Static, name);
-        if (shape is ObjectShape { Package: not null } && !_isInPackage && Described is null)
+        if (shape is ObjectShape { Package: not null } && !_isInPackage && !DescribesStatic)
             WarnOfPackage(shape.Type);
 
-        bool needsContent = !_skipsScalars && !shape.Statics!.IsSingleton(name)
+        bool needsContent = !_isDryRun && !shape.Statics!.IsSingleton(name)
             && shape is not (CodeShape or RefusedShape) && MayNestContent(shape);
         if (needsContent && format.Statics.TryDescribe(value, shape, _hasOlderReaders, Nesting) is { } content)
         {
@@ -595,7 +624,7 @@ internal sealed class ImageWriter(ImageFormat format)
 
     // Whether the content of a static instance may be written here, which may be within that of another.
     private bool MayNestContent(Shape shape) =>
-        Described is null || (!_hasOlderReaders && (Nesting < MaxNesting || shape.IsDeeplyImmutable));
+        !DescribesStatic || (!_hasOlderReaders && (Nesting < MaxNesting || shape.IsDeeplyImmutable));
 
     /// <summary>Names where a reader gets a lambda: from its holder's constructor, or from the initial state.</summary>
     private string OriginOf(object code)
@@ -603,7 +632,7 @@ internal sealed class ImageWriter(ImageFormat format)
         NeedsReadBack = true;
         if (_member is ({ } holder, { } slot) && CodeValues.IsMadeByConstructor(code, _catalog, holder, slot))
         {
-            _openReferences++;
+            _incompleteReferences++;
             return CodeValues.FromConstructor;
         }
 
@@ -613,8 +642,7 @@ internal sealed class ImageWriter(ImageFormat format)
             + "class of your own or in a static readonly field.");
     }
 
-    /// <summary>Lets a copy share an object with its original.</summary>
-    private bool TryPass(object value, Shape shape)
+    private bool TryShareWithCopy(object value, Shape shape)
     {
         bool isOpaque = shape is RefusedShape or CodeShape || (shape as PartsShape)?.IsCode?.Invoke(value) == true;
         if (!isOpaque && NeedsOwnCopy(value, shape))
@@ -625,7 +653,7 @@ internal sealed class ImageWriter(ImageFormat format)
         if (shape is RefusedShape && !ObjectShape.IsLeftOut(shape.Type) && shape.Statics?.NameOf(value) is null)
             format.Warn($"A {shape.Type.DisplayName()} in a result cannot be copied, so the state must not hold it.");
 
-        Begin(null, 0);
+        BeginWrapper(typeName: null, id: 0);
         _json.WriteNumber(ImageFormat.Passed, Pass(value));
         _json.WriteEndObject();
         return true;

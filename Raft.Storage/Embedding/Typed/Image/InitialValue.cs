@@ -10,7 +10,8 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// What a member holds until the program sets it. A writer notes which members still have that value, so that a build
-/// without such a member may drop it.
+/// without such a member may drop it. The values are read from a sample object. A shape says how a type is stored, and
+/// a slot is a stored field.
 /// </summary>
 /// <param name="Name">The member's name in the <see cref="ImageNotes"/>.</param>
 /// <param name="Number">Identifies that name within its catalog.</param>
@@ -31,47 +32,46 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     /// <summary>Whether the value is a collection with another comparer than the default.</summary>
     public bool HasComparer => _hasComparer ??= Kind?.ComparerOf(Value!) is not null;
 
-    /// <summary>Whether the member is a collection that callers supply, or whose initializer is unknown.</summary>
-    private bool LacksCollection { get; init; }
+    /// <summary>Whether the sample has no collection in a member of such a type. Any empty one is then unset.</summary>
+    private bool IsUnsetIfEmpty { get; init; }
 
     /// <summary>One for each slot; null where the stored value alone shows whether the member was set.</summary>
     public static InitialValue?[] Of(ObjectShape shape, ShapeCatalog catalog)
     {
         // No sample object is created of the framework's or the compiler's types, or of a class whose finalizer would
         // then run on it.
-        if (shape.Type.IsFramework() || shape.Type.IsGenerated()
-            || shape.Type.GetMethod("Finalize", TypeFacts.Instance, [])?.DeclaringType?.IsFramework() == false)
-        {
+        if (shape.Type.IsFramework() || shape.Type.IsGenerated() || HasOwnFinalizer(shape))
             return new InitialValue?[shape.Slots.Length];
-        }
 
-        object fresh = shape.Initializers.CreateFresh(catalog.Infers && MayConstruct(shape, catalog));
+        // Infers is false for a program compiled for a release before 0.6.0, which expects no such constructor call.
+        object sample = shape.Initializers.CreateSample(catalog.Infers && MayConstruct(shape, catalog));
 
-        // A note holds for all classes of one name, so data in any of them must be noticed.
+        // Classes with the same name share their notes. All their members are tracked, so that one class cannot note a
+        // member as unset in which another has data.
         bool sharesName = shape.Type.IsGenericType || catalog.Names.Classes[shape.Type.Name].Count() > 1;
         return Array.ConvertAll(shape.Slots, slot =>
         {
-            object? value = slot.Field.GetValue(fresh);
+            object? value = slot.Field.GetValue(sample);
             string name = ImageNotes.NameOf(shape.Type, slot.StoredName);
-            bool lacksCollection = slot.Type != typeof(string) && slot.Type.IsAssignableTo(typeof(IEnumerable))
-                && (value is null || (slot.Type.Is(typeof(ImmutableArray<>)) && IsEmpty(value, catalog)));
-            return !sharesName && !lacksCollection && IsDefaultOf(slot, value) ? null
+            bool isUnsetIfEmpty = LacksCollection(slot, value, catalog);
+            return !sharesName && !isUnsetIfEmpty && IsDefaultOf(slot, value) ? null
                 : new InitialValue(JsonEncodedText.Encode(name, ImageWriter.Encoder), catalog.NumberOf(name), value)
                 {
                     StoredName = slot.StoredName,
-                    LacksCollection = lacksCollection,
+                    IsUnsetIfEmpty = isUnsetIfEmpty,
                     Kind = value is null ? null : catalog.Of(value.GetType()) as CollectionShape,
                 };
         });
     }
 
+    /// <summary>Whether a value is null, false or 0. A decimal such as 0.00 is not: it keeps its scale.</summary>
     public static bool IsZero(object? value) => value
         is null or false or 0 or 0L or 0u or 0ul or 0d or 0f or (byte)0 or (sbyte)0 or (short)0 or (ushort)0
         or (decimal and 0m and { Scale: 0 });
 
     /// <summary>Whether a member with this value holds nothing that a build without the member would lose.</summary>
     public bool IsUnset(object? value, ShapeCatalog catalog) =>
-        LacksCollection ? value is null || IsEmpty(value, catalog) : AreSame(Value, value, catalog);
+        IsUnsetIfEmpty ? value is null || IsEmpty(value, catalog) : AreSame(Value, value, catalog);
 
     /// <summary>Whether two values have the same content. The answer is false for deep or cyclic ones.</summary>
     public static bool AreSame(object? one, object? other, ShapeCatalog catalog, int depth = 0) => one == other
@@ -80,6 +80,14 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
                 ? one.Equals(other)
                 : HaveSameContent(one, other, catalog.Of(one.GetType()), catalog, depth + 1)));
 
+    private static bool HasOwnFinalizer(ObjectShape shape) =>
+        shape.Type.GetMethod("Finalize", TypeFacts.Instance, [])?.DeclaringType?.IsFramework() == false;
+
+    private static bool LacksCollection(Slot slot, object? value, ShapeCatalog catalog) =>
+        slot.Type != typeof(string) && slot.Type.IsAssignableTo(typeof(IEnumerable))
+        && (value is null || (slot.Type.Is(typeof(ImmutableArray<>)) && IsEmpty(value, catalog)));
+
+    // A shortcut for common scalars. The others reach Equals at the end of HaveSameContent.
     private static bool IsComparedByEquals(object value) => value is string or Enum or int or bool or Guid;
 
     // Null for a reference, or zero for a value that cannot be null. A reader assumes these without a note.
@@ -112,7 +120,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
             case CollectionShape items:
                 return AreAllSame(Flatten(items, one), Flatten(items, other), catalog, depth);
             case PartsShape { IsCode: { } isCode } when isCode(one) || isCode(other):
-                return isCode(one) && isCode(other);
+                return isCode(one) && isCode(other); // two Lazy values that have not run count as the same
             case PartsShape parts:
                 try
                 {

@@ -11,6 +11,10 @@ namespace Raft.Storage.Typed;
 /// initializers into the constructors, so one of those runs on the restored object, and the stored fields are set again
 /// afterwards. A slot is a field that this build stores; the other fields are omitted.
 /// </summary>
+/// <remarks>
+/// A constructor may wire an object that it creates for a slot: subscribe to its events, or refer to it from an omitted
+/// field. Replacing that object with the stored one would cut the wiring, so the stored content is moved into it.
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal sealed class Initializers
@@ -39,16 +43,17 @@ internal sealed class Initializers
         _shape.Omitted, omitted => !omitted.FieldType.IsValueType && !ObjectShape.IsLock(omitted.FieldType));
 
     /// <summary>
-    /// The only public constructor, if the preferred constructor is non-public and has no parameters; otherwise empty.
+    /// The only public constructor, if the preferred one is hidden; otherwise empty. A hidden constructor may leave a
+    /// new member unset that the public one initializes.
     /// </summary>
-    private Candidate[] PublicFallbacks => field ??= _constructors is [{ Parameters: [], Constructor: var first }, ..]
-        && !first.IsPublic && !first.IsDefined(typeof(JsonConstructorAttribute))
+    private Candidate[] PublicAlternative => field ??= PrefersHiddenConstructor
         && Array.FindAll(_constructors, one => one.Constructor.IsPublic) is [{ } only] ? [only] : [];
 
-    /// <summary>The slots to which only that public constructor gives an initial value.</summary>
-    private int[] SetByPublic => field ??= PublicFallbacks is not [{ } only] ? []
-        : [.. Enumerable.Range(0, _shape.Slots.Length).Where(slot => Uses(only, slot) && !Uses(_constructors[0], slot)
-            && !only.RequiresArgumentFor(slot))];
+    private bool PrefersHiddenConstructor => _constructors is [{ Parameters: [], Constructor: var first }, ..]
+        && !first.IsPublic && !first.IsDefined(typeof(JsonConstructorAttribute));
+
+    private int[] SlotsOnlyPublicSets => field ??= PublicAlternative is not [{ } only] ? []
+        : [.. Enumerable.Range(0, _shape.Slots.Length).Where(slot => IsInitializedOnlyBy(only, slot))];
 
     /// <summary>Runs the initializers of an object whose stored fields have been read.</summary>
     /// <param name="target">The object.</param>
@@ -70,9 +75,9 @@ internal sealed class Initializers
         object?[] stored = ValuesOf(target);
         object?[] arguments = [.. stored.Select(
             (value, i) => value is not null && isStored[i] && isExclusive(value) ? value : null)];
-        bool needsPublic = isStored.Contains(false) && Array.Exists(SetByPublic, slot => !isStored[slot]);
-        Candidate[] constructors = needsPublic ? [.. PublicFallbacks, .. _constructors] : _constructors;
-        if (Construct(constructors, target, arguments, isExclusive) is { } failure)
+        bool needsPublic = isStored.Contains(false) && Array.Exists(SlotsOnlyPublicSets, slot => !isStored[slot]);
+        Candidate[] constructors = needsPublic ? [.. PublicAlternative, .. _constructors] : _constructors;
+        if (TryConstructors(constructors, target, arguments, isExclusive) is { } failure)
             EnsureInitialized(target, isStored, failure);
 
         _shape.Callbacks?.OnDeserializing?.Invoke(target);
@@ -80,9 +85,7 @@ internal sealed class Initializers
         object?[]? madeBySecondRun = null;
         for (int i = 0; i < slots.Length; i++)
         {
-            // The constructor may have connected the object in this slot to events or wrappers that are not stored.
-            // Keep that object and move the stored content into it, provided that the constructor created it. A second
-            // run of the constructor checks this: it must yield a different object.
+            // Keep a wired object only if the constructor has created it, in which case a second run creates another.
             if (arguments[i] is { } value && made[i] is { } wired && MayBeWired(slots[i], value, wired)
                 && IsInOneSlot(wired) && MadeBySecondRun(i) != wired)
             {
@@ -106,7 +109,7 @@ internal sealed class Initializers
         }
     }
 
-    /// <summary>Creates another object as <see cref="Run"/> does, but keeps changes to the arguments.</summary>
+    /// <summary>Constructs a new object. Unlike <see cref="Run"/>, it does not undo changes to the arguments.</summary>
     /// <param name="arguments">For each slot, a value that the constructor may get and change.</param>
     public object Prototype(object?[] arguments) => Prototype(_constructors, arguments, isExclusive: null);
 
@@ -114,25 +117,25 @@ internal sealed class Initializers
     /// Creates an object whose members were never set. If no constructor may run, or all reject zeros, the defaults of
     /// the optional parameters still show what their members get.
     /// </summary>
-    public object CreateFresh(bool mayConstruct)
+    public object CreateSample(bool mayConstruct)
     {
-        object fresh = _shape.CreateUninitialized();
-        Candidate[] constructors = SetByPublic.Length > 0 ? PublicFallbacks : _constructors;
+        object sample = _shape.CreateUninitialized();
+        Candidate[] constructors = SlotsOnlyPublicSets.Length > 0 ? PublicAlternative : _constructors;
         Candidate[] harmless = mayConstruct ? Array.FindAll(constructors, one => !one.Guard.MayEndProcess) : [];
-        if (harmless.Length > 0 && TryConstructWithDefaults(harmless, fresh))
-            return fresh;
+        if (harmless.Length > 0 && TryConstructWithDefaults(harmless, sample))
+            return sample;
 
         foreach ((int index, Slot slot) in _shape.Slots.Index())
         {
             if (constructors.FirstOrDefault()?.ParameterOf(index) is { HasDefaultValue: true, DefaultValue: { } value }
                 && (slot.Type.IsInstanceOfType(value) || (slot.Type.IsEnum && value is int))
-                && IsUnset(slot.Field, fresh))
+                && IsNullOrZero(slot.Field, sample))
             {
-                slot.Field.SetValue(fresh, slot.Type.IsEnum ? Enum.ToObject(slot.Type, value) : value);
+                slot.Field.SetValue(sample, slot.Type.IsEnum ? Enum.ToObject(slot.Type, value) : value);
             }
         }
 
-        return fresh;
+        return sample;
     }
 
     public object?[] ValuesOf(object target) => Array.ConvertAll(_shape.Slots, slot => slot.Field.GetValue(target));
@@ -143,8 +146,11 @@ internal sealed class Initializers
         foreach (Slot slot in (shape as ObjectShape)?.Slots ?? [])
             slot.Field.SetValue(to, slot.Field.GetValue(from));
 
-        ((shape as ObjectShape)?.Collection ?? shape as CollectionShape)?.Move(from, to);
+        CollectionPartOf(shape)?.Move(from, to);
     }
+
+    private static CollectionShape? CollectionPartOf(Shape shape) =>
+        (shape as ObjectShape)?.Collection ?? shape as CollectionShape;
 
     private static bool IsNamedLike(FieldInfo field, ParameterInfo parameter) =>
         field.SourceName().TrimStart('_').Equals(parameter.Name, StringComparison.OrdinalIgnoreCase);
@@ -158,14 +164,18 @@ internal sealed class Initializers
         parameter.ParameterType == typeof(string) ? ""
         : parameter.ParameterType.IsSZArray ? Array.CreateInstanceFromArrayType(parameter.ParameterType, 0) : null;
 
-    private static bool IsUnset(FieldInfo field, object target) => field.GetValue(target) is not { } value
+    private static bool IsNullOrZero(FieldInfo field, object target) => field.GetValue(target) is not { } value
         || (field.FieldType == value.GetType() && field.FieldType.IsValueType && value.Equals(field.FieldType.Zero()));
 
     private bool TryConstructWithDefaults(Candidate[] constructors, object target)
     {
-        Exception? failure = Construct(constructors, target, new object?[_shape.Slots.Length], isExclusive: null);
+        Exception? failure =
+            TryConstructors(constructors, target, new object?[_shape.Slots.Length], isExclusive: null);
         return failure is null;
     }
+
+    private bool IsInitializedOnlyBy(Candidate only, int slot) =>
+        Uses(only, slot) && !Uses(_constructors[0], slot) && !only.RequiresArgumentFor(slot);
 
     private bool Uses(Candidate candidate, int slot) => MethodBodies.FieldsUsedBy(candidate.Constructor)
         ?.Any(_shape.Slots[slot].Field.HasSameMetadataDefinitionAs) == true;
@@ -173,21 +183,22 @@ internal sealed class Initializers
     private object Prototype(Candidate[] constructors, object?[] arguments, Func<object, bool>? isExclusive)
     {
         object prototype = _shape.CreateUninitialized();
-        Construct(constructors, prototype, arguments, isExclusive);
+        TryConstructors(constructors, prototype, arguments, isExclusive);
         return prototype;
     }
 
-    // Whether the constructor may have wired the object that it made for a slot: subscribed to its events, or referred
-    // to it from a member that is not stored.
     private bool MayBeWired(Slot slot, object stored, object made) =>
-        slot is { Field.IsInitOnly: true, IsReference: true } && made != stored
-        && stored.GetType() == slot.Shape.Type && made.GetType() == slot.Shape.Type && slot.Shape switch
+        CanTakeContent(slot, stored, made) && slot.Shape switch
         {
             ObjectShape child => (child.HasEvents || (HasOmittedReferences && child.IsMutable))
                 && HasNoWiringOfItsOwn(child),
             MutableCollectionShape => HasOmittedReferences,
             _ => false,
         };
+
+    private static bool CanTakeContent(Slot slot, object stored, object made) =>
+        slot is { Field.IsInitOnly: true, IsReference: true } && made != stored
+        && stored.GetType() == slot.Shape.Type && made.GetType() == slot.Shape.Type;
 
     // An object that its own constructor has wired must stay the one that was restored.
     private static bool HasNoWiringOfItsOwn(ObjectShape child) =>
@@ -215,12 +226,10 @@ internal sealed class Initializers
 
     /// <summary>Tries each constructor, and then each again with empty strings and arrays in place of null.</summary>
     /// <returns>The exception of the last constructor, if all have thrown.</returns>
-    private Exception? Construct(
+    private Exception? TryConstructors(
         Candidate[] constructors, object target, object?[] arguments, Func<object, bool>? isExclusive)
     {
         Exception? failure = null;
-
-        // Two rounds over the constructors. The second one avoids null.
         for (int attempt = 0; attempt < 2 * constructors.Length; attempt++)
         {
             Candidate candidate = constructors[attempt % constructors.Length];
@@ -257,8 +266,8 @@ internal sealed class Initializers
 
     /// <summary>
     /// Copies an argument and the objects that it refers to, so that the constructor's changes can be undone. The image
-    /// already includes those changes, such as an addition to a list or to a counter of the owner. The copy ends at the
-    /// fields of a shared object, which may lead to the whole state.
+    /// already includes them, such as an addition to a list, from when the object was first created. The copy does not
+    /// follow the fields of a shared object, which may lead to the whole state.
     /// </summary>
     private void SaveForUndo(object? value, Func<object, bool> isExclusive, List<(Shape, object, object)> saved)
     {
@@ -266,7 +275,7 @@ internal sealed class Initializers
             return;
 
         bool descends = isExclusive(value);
-        if (((shape as ObjectShape)?.Collection ?? shape as CollectionShape) is { } items)
+        if (CollectionPartOf(shape) is { } items)
         {
             if (!descends)
                 return;
@@ -309,7 +318,7 @@ internal sealed class Initializers
         foreach (FieldInfo field in _shape.Slots.Where((_, i) => !isStored[i]).Select(slot => slot.Field)
             .Concat(_shape.Omitted))
         {
-            if (IsUnset(field, target) && assigned?.Any(field.HasSameMetadataDefinitionAs) != false)
+            if (IsNullOrZero(field, target) && assigned?.Any(field.HasSameMetadataDefinitionAs) != false)
             {
                 throw new SerializationException(
                     $"{_shape.Type.DisplayName()}.{field.SourceName()} needs its initializer, but the constructor "

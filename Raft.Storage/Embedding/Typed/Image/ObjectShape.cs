@@ -28,7 +28,7 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
     /// Whether a collection of the given shape, stored without a comparer, would behave differently from the one that
     /// the field's initializer creates: it would compare in another way, or could not grow.
     /// </summary>
-    public bool NeedsInitialKind(Shape shape) => shape is CollectionShape { Comparer: not null }
+    public bool DiffersFromInitializer(Shape shape) => shape is CollectionShape { Comparer: not null }
         ? Initial is { HasComparer: true } initial && initial.Kind == shape
         : LosesGrowth(shape);
 
@@ -37,12 +37,21 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
 }
 
 /// <summary>A class or struct that is stored as its fields, those of its base classes first.</summary>
+/// <remarks>
+/// A field is either a slot, or omitted: it is then not stored, and gets its initial value in a restore. Omitted are:
+/// <list type="bullet">
+/// <item>fields whose type holds no data (IsLeftOut, IsProcessTool);</item>
+/// <item>fields that the program has marked (IsIgnored);</item>
+/// <item>unstorable fields that the release for which the program was compiled omitted too (StaysLeftOut);</item>
+/// <item>cached hash codes, which are valid in only one process.</item>
+/// </list>
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal sealed class ObjectShape : Shape
 {
-    /// <summary>The index of a name that the program has marked with [JsonIgnore].</summary>
+    /// <summary>In place of a slot's index: the field is now ignored or a hash cache, so its data is dropped.</summary>
     public const int Dropped = -1;
 
     private static readonly Type[] Locks =
@@ -76,31 +85,29 @@ internal sealed class ObjectShape : Shape
     {
         (_catalog, Collection) = (catalog, collection);
         Type[] levels = [.. type.SelfAndBases().TakeWhile(level => level != collection?.Type).Reverse()];
-        FieldInfo[] all = [.. levels.SelectMany(TypeFacts.OwnFields).Where(IsData)];
+        FieldInfo[] all = [.. levels.SelectMany(TypeFacts.OwnFields).Where(IsRelevant)];
 
-        // A copy stays in the process, and can share with the original what an image leaves out.
+        // A shape for copying values within the process omits nothing, because a copy can share such fields.
         bool isCopy = catalog.Purpose == ImagePurpose.Copy;
-        // Three kinds of field are omitted: those without data or marked as ignored, those that cannot be stored and
-        // that an earlier release left out, and cached hash codes.
         FieldInfo[] ignored = [.. all.Where(IsIgnored)];
         FieldInfo[] omitted = isCopy ? [] : DatalessOrIgnored(all, ignored);
         FieldInfo[] unstorable = isCopy ? [] : [.. all.Except(omitted).Where(catalog.StaysLeftOut)];
         FieldInfo[] hashes = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
-        FieldInfo? visibleHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
+        FieldInfo? storedHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
 
-        // Cached hash codes are left out only if no other code reads any of them.
-        HashCaches = visibleHash is null ? hashes : [];
+        // Cached hash codes are omitted only if no other code reads any of them.
+        HashCaches = storedHash is null ? hashes : [];
         omitted = [.. omitted, .. unstorable, .. HashCaches];
-        Warning = unstorable.Length > 0 ? UnstorableWarning(type, unstorable) : HashWarning(type, visibleHash);
+        Warning = unstorable.Length > 0 ? UnstorableWarning(type, unstorable) : HashWarning(type, storedHash);
         FieldInfo[] stored = [.. all.Except(omitted)];
         Slots = [.. stored.Select((one, i) => new Slot(catalog, this, i, one, UniqueName(one, stored)))];
         IndexNames(levels);
 
-        // The framework's classes have no initializers for what is left out of them.
+        // The framework's classes have no initializers for their omitted fields.
         Omitted = Array.FindAll(omitted, one => !one.DeclaringType!.IsFramework());
         HasEvents = Array.Exists(omitted, one => one.FieldType.IsAssignableTo(typeof(Delegate)));
         Callbacks = isCopy ? null : Callbacks.Of(type, catalog);
-        VisibleHash = visibleHash;
+        StoredHashCode = storedHash;
 
         SkipsUnknownMembers = MostDerivedHandling(levels) is { } handling
             ? handling.UnmappedMemberHandling == JsonUnmappedMemberHandling.Skip
@@ -113,14 +120,14 @@ internal sealed class ObjectShape : Shape
 
     public CollectionShape? Collection { get; }
 
-    /// <summary>The program's fields that are left out.</summary>
+    /// <summary>The omitted fields, except those that the framework declares.</summary>
     public FieldInfo[] Omitted { get; }
 
-    /// <summary>Those of the omitted fields that <see cref="Typed.HashCaches"/> has found.</summary>
+    /// <summary>The omitted fields that cache a hash code.</summary>
     public FieldInfo[] HashCaches { get; }
 
     /// <summary>
-    /// A warning about fields that are left out only because the program was compiled for an earlier release, or about
+    /// A warning about fields that are omitted only because the program was compiled for an earlier release, or about
     /// a stored field that may hold a hash code. Null if there are none.
     /// </summary>
     public string? Warning { get; }
@@ -130,27 +137,30 @@ internal sealed class ObjectShape : Shape
     public Callbacks? Callbacks { get; }
 
     /// <summary>A field that seems to hold a hash code, but is stored because other code reads it.</summary>
-    public FieldInfo? VisibleHash { get; }
+    public FieldInfo? StoredHashCode { get; }
 
     /// <summary>Whether the program lets a reader drop data that the type has no member for.</summary>
     public bool SkipsUnknownMembers { get; }
 
+    /// <summary>Null unless a third-party package declares private fields of the type.</summary>
     public PackageClass? Package => _package.Value;
 
     public InitialValue?[] InitialValues => field ??= InitialValue.Of(this, _catalog);
 
     public override bool IsMutable { get; }
 
-    /// <summary>Whether a constructor must run on each restored value, even if all its fields are stored.</summary>
-    public bool NeedsConstructor => _needsConstructor ??= Omitted.Length > 0 || (!Type.IsFramework()
-        && Array.Exists(Slots, slot => slot is { Field.IsInitOnly: true, Shape: ObjectShape { HasEvents: true } }));
+    /// <summary>Whether a restore must run a constructor, to set omitted fields or subscribe to events again.</summary>
+    public bool NeedsConstructor => _needsConstructor ??= Omitted.Length > 0 || MaySubscribeToMember;
 
     public override IEnumerable<Place> Places => Slots.Concat(Collection?.Places ?? []);
 
     public Initializers Initializers => field ??= new Initializers(_catalog, this);
 
-    /// <summary>For each slot, the hand-written property that is named like its field, if any.</summary>
-    private PropertyInfo?[] Accessors => field ??= Array.ConvertAll(Slots, slot => Array.Find(
+    private bool MaySubscribeToMember => !Type.IsFramework()
+        && Array.Exists(Slots, slot => slot is { Field.IsInitOnly: true, Shape: ObjectShape { HasEvents: true } });
+
+    /// <summary>For each slot, the property that is named like its field, if any.</summary>
+    private PropertyInfo?[] HandWrittenProperties => field ??= Array.ConvertAll(Slots, slot => Array.Find(
         slot.Field.DeclaringType!.GetProperties(TypeFacts.Declared), one => AreAlike(one.Name, slot.Field.Name)));
 
     /// <summary>The closed list of types without data: locks, delegates, loggers, and collections of them.</summary>
@@ -182,17 +192,20 @@ internal sealed class ObjectShape : Shape
         Slots.Where((one, i) => IsDeclaredAs(one, i, name)).ToArray() is [{ } only] ? only : null;
 
     private bool IsDeclaredAs(Slot slot, int index, string name) => AreAlike(slot.Field.SourceName(), name)
-        || (Accessors[index] is { } property && AreAlike(NameOf(property), name));
+        || (HandWrittenProperties[index] is { } property && AreAlike(NameOf(property), name));
 
-    /// <summary>The converter that wrote a stored name while the slot's hand-written property was automatic.</summary>
+    /// <summary>
+    /// Handles an automatic property with a converter that has since been given an explicit field. Data under the
+    /// property's name was written by that converter, which is returned. Null in any other case.
+    /// </summary>
     public Shape? FindFormerConverter(Slot slot, string name) =>
-        Accessors[Array.IndexOf(Slots, slot)] is { } property && property.PropertyType == slot.Field.FieldType
-        && name != slot.StoredName && name == NameOf(property)
+        HandWrittenProperties[Array.IndexOf(Slots, slot)] is { } property
+        && property.PropertyType == slot.Field.FieldType && name != slot.StoredName && name == NameOf(property)
             ? _catalog.ConverterOf(property.PropertyType, property.GetCustomAttribute<JsonConverterAttribute>()) : null;
 
     private FieldInfo[] DatalessOrIgnored(FieldInfo[] all, FieldInfo[] ignored) =>
         [.. all.Where(one => IsLeftOut(one.FieldType) || IsProcessTool(one.FieldType))
-            .Union(ignored.Except(ExposedBySetters(all, ignored)))];
+            .Union(ignored.Except(StoredDespiteIgnore(all, ignored)))];
 
     private static JsonUnmappedMemberHandlingAttribute? MostDerivedHandling(Type[] levels) =>
         levels.Select(level => level.GetCustomAttribute<JsonUnmappedMemberHandlingAttribute>())
@@ -208,8 +221,8 @@ internal sealed class ObjectShape : Shape
         + "stored, and gets its initial value in a restore, as in the release that the program was compiled "
         + "for. Mark it [JsonIgnore] if it holds no data.";
 
-    private static string? HashWarning(Type type, FieldInfo? visibleHash) => visibleHash is null ? null
-        : $"{type.DisplayName()}.{visibleHash.SourceName()} is stored as it is. If it holds a hash code, that is "
+    private static string? HashWarning(Type type, FieldInfo? storedHash) => storedHash is null ? null
+        : $"{type.DisplayName()}.{storedHash.SourceName()} is stored as it is. If it holds a hash code, that is "
             + "valid in one process only: mark it [JsonIgnore], and compute it on demand or in OnDeserialized.";
 
     // Ignores case, the prefix "m_", underscores at either end, and the "@" that F# appends to its fields.
@@ -229,12 +242,12 @@ internal sealed class ObjectShape : Shape
             .Any(level => ProcessTools.Contains(level.Definition().FullName ?? "")));
 
     // The fields of an exception that are not listed here describe the stack of one process.
-    private static bool IsData(FieldInfo field) => field.DeclaringType == typeof(Exception)
+    private static bool IsRelevant(FieldInfo field) => field.DeclaringType == typeof(Exception)
         ? field.Name is "_message" or "_innerException" or "_data" or "_helpURL" or "_source" or "_HResult"
-        : IsDataOutsideException(field);
+        : IsRelevantOutsideException(field);
 
     // The two excluded fields of collections serve only enumerators and the BinaryFormatter.
-    private static bool IsDataOutsideException(FieldInfo field) =>
+    private static bool IsRelevantOutsideException(FieldInfo field) =>
         !(field.Name == "version" && field.DeclaringType!.Is(typeof(LinkedList<>)))
         && !(field.FieldType == typeof(SerializationInfo) && field.DeclaringType!.IsFramework());
 
@@ -257,7 +270,7 @@ internal sealed class ObjectShape : Shape
     /// System.Text.Json lets a program ignore a member, and store it in another form through a property with a setter.
     /// No setter is called here, so a member that is the only source of such a property is stored after all.
     /// </summary>
-    private IEnumerable<FieldInfo> ExposedBySetters(FieldInfo[] all, FieldInfo[] ignored)
+    private IEnumerable<FieldInfo> StoredDespiteIgnore(FieldInfo[] all, FieldInfo[] ignored)
     {
         foreach (PropertyInfo property in ignored.Length == 0 ? [] : Type.GetProperties(TypeFacts.Instance))
         {

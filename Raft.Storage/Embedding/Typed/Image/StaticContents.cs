@@ -23,7 +23,7 @@ internal sealed class StaticContents(ImageFormat format)
         try
         {
             byte[] content = ImageFormat.ToBytes(
-                new(format) { Described = instance, Nesting = nesting + 1, HasOlderReaders = hasOlderReaders },
+                new(format) { DescribedStatic = instance, Nesting = nesting + 1, HasOlderReaders = hasOlderReaders },
                 instance, PlaceOf(shape));
 
             // A copy that is described only for a comparison has no name, and is not cached.
