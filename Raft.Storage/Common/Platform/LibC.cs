@@ -83,10 +83,15 @@ internal static partial class LibC
     /// <summary>Whether the file is known to have exactly one hard link. Linux only.</summary>
     public static bool HasSingleLink(SafeFileHandle file)
     {
-        // AT_EMPTY_PATH and STATX_NLINK.
-        const int atEmptyPath = 0x1000, links = 4;
-        Span<uint> status = stackalloc uint[64]; // struct statx: [0] is stx_mask, [4] is stx_nlink
-        return Status(file, "", atEmptyPath, links, status) == 0 && (status[0] & links) != 0 && status[4] == 1;
+        const int atEmptyPath = 0x1000; // AT_EMPTY_PATH
+        const int linkCountFlag = 4; // STATX_NLINK
+        Span<uint> status = stackalloc uint[64]; // struct statx
+        if (Status(file, "", atEmptyPath, linkCountFlag, status) != 0)
+            return false;
+
+        uint filledFields = status[0]; // stx_mask
+        uint linkCount = status[4]; // stx_nlink
+        return (filledFields & linkCountFlag) != 0 && linkCount == 1;
     }
 
     /// <summary>
@@ -96,12 +101,15 @@ internal static partial class LibC
     public static bool IsOpenExclusively(SafeFileHandle file)
     {
         // F_SETSIG, SIGURG, F_SETLEASE, F_WRLCK and F_UNLCK.
-        const int setSignal = 10, sigUrg = 23, setLease = 1024, write = 1, none = 2;
+        const int setSignal = 10, sigUrg = 23, setLease = 1024, writeLease = 1, noLease = 2;
 
         // If someone opens the file during the lease, the kernel signals this process. The default signal, SIGIO, would
-        // kill it, so select the harmless SIGURG first. Then take the lease, and release it at once.
-        return Control(file, setSignal, sigUrg) == 0 && Control(file, setLease, write) == 0
-            && Control(file, setLease, none) == 0;
+        // kill it, so select the harmless SIGURG first.
+        if (Control(file, setSignal, sigUrg) != 0)
+            return false;
+
+        bool isGranted = Control(file, setLease, writeLease) == 0;
+        return isGranted && Control(file, setLease, noLease) == 0; // release it at once
     }
 
     /// <summary>Creates an eventfd, on which a thread can sleep until it is signalled.</summary>

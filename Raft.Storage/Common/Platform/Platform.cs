@@ -140,7 +140,8 @@ public static class Platform
 
     /// <summary>
     /// <see cref="ChannelReader{T}.ReadAllAsync"/>. The channel's
-    /// <see cref="ChannelOptions.AllowSynchronousContinuations"/> must equal <see cref="IsSimulated"/>.
+    /// <see cref="ChannelOptions.AllowSynchronousContinuations"/> must equal <see cref="IsSimulated"/>, or a simulated
+    /// reader would continue on the real thread pool.
     /// </summary>
     internal static IAsyncEnumerable<T> ReadAllAsync<T>(Channel<T> channel, CancellationToken cancellation) =>
         IsSimulated ? ReadSimulatedAsync(channel.Reader, cancellation) : channel.Reader.ReadAllAsync(cancellation);
@@ -185,9 +186,13 @@ public static class Platform
     public static void Sleep(int milliseconds) => Sleep(TimeSpan.FromMilliseconds(milliseconds));
 
     /// <summary>Sleeps, but returns as soon as the token is cancelled.</summary>
-    public static void Sleep(TimeSpan time, CancellationToken cancellation) =>
-        _ = Simulation?.Block(() => cancellation.IsCancellationRequested, time)
-            ?? cancellation.WaitHandle.WaitOne(time);
+    public static void Sleep(TimeSpan time, CancellationToken cancellation)
+    {
+        if (Simulation is { } simulation)
+            simulation.Block(() => cancellation.IsCancellationRequested, time);
+        else
+            cancellation.WaitHandle.WaitOne(time);
+    }
 
     /// <summary>Blocks until a task has ended, with any outcome; false after the timeout.</summary>
     public static bool TryWait(Task task, TimeSpan timeout) =>

@@ -30,7 +30,17 @@ internal readonly record struct Greeting(string ClusterId, int From, int To, Pee
 /// </param>
 internal readonly record struct MembershipFrame(
     MembershipChange Change, string Text, int Number, string ClusterName = "", MemberRole Role = MemberRole.Voter,
-    int Offer = 0);
+    int Offer = 0)
+{
+    // Text and Number, by what they mean in a join and in any other request.
+    internal string JoinerAddress => Text;
+
+    internal int JoinerProtocol => Number;
+
+    internal string ClusterId => Text;
+
+    internal int MemberId => Number;
+}
 
 /// <summary>The result of a greeting or a membership request. The values are part of the wire format.</summary>
 internal enum NodeReply : byte
@@ -78,7 +88,8 @@ internal static class NodeCodec
 {
     /// <summary>
     /// The protocol version of this release. Release 0.1.0 announces none, which reads as 0.
-    /// <see cref="ClusterProtocol"/> decides which versions are accepted.
+    /// <see cref="ClusterProtocol"/> decides which versions are accepted. Each constant below is the first protocol
+    /// version with a feature. The application version is unrelated: it numbers the embedding program's logic.
     /// </summary>
     public const int Version = ReportsVersion;
 
@@ -129,6 +140,7 @@ internal static class NodeCodec
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;
 
+    // In each frame's length, the numbers are the sizes of its fixed fields, in the order of the calls of Put.
     public static void Write(IFrameQueue queue, in Greeting greeting)
     {
         byte[] cluster = Encoding.UTF8.GetBytes(greeting.ClusterId);
@@ -142,39 +154,40 @@ internal static class NodeCodec
     {
         byte[] text = Encoding.UTF8.GetBytes(request.Text);
         byte[] name = Encoding.UTF8.GetBytes(request.ClusterName);
-        bool joins = request.Change == MembershipChange.Join;
+        bool joinsOrRemoves = request.Change is MembershipChange.Join or MembershipChange.Remove;
 
-        // There are four frame kinds, newest first: VersionedJoin, ChangeRequest (roles and leadership transfers),
-        // NamedJoin (a join with a cluster name) and Question (any other join, or a removal). Use the oldest kind that
-        // can express the request. An older release then understands what it can, and refuses the rest instead of
-        // misreading it.
+        // Use the oldest kind of frame that can express the request; the newest comes first here. An older release then
+        // understands what it can, and refuses the rest instead of misreading it.
         if (request.Offer > 0)
-        {
-            queue.Append(PeerCodec.HeaderSize + 8 + 1 + 4 + 4 + 4 + name.Length + text.Length, (request, name, text),
-                static (span, in q) => PeerCodec.Begin(span, PeerFrame.VersionedJoin)
-                    .Put(Magic).Put((byte)q.request.Role).Put(q.request.Offer).Put(q.request.Number)
-                    .Put(q.name.Length).Put(q.name).Put(q.text).End());
-            return;
-        }
+            WriteVersionedJoin(queue, request, name, text);
+        else if (request.Role != MemberRole.Voter || !joinsOrRemoves)
+            WriteChangeRequest(queue, request, name, text);
+        else if (name.Length > 0)
+            WriteNamedJoin(queue, request, name, text);
+        else
+            WriteJoinOrRemove(queue, request, text);
+    }
 
-        bool joinsOrRemoves = joins || request.Change == MembershipChange.Remove;
-        if (request.Role != MemberRole.Voter || !joinsOrRemoves)
-        {
-            queue.Append(PeerCodec.HeaderSize + 8 + 2 + 4 + 4 + name.Length + text.Length, (request, name, text),
-                static (span, in q) => PeerCodec.Begin(span, PeerFrame.ChangeRequest)
-                    .Put(Magic).Put((byte)q.request.Change).Put((byte)q.request.Role).Put(q.request.Number)
-                    .Put(q.name.Length).Put(q.name).Put(q.text).End());
-            return;
-        }
+    private static void WriteVersionedJoin(IFrameQueue queue, in MembershipFrame request, byte[] name, byte[] text) =>
+        queue.Append(PeerCodec.HeaderSize + 8 + 1 + 4 + 4 + 4 + name.Length + text.Length, (request, name, text),
+            static (span, in q) => PeerCodec.Begin(span, PeerFrame.VersionedJoin)
+                .Put(Magic).Put((byte)q.request.Role).Put(q.request.Offer).Put(q.request.Number)
+                .Put(q.name.Length).Put(q.name).Put(q.text).End());
 
-        if (name.Length > 0)
-        {
-            queue.Append(PeerCodec.HeaderSize + 8 + 4 + 4 + name.Length + text.Length, (request.Number, name, text),
-                static (span, in q) => PeerCodec.Begin(span, PeerFrame.NamedJoin)
-                    .Put(Magic).Put(q.Number).Put(q.name.Length).Put(q.name).Put(q.text).End());
-            return;
-        }
+    private static void WriteChangeRequest(IFrameQueue queue, in MembershipFrame request, byte[] name, byte[] text) =>
+        queue.Append(PeerCodec.HeaderSize + 8 + 1 + 1 + 4 + 4 + name.Length + text.Length, (request, name, text),
+            static (span, in q) => PeerCodec.Begin(span, PeerFrame.ChangeRequest)
+                .Put(Magic).Put((byte)q.request.Change).Put((byte)q.request.Role).Put(q.request.Number)
+                .Put(q.name.Length).Put(q.name).Put(q.text).End());
 
+    private static void WriteNamedJoin(IFrameQueue queue, in MembershipFrame request, byte[] name, byte[] text) =>
+        queue.Append(PeerCodec.HeaderSize + 8 + 4 + 4 + name.Length + text.Length, (request.Number, name, text),
+            static (span, in q) => PeerCodec.Begin(span, PeerFrame.NamedJoin)
+                .Put(Magic).Put(q.Number).Put(q.name.Length).Put(q.name).Put(q.text).End());
+
+    private static void WriteJoinOrRemove(IFrameQueue queue, in MembershipFrame request, byte[] text)
+    {
+        bool joins = request.Change == MembershipChange.Join;
         int length = PeerCodec.HeaderSize + 8 + 1 + 4 + text.Length;
         queue.Append(length, (Joins: (byte)(joins ? 1 : 0), request.Number, text), static (span, in q) =>
             PeerCodec.Begin(span, PeerFrame.Question).Put(Magic).Put(q.Joins).Put(q.Number).Put(q.text).End());
@@ -227,14 +240,14 @@ internal static class NodeCodec
     public static VersionReport ReadVersionReport(ref ByteReader reader) =>
         new(Replayed: reader.Int(), Oldest: reader.Int(), RetiresBefore: reader.Int());
 
-    public static string ReadAddress(ref ByteReader reader) => Text(ref reader);
+    public static string ReadAddress(ref ByteReader reader) => ReadRestAsText(ref reader);
 
     public static Greeting ReadGreeting(ref ByteReader reader, PeerLane lane)
     {
         CheckMagic(reader.Long());
         int from = reader.Int();
         int to = reader.Int();
-        return new Greeting(Text(ref reader), from, to, lane);
+        return new Greeting(ReadRestAsText(ref reader), from, to, lane);
     }
 
     public static MembershipFrame ReadMembershipRequest(ref ByteReader reader, PeerFrame kind)
@@ -257,20 +270,20 @@ internal static class NodeCodec
         int offer = kind == PeerFrame.VersionedJoin ? reader.Int() : 0;
         int number = reader.Int();
         string name = kind == PeerFrame.Question ? "" : Encoding.UTF8.GetString(reader.Take(reader.Count(itemSize: 1)));
-        return new MembershipFrame(change, Text(ref reader), number, name, role, offer);
+        return new MembershipFrame(change, ReadRestAsText(ref reader), number, name, role, offer);
     }
 
     public static NodeAnswer ReadAnswer(ref ByteReader reader)
     {
         NodeReply reply = (NodeReply)reader.Byte();
         int number = reader.Int();
-        return new NodeAnswer(reply, Text(ref reader), number);
+        return new NodeAnswer(reply, ReadRestAsText(ref reader), number);
     }
 
     private static MembershipChange ReadJoinOrRemove(ref ByteReader reader) =>
         reader.Byte() == 0 ? MembershipChange.Remove : MembershipChange.Join;
 
-    private static string Text(ref ByteReader reader) => Encoding.UTF8.GetString(reader.Rest().Span);
+    private static string ReadRestAsText(ref ByteReader reader) => Encoding.UTF8.GetString(reader.Rest().Span);
 
     private static void CheckMagic(long magic)
     {

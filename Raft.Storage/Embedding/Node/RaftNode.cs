@@ -120,24 +120,27 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly CallDrain _drain;
     private readonly NodeMeter _meter;
     private readonly IdleHeartbeats _idleHeartbeats;
-    private readonly CancellationTokenSource _stop = new();
-    private readonly CancellationTokenSource _ownReads = new(); // cancels CatchUpAsync
-    private readonly CancellationToken _stopping;
-    private readonly Lock _opening = new();
-    private readonly Task _ending;
+    private readonly CancellationTokenSource _catchUpCancellation = new();
+    private readonly Lock _openLock = new();
     private readonly NodeMembership _membership;
     private readonly MembershipCalls<TResult> _calls;
     private readonly CallFailures<TResult> _failures;
     private readonly TaskCompletionSource _firstCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly Completion _disposed = new();
     private readonly Watchers<TResult> _watchers = new();
     private readonly StateMachineLoop<TResult> _loop;
     private Task _joining = Task.CompletedTask;
-    private int _isDisposed;
+
+    // A node ends in two steps. It stops (Completion) when it fails, leaves or is disposed of, and OnStoppedAsync then
+    // ends its background work. Only disposal (StopAsync) also closes the files and releases the state machine.
+    private readonly CancellationTokenSource _stop = new();
+    private readonly CancellationToken _stopping; // of _stop, and usable after its disposal
+    private readonly Task _afterStop;
+    private readonly Completion _disposalFinished = new();
+    private int _isDisposed; // 1 once disposal has begun
 
     internal RaftNode(RaftNodeOptions options, IStateMachine<TResult> stateMachine)
     {
-        // Reset and Bind apply to the caller's state machine even on a witness, where _typed is null.
+        // A typed state machine calls its node, so it is reset and bound to it even on a witness, which never runs it.
         (stateMachine as INodeBound<TResult>)?.Reset();
         _options = options;
         _stateMachine = options.Role == MemberRole.Witness ? new WitnessStateMachine<TResult>() : stateMachine;
@@ -156,10 +159,10 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Upgrades.Entries = _typed;
         ConnectApplicationVersions();
         _member.Replica.Housekeeping += server => _loop.Watchdog.Check(server, _member.Replica.Acknowledgers);
-        _member.Replica.Driver.Forwarding.OnCovered = _loop.OnCovered;
+        _member.Replica.Driver.Forwarding.OnCovered = _loop.ForbidOutOfOrderRetries;
         _requests = new RequestQueue(_member, options, TryReadLocally, request => _failures!.Describe(request));
         _drain = new CallDrain(_member, _requests, options.Timeout);
-        _membership = new NodeMembership(options, _member, _member.Network, EnterCluster, CatchUpAsync, _logger);
+        _membership = new NodeMembership(options, _member, _member.Network, StartRaft, CatchUpAsync, _logger);
         _stopping = _stop.Token;
         _failures = new(options, _member, _membership.Cluster, _loop, () => _isDisposed != 0);
         _calls = new(this, options, _member, _membership.Cluster, _requests, _drain, _failures, _stopping);
@@ -169,7 +172,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _meter = new NodeMeter(
             options, () => Status, () => _member.Replica.Files?.Log?.FileSize ?? 0, _member.Replica.Scrubber);
         _meter.Observe(_member.Replica.Digests);
-        _ending = OnStoppedAsync();
+        _afterStop = OnStoppedAsync();
         (stateMachine as INodeBound<TResult>)?.Bind(this);
     }
 
@@ -539,33 +542,33 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <param name="cancellation">Ends the wait for the calls in flight; the node stops all the same.</param>
     internal async Task StopAsync(CancellationToken cancellation)
     {
-        // The others elect a leader as soon as the connections close, so this leader's work must end first.
+        // The others elect a leader as soon as the connections close, so the program's leader tasks must end first.
         _member.Leadership.Work.ExemptCaller(); // the work itself may be stopping the node, and cannot wait for itself
         await _member.Leadership.Work.PauseAsync().ConfigureAwait(false);
         _member.Leadership.Dispose();
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
         {
-            await _disposed.Task.ConfigureAwait(false);
+            await _disposalFinished.Task.ConfigureAwait(false);
             return;
         }
 
         try
         {
-            await Platform.CancelAsync(_ownReads).ConfigureAwait(false);
+            await Platform.CancelAsync(_catchUpCancellation).ConfigureAwait(false);
             TimeSpan drainTime = await _drain.RunAsync(cancellation).ConfigureAwait(false);
-            _loop.LimitStop(_options.Timeout - drainTime);
-            lock (_opening)
+            _loop.SetStopTimeout(_options.Timeout - drainTime);
+            lock (_openLock)
                 _member.Dispose();
 
             _requests.Dispose();
-            await _ending.ConfigureAwait(false);
+            await _afterStop.ConfigureAwait(false);
             await _joining.ConfigureAwait(false);
             await CloseAsync().ConfigureAwait(false);
             _stop.Dispose();
         }
         finally
         {
-            _disposed.SetResult();
+            _disposalFinished.SetResult();
         }
     }
 
@@ -578,12 +581,13 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>The node's own read barrier. No caller awaits it, so a stop does not wait for it either.</summary>
-    internal Task CatchUpAsync() => _requests.ReadAsync(static _ => true, 0, isLocal: false, _ownReads.Token).AsTask();
+    internal Task CatchUpAsync() =>
+        _requests.ReadAsync(static _ => true, argument: 0, isLocal: false, _catchUpCancellation.Token).AsTask();
 
     internal void Open()
     {
         // The .NET generic host may dispose of the node while it is being opened.
-        lock (_opening)
+        lock (_openLock)
         {
             ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
             ReplicaFiles files = _options.OpenFiles();
@@ -595,9 +599,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
                 _typed?.CheckInitialState();
 
             _loop.Open(files);
-
-            // The callback tells whether the state machine is still in its initial state.
-            _membership.Resume(() => !_loop.Snapshots.HasLoaded && _stateMachine is not IDurableStateMachine<TResult>);
+            _membership.Resume(isStateUntouched: () =>
+                !_loop.Snapshots.HasLoaded && _stateMachine is not IDurableStateMachine<TResult>);
             _member.Network.Listen();
             _joining = Platform.Run(_membership.RunAsync);
         }
@@ -674,7 +677,15 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         try
         {
-            token = CheckAndChooseToken(payload.Span, token);
+            ReadOnlySpan<byte> bytes = payload.Span;
+            if (bytes.Length > _options.Raft.MaxEntryBytes)
+                throw _failures.TooLarge(bytes);
+
+            if (token is { } given)
+                CheckToken(given);
+            else
+                token = EscapeTokenFor(bytes);
+
             EnsureHasState();
         }
         catch (Exception exception)
@@ -710,7 +721,9 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
     private bool TryReadLocally(Request read)
     {
-        if (!_member.Replica.IsStarted || !(_loop.HasKeptState || _member.HasRecovered))
+        // After a restart, the state is back once the log is applied again, or at once if it is in a database.
+        bool isStateRestored = _member.Replica.IsStarted && (_loop.HasKeptState || _member.HasRecovered);
+        if (!isStateRestored)
             return false;
 
         _loop.ReadLocally(read);
@@ -718,29 +731,26 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>
-    /// Checks a proposal, and returns the token for its header; null if it needs none. A payload without a token that
-    /// happens to begin like a header is escaped.
+    /// Returns the placeholder token for a payload without a token that happens to begin like a token header. Such a
+    /// payload is escaped by a real header. Returns null for any other, which needs no header.
     /// </summary>
-    private Guid? CheckAndChooseToken(ReadOnlySpan<byte> payload, Guid? token)
+    private Guid? EscapeTokenFor(ReadOnlySpan<byte> payload)
     {
-        if (payload.Length > _options.Raft.MaxEntryBytes)
-            throw _failures.TooLarge(payload);
-
-        if (token is not { } given)
+        if (!TokenEntry.NeedsEscape(payload))
+            return null;
+        if (_member.Upgrades.ForbidsEscapes)
         {
-            if (!TokenEntry.NeedsEscape(payload))
-                return null;
-            if (_member.Upgrades.ForbidsEscapes)
-            {
-                throw new ArgumentException(
-                    "The payload begins with the marker of a token header, which release 0.2.0 would remove. It is "
-                    + $"accepted once all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.",
-                    nameof(payload));
-            }
-
-            return TokenEntry.NoToken;
+            throw new ArgumentException(
+                "The payload begins with the marker of a token header, which release 0.2.0 would remove. It is "
+                + $"accepted once all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.",
+                nameof(payload));
         }
 
+        return TokenEntry.NoToken;
+    }
+
+    private void CheckToken(Guid token)
+    {
         if (_stateMachine is not IResultFormat<TResult>)
         {
             throw new NotSupportedException(
@@ -749,14 +759,12 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
 
         // Reject an empty token. Otherwise unrelated entries whose token was left unset would be treated as retries of
         // one another.
-        if (given == Guid.Empty || TokenEntry.IsReserved(given))
-            throw new ArgumentException($"{given} is not a token. Give each entry a Guid of its own.", nameof(token));
-
-        return given;
+        if (token == Guid.Empty || TokenEntry.IsReserved(token))
+            throw new ArgumentException($"{token} is not a token. Give each entry a Guid of its own.", nameof(token));
     }
 
     /// <summary>Opens the log and starts Raft, once the node has a cluster id and a node id.</summary>
-    private void EnterCluster()
+    private void StartRaft()
     {
         ReplicaFiles files = _member.Replica.Files!;
         _member.Replica.OpenLog().Statistics.Measured = _meter.RecordSync;
@@ -814,8 +822,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     }
 
     /// <summary>
-    /// Throws if the node is disposed or has stopped. This check runs only when a call begins, so a pending call never
-    /// gets an ObjectDisposedException.
+    /// Begins a call: completes FirstCall, and throws if the node is disposed or has stopped. Disposal is checked only
+    /// here, so a pending call never gets an ObjectDisposedException.
     /// </summary>
     internal void EnsureRunning()
     {

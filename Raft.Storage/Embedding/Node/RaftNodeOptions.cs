@@ -15,13 +15,14 @@ public sealed record RaftNodeOptions
     private const long DefaultMaxEntryBytes = 16 * 1024 * 1024;
     private const long DefaultMaxUncommittedBytes = 64 * 1024 * 1024;
     private const int MaxClusterNameLength = 255;
+    private const int MaxIntervalsInLog = 10;
 
     // MaxTimeout is the longest delay that a timer accepts. MaxInterval is lower, because timers are set to multiples
     // of Raft's intervals.
     private static readonly TimeSpan MaxTimeout = TimeSpan.FromMilliseconds(uint.MaxValue - 1);
     private static readonly TimeSpan MaxInterval = TimeSpan.FromDays(5);
 
-    private readonly long? _snapshotInterval;
+    private readonly long? _snapshotInterval; // null for the default, which grows with the snapshot
 
     /// <summary>The node's own data directory. It is created if necessary.</summary>
     public required string Directory { get; init; }
@@ -118,11 +119,13 @@ public sealed record RaftNodeOptions
 
     /// <summary>
     /// The log growth in bytes that triggers a snapshot; at least 1. Nodes take snapshots one at a time, so the log may
-    /// grow further while a node waits. Low disk space triggers a snapshot earlier. So do slow commands, once applying
-    /// them has taken both five seconds and ten times as long as the latest snapshot, unless the interval is
-    /// <see cref="long.MaxValue"/>. Default: 64 MiB or 1.5 times the latest snapshot, whichever is more, so that a
+    /// grow further while a node waits. Default: 64 MiB or 1.5 times the latest snapshot, whichever is more, so that a
     /// large state is not rewritten for a few changes.
     /// </summary>
+    /// <remarks>
+    /// Low disk space triggers a snapshot earlier. So do slow commands, once applying them has taken both five seconds
+    /// and ten times as long as the latest snapshot. <see cref="long.MaxValue"/> turns off the rule for slow commands.
+    /// </remarks>
     public long SnapshotInterval
     {
         get => _snapshotInterval ?? MinSnapshotInterval;
@@ -212,7 +215,10 @@ public sealed record RaftNodeOptions
     /// </summary>
     internal long DigestSalt { get; init; }
 
-    /// <summary>The protocol version that the node offers; a test may set that of an earlier release.</summary>
+    /// <summary>
+    /// The protocol version up to which the node lets its cluster upgrade; a test may set that of an earlier release.
+    /// AllowDowngrade lowers it to that of release 0.2.0. The node still speaks any that its cluster already requires.
+    /// </summary>
     internal int Version
     {
         get => AllowDowngrade ? Math.Min(field, NodeCodec.HeadersVersion) : field;
@@ -226,10 +232,12 @@ public sealed record RaftNodeOptions
     /// The log growth that triggers the next snapshot, given the size of the latest one (thesis, 5.1.2). Even if
     /// every entry adds to the state, snapshots then write less than two bytes for each byte of log.
     /// </summary>
-    internal long IntervalAfter(long snapshot) => _snapshotInterval ?? Math.Max(MinSnapshotInterval, snapshot / 2 * 3);
+    internal long IntervalAfter(long snapshotBytes) =>
+        _snapshotInterval ?? Math.Max(MinSnapshotInterval, snapshotBytes / 2 * 3);
 
     /// <summary>The most that the log may grow while this node waits for its turn to take a snapshot.</summary>
-    internal long MaxLogBytesAfter(long snapshot) => 10 * Math.Min(IntervalAfter(snapshot), long.MaxValue / 10);
+    internal long MaxLogBytesAfter(long snapshotBytes) =>
+        MaxIntervalsInLog * Math.Min(IntervalAfter(snapshotBytes), long.MaxValue / MaxIntervalsInLog);
 
     /// <exception cref="StorageException">The directory is in use, damaged, or cannot be used.</exception>
     internal ReplicaFiles OpenFiles() => new(Directory, "raft.log", "raft.snapshot", Disk);

@@ -19,8 +19,10 @@ internal sealed record TestBuild<TResult>(
 /// majority.
 /// </summary>
 /// <remarks>
-/// The digests of two builds cannot be compared if their assemblies or their types of state differ. The newest build
-/// then restores a snapshot of the other build's state, as a real node would, and computes the digest itself.
+/// A deploy restarts a node with another build. The digests of two builds cannot be compared if their assemblies
+/// (DigestVersion) or their types of state (DigestSalt) differ. The newest build then restores a snapshot of the other
+/// build's state, as a real node would, and computes the digest itself. A difference is a failure, and throws. What
+/// could not be checked is a gap, and causes a warning if there was a deploy.
 /// </remarks>
 internal sealed class DeterminismCheck<TResult>
 {
@@ -30,8 +32,6 @@ internal sealed class DeterminismCheck<TResult>
 
     // For each stopped node, the instance that still holds its final state.
     private readonly Dictionary<int, (FinalState State, IStateMachine<TResult> Machine)> _stopped = [];
-
-    // The reasons why a deploy (a restart with another build) was not checked, or only in part.
     private readonly SortedSet<string> _gaps = new(StringComparer.Ordinal);
     private ILoggerFactory? _loggers;
     private string? _failure;
@@ -55,7 +55,7 @@ internal sealed class DeterminismCheck<TResult>
     }
 
     /// <summary>Records the state of a node that has stopped.</summary>
-    public void Add(
+    public void OnStopped(
         int number, RaftNode<TResult> node, IStateMachine<TResult> machine, TestBuild<TResult> build,
         RaftNodeOptions options)
     {
@@ -67,13 +67,14 @@ internal sealed class DeterminismCheck<TResult>
                 _failure ??= $"node {number} has seen the states of the nodes differ";
 
             // WasAbandoned means that the node stopped while its state machine was still running.
-            if (!node.Completion.IsFaulted && !node.WasAbandoned)
-                _failure ??= FindLoss(machine);
             if (node.Completion.IsFaulted || node.WasAbandoned)
             {
                 GiveUp($"node {number} has failed");
+                return;
             }
-            else if (!_cannotReplay && node.HasState && DigestOf(machine) is { } digest)
+
+            _failure ??= FindLoss(machine);
+            if (!_cannotReplay && node.HasState && DigestOf(machine) is { } digest)
             {
                 FinalState state = new(
                     number, build, options, replica.Loop.AppliedIndex, node.ActiveVersion, machine.DigestVersion,
@@ -84,12 +85,21 @@ internal sealed class DeterminismCheck<TResult>
         }
     }
 
-    /// <summary>Called before a stopped node gets another build. Saves the state that the node had.</summary>
+    /// <summary>Called before a stopped node gets another build.</summary>
     public void OnDeploy(int number)
     {
         lock (_lock)
         {
             _hasDeploy = true;
+            SaveFinalState(number);
+        }
+    }
+
+    /// <summary>Takes a snapshot of a stopped node's state, so that the newest build can restore it.</summary>
+    private void SaveFinalState(int number)
+    {
+        lock (_lock)
+        {
             if (!_stopped.Remove(number, out (FinalState State, IStateMachine<TResult> Machine) last))
                 return;
 
@@ -110,9 +120,8 @@ internal sealed class DeterminismCheck<TResult>
     {
         if (_hasDeploy)
         {
-            // Save the final states too, so that the newest build can restore them.
             foreach (int number in _stopped.Keys.ToArray())
-                OnDeploy(number);
+                SaveFinalState(number);
         }
 
         string? failure = null;
@@ -148,23 +157,24 @@ internal sealed class DeterminismCheck<TResult>
             return $"a node has {nameof(options.SkippedEntries)}";
         if (machine is IDurableStateMachine<TResult>)
             return "the state is in a database"; // which the replaying instance would share
-        if (CaptureDigest(machine) is null)
+        if (CaptureOwnOrPublicDigest(machine) is null)
             return $"{machine.GetType().Name} has no digest (override CaptureDigest)";
         return null;
     }
 
-    private static Action<Stream>? CaptureDigest(IStateMachine<TResult> machine) =>
+    /// <summary>The machine's own digest. A typed state without one gets a digest of its public properties.</summary>
+    private static Action<Stream>? CaptureOwnOrPublicDigest(IStateMachine<TResult> machine) =>
         machine.CaptureDigest() ?? (machine as INodeBound<TResult>)?.CaptureTestDigest();
 
     /// <summary>Compares a typed state with its restored copy, which finds what a digest of its JSON cannot.</summary>
     private static string? FindLoss(IStateMachine<TResult> machine) =>
-        Describe((machine as INodeBound<TResult>)?.FindSnapshotLoss());
+        DescribeLoss((machine as INodeBound<TResult>)?.FindSnapshotLoss());
 
-    private static string? Describe(string? loss) =>
+    private static string? DescribeLoss(string? loss) =>
         loss is null ? null : $"a snapshot would not restore the state: {loss.TrimEnd('.')}";
 
     private static UInt128? DigestOf(IStateMachine<TResult> machine) =>
-        CaptureDigest(machine) is { } write ? StateMachineDigests<TResult>.Hash(write) : null;
+        CaptureOwnOrPublicDigest(machine) is { } write ? StateMachineDigests<TResult>.Hash(write) : null;
 
     private static void Apply(IStateMachine<TResult> machine, in LogEntry entry)
     {
@@ -185,7 +195,7 @@ internal sealed class DeterminismCheck<TResult>
             machine.ActiveVersion = version;
     }
 
-    /// <summary>A digest that does not depend on the build from whose snapshot the state was restored.</summary>
+    /// <summary>Like DigestOf, but without bytes that a restored state keeps in the earlier build's encoding.</summary>
     private static UInt128? DeployDigestOf(IStateMachine<TResult> machine, bool coversAllFields = false) =>
         (machine as INodeBound<TResult>)?.CaptureDeployDigest(coversAllFields) is { } write
             ? StateMachineDigests<TResult>.Hash(write) : DigestOf(machine);
@@ -253,13 +263,11 @@ internal sealed class DeterminismCheck<TResult>
     /// <summary>Lets the newest build among some states replay the log, and returns the first difference.</summary>
     private string? Replay(List<FinalState> states)
     {
-        // Only the newest build can apply every entry, apart from those of versions that it has retired.
+        // Only the newest build can apply every entry, apart from those of retired versions, whose code it lacks.
         FinalState newest = states.MaxBy(state => (state.Options.ApplicationVersion, state.Build.Number))!;
         int oldest = newest.Options.OldestApplicationVersion;
-
-        // The index of the last entry of a retired version; 0 if there is none.
-        long retired = _entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
-        if (retired == 0)
+        long lastRetiredIndex = _entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
+        if (lastRetiredIndex == 0)
             return ApplyAndCompare(states, newest, newest.Build.Create(newest.Node), after: 0);
 
         // The earlier builds check the retired entries. The newest one continues from a state saved after those.
@@ -267,7 +275,7 @@ internal sealed class DeterminismCheck<TResult>
         if (earlier.Count > 0 && Replay(earlier) is { } failure)
             return failure;
 
-        FinalState? start = states.Where(state => state.Index >= retired && state.Snapshot is not null)
+        FinalState? start = states.Where(state => state.Index >= lastRetiredIndex && state.Snapshot is not null)
             .MinBy(state => state.Index);
         if (start is null)
         {
@@ -294,7 +302,7 @@ internal sealed class DeterminismCheck<TResult>
                 (LogEntry entry, int activeVersion) = entries.Dequeue();
                 SetVersion(replayed, activeVersion);
                 Apply(replayed, entry);
-                if (Describe((replayed as INodeBound<TResult>)?.SnapshotLoss) is { } loss)
+                if (DescribeLoss((replayed as INodeBound<TResult>)?.SnapshotLoss) is { } loss)
                     return loss;
             }
 
@@ -307,10 +315,7 @@ internal sealed class DeterminismCheck<TResult>
         return DigestOf(restored) == DigestOf(replayed) ? null : "a restored state differs from the one that was saved";
     }
 
-    /// <summary>
-    /// Whether a node's final state is known to differ from the replay. If its own digest cannot settle that, the
-    /// newest build restores the state and digests it. What cannot be compared is recorded as a gap.
-    /// </summary>
+    /// <summary>Whether a node's final state is known to differ from the replay.</summary>
     private bool Differs(FinalState state, FinalState newest, IStateMachine<TResult> replayed)
     {
         bool isComparable =
@@ -318,28 +323,29 @@ internal sealed class DeterminismCheck<TResult>
         if (isComparable && DigestOf(replayed) is { } digest && digest != state.Digest)
             return true;
 
-        // Without a digest of its own, a typed state is compared only by its public properties.
-        bool mayHideFields = replayed.CaptureDigest() is null;
-        if (state.Build == newest.Build || (isComparable && !mayHideFields))
+        // Another build's state is also restored, if its digest was not comparable or left out the private fields.
+        bool omitsPrivateFields = replayed.CaptureDigest() is null;
+        bool needsRestore = state.Build != newest.Build && (!isComparable || omitsPrivateFields);
+        if (!needsRestore || TryRestore(newest, state) is not { } restored)
             return false;
 
-        if (TryRestore(newest, state) is not { } restored)
-            return false;
-
-        if (DeployDigestOf(restored) is not { } before || DeployDigestOf(replayed) is not { } after)
+        if (DeployDigestOf(restored) is not { } ofRestored || DeployDigestOf(replayed) is not { } ofReplayed)
         {
             _gaps.Add("the newest build gives no digest of its state");
             return false;
         }
 
-        // Private fields may be caches that reads have filled, so a difference in them causes only a warning.
-        if (mayHideFields
-            && DeployDigestOf(restored, coversAllFields: true) != DeployDigestOf(replayed, coversAllFields: true))
-        {
-            _gaps.Add("private fields differ, which count only if CaptureDigest returns CaptureJsonDigest()");
-        }
+        if (omitsPrivateFields)
+            AddGapIfPrivateFieldsDiffer(restored, replayed);
 
-        return before != after;
+        return ofRestored != ofReplayed;
+    }
+
+    /// <summary>Private fields may be caches that reads have filled, so a difference in them is no failure.</summary>
+    private void AddGapIfPrivateFieldsDiffer(IStateMachine<TResult> restored, IStateMachine<TResult> replayed)
+    {
+        if (DeployDigestOf(restored, coversAllFields: true) != DeployDigestOf(replayed, coversAllFields: true))
+            _gaps.Add("private fields differ, which count only if CaptureDigest returns CaptureJsonDigest()");
     }
 
     /// <summary>Restores the final state of a node in the newest build; null if that is impossible.</summary>

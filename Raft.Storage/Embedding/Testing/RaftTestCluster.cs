@@ -26,7 +26,7 @@ public static class RaftTestCluster
         try
         {
             await Task.WhenAll(Enumerable.Range(0, nodes).Select(cluster.StartAsync)).ConfigureAwait(false);
-            await cluster.BootstrapAsync().ConfigureAwait(false);
+            await cluster.WaitUntilFormedAsync().ConfigureAwait(false);
             return cluster;
         }
         catch
@@ -147,7 +147,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         if (Interlocked.Exchange(ref _nodes[node], null) is { } running)
         {
             await running.DisposeAsync().ConfigureAwait(false);
-            _check.Add(node, running, _machines[node], _builds[node], _options[node]);
+            _check.OnStopped(node, running, _machines[node], _builds[node], _options[node]);
         }
     }
 
@@ -197,6 +197,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         for (int node = 0; node < Count; node++)
             await StopAsync(node).ConfigureAwait(false);
 
+        // A node has no options if its start has failed early.
         _check.Verify(isEnabled: Array.TrueForAll(_options, options => options?.DigestInterval > TimeSpan.Zero));
     }
 
@@ -205,7 +206,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
     /// clock cannot advance that clock before StartAsync returns. So this method advances Raft's timers itself, by the
     /// real time that passes.
     /// </summary>
-    internal async Task BootstrapAsync()
+    internal async Task WaitUntilFormedAsync()
     {
         long start = Platform.Timestamp;
         TimeSpan passed = TimeSpan.Zero;
@@ -256,7 +257,7 @@ public sealed class RaftTestCluster<TResult> : IAsyncDisposable
         int[] followers = [.. Enumerable.Range(0, Count).Select(FollowerIdAt)];
         return status.Configuration.HasMajority(voter => followers.Contains(voter.Id));
 
-        // Returns 0 unless the node at that position follows the leader.
+        // Returns the node's Raft id, which differs from its number here; 0 unless it follows the leader or is it.
         int FollowerIdAt(int other)
         {
             if (_nodes[other] is not { } peer)

@@ -99,18 +99,8 @@ public static class LogTool
     [Experimental(LowLevelApi.Id)]
     public static EntryId Verify(string directory, string log, TextWriter output, Metadata? owner)
     {
-        // Check that each segment belongs to the owner. Without an owner, there is none to check.
-        IEnumerable<string> segments = owner is null ? [] : SegmentsIn(directory);
-        foreach (string name in segments.Where(name => SegmentFile.TryParseName(log, name, out _)))
-        {
-            using IDiskFile file = Disk.Open(Path.Combine(directory, name), DiskOpen.Read);
-            SegmentHeader header = SegmentFile.ReadHeader(file);
-            if ((header.ClusterId, header.NodeId) != (owner!.ClusterId, owner.NodeId))
-            {
-                throw new ForeignFileException(file.Path, $"node {header.NodeId} of cluster '{header.ClusterId}'",
-                    $"node {owner.NodeId} of cluster '{owner.ClusterId}'");
-            }
-        }
+        if (owner is not null)
+            CheckOwner(directory, log, owner);
 
         LogRecovery recovery = LogRecovery.Inspect(Disk, directory, log);
         EntryTable entries = recovery.Entries;
@@ -139,6 +129,20 @@ public static class LogTool
     {
         using DiskFileStream file = new(Disk.Open(path, DiskOpen.Read));
         return NodeSnapshot.Read(file, path, clusterId, out _, out _).Id.Last;
+    }
+
+    private static void CheckOwner(string directory, string log, Metadata owner)
+    {
+        foreach (string name in SegmentsIn(directory).Where(name => SegmentFile.TryParseName(log, name, out _)))
+        {
+            using IDiskFile file = Disk.Open(Path.Combine(directory, name), DiskOpen.Read);
+            SegmentHeader header = SegmentFile.ReadHeader(file);
+            if ((header.ClusterId, header.NodeId) != (owner.ClusterId, owner.NodeId))
+            {
+                throw new ForeignFileException(file.Path, $"node {header.NodeId} of cluster '{header.ClusterId}'",
+                    $"node {owner.NodeId} of cluster '{owner.ClusterId}'");
+            }
+        }
     }
 
     private static void ShowRecords(IDiskFile file, RecordReader reader, TextWriter output,
@@ -170,22 +174,7 @@ public static class LogTool
             if (text is null)
                 continue;
 
-            // A Start record shows the log's base in the column of the time.
-            string time;
-            if (record.IsEntry)
-            {
-                time = DateTimeOffset.FromUnixTimeMilliseconds(
-                    Math.Clamp(record.Time, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())).ToString("u");
-            }
-            else if (record.Kind == RecordKind.Start)
-            {
-                time = $"base {LogRecord.ReadBase(reader.Payload(record))}";
-            }
-            else
-            {
-                time = "";
-            }
-
+            string time = TimeColumnOf(reader, record);
             output.WriteLine(
                 $"{offset,10} {record.Kind,-13} {record.Id.Term,8} {record.Id.Index,12} "
                 + $"{record.PayloadLength,10}  {time}"
@@ -195,5 +184,17 @@ public static class LogTool
         output.WriteLine(reader.HasContent(offset)
             ? $"{offset,10} not a valid record; verify the directory to learn whether it matters"
             : $"{offset,10} end");
+    }
+
+    /// <summary>An entry's time. The record that starts a segment shows the log's base there instead.</summary>
+    private static string TimeColumnOf(RecordReader reader, LogRecord record)
+    {
+        if (record.IsEntry)
+        {
+            long milliseconds = Math.Clamp(record.Time, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds());
+            return DateTimeOffset.FromUnixTimeMilliseconds(milliseconds).ToString("u");
+        }
+
+        return record.Kind == RecordKind.Start ? $"base {LogRecord.ReadBase(reader.Payload(record))}" : "";
     }
 }

@@ -24,8 +24,9 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// </summary>
 /// <remarks>
 /// A read's caller continues on the thread pool. So if the loop is idle and gets only reads, a thread of the pool runs
-/// them, and then continues the last caller itself, which saves a thread switch. The reads keep their place in the
-/// queue, and the loop stays idle until that thread begins, so a starved pool delays no entry.
+/// them ("inline"), and then continues the last caller itself, which saves a thread switch. The reads keep their place
+/// in the queue, and the loop stays idle until that thread begins, so a starved pool delays no entry.
+/// To lose a request is to answer that its outcome is unknown.
 /// </remarks>
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, IThreadPoolWorkItem
 {
@@ -43,13 +44,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     private readonly Action<LogEntry>? _observer;
     private readonly bool _limitsReplayTime;
     private TimeSpan _stopTimeout;
-    private RefusalRecord? _refusals; // a file that lists the entries that the machine has refused
-
-    // The latest read that ran on the thread pool, until its caller is continued. That thread continues the caller
-    // itself once it has left the loop. If another read comes first, the continuation is queued to the pool instead.
-    private Request? _answered;
+    private RefusalRecord? _refusals; // detects a replay that refuses other entries than the first run did
+    private Request? _lastInlineRead; // until its caller is continued
     private bool _areReadsScheduled;
-    private volatile bool _isStopped;
+    private volatile bool _isStopped; // no further work runs
     private volatile bool _isAbandoned;
 
     public StateMachineLoop(
@@ -63,7 +61,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         foreach (long index in options.SkippedEntries)
             Gate.Skip(new EntryPart(index, EntryPart.Whole));
 
-        LimitStop(options.Timeout);
+        SetStopTimeout(options.Timeout);
         _logger = logger;
         _observer = options.EntryObserver;
         Watchdog = new StateMachineWatchdog(options.Timeout, logger);
@@ -72,12 +70,12 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         Snapshots = new StateMachineSnapshots<TResult>(
             machine, _durable, Version, _results, watchers, Watchdog, () => Replica, options);
 
-        // Snapshots normally limit how long a restart replays the log. But a state machine with its own database needs
-        // no replay. A program that has turned snapshots off may not implement Save.
+        // Slow entries trigger a snapshot, to limit how long a restart replays the log. Exempt are a state machine with
+        // its own database, which replays nothing, and a program that has turned snapshots off, which may lack Save.
         _limitsReplayTime = _durable is null && options.SnapshotInterval < long.MaxValue;
     }
 
-    /// <summary>Whether the node has stopped while the state machine was still running.</summary>
+    /// <summary>Whether disposal has given up waiting for a call of the state machine, which may still run.</summary>
     public bool IsAbandoned => _isAbandoned;
 
     /// <summary>Whether the state machine's own database has kept the state from before the restart.</summary>
@@ -100,7 +98,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// <summary>Called before the first entry. A state machine with a database of its own replays nothing.</summary>
     public void PrepareReplay(ReplicaFiles files)
     {
-        Version.Open(files); // these are other files if the first ones were damaged
+        Version.Open(files); // again, because damaged files may have been replaced since Open
         _refusals = _durable is null ? new RefusalRecord(files, _logger) : null;
 
         // This is only a warning, because the program may have reset the instance, or its entries may be idempotent.
@@ -113,7 +111,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     }
 
     /// <summary>Sets how long disposal waits for a state machine that hangs; at least a second.</summary>
-    public void LimitStop(TimeSpan limit) =>
+    public void SetStopTimeout(TimeSpan limit) =>
         _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(limit.TotalMilliseconds, 1000, int.MaxValue));
 
     public override void Enqueue(Action action) => Enqueue(new StateMachineWork(default, default, null, action));
@@ -129,34 +127,33 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     }
 
     /// <summary>
-    /// Handles the proposals that an installed snapshot may cover. A proposal with a token but no stored result has not
-    /// taken effect. To preserve the order of the calls, it is repeated only if it keeps its place in the queue and no
-    /// later proposal may have taken effect.
+    /// Decides which proposals may be retried after an installed snapshot has hidden their outcome. Retrying one that
+    /// has taken effect only fetches its stored result. Retrying any other applies it, which must not happen after a
+    /// later call has taken effect. Unless keepPlace is set, retries queue after later calls.
     /// </summary>
-    public void OnCovered(IEnumerable<Request> proposals, bool keepPlace)
+    public void ForbidOutOfOrderRetries(IEnumerable<Request> proposals, bool keepPlace)
     {
-        // Go from the newest proposal to the oldest. One is overtaken if a later one may have taken effect.
         bool isOvertaken = !keepPlace;
-        foreach (Request proposal in proposals.Reverse())
+        foreach (Request proposal in proposals.Reverse()) // newest first
         {
             if (MayHaveTakenEffect(proposal))
                 isOvertaken = true;
             else if (isOvertaken)
-                proposal.HasToken = false; // a proposal without a token is not repeated
+                proposal.ForbidRetry();
         }
     }
 
     private bool MayHaveTakenEffect(Request proposal) =>
         !proposal.HasToken || !TokenEntry.TryRead(proposal.Entry, out Guid token, out _) || _results.Contains(token);
 
-    /// <summary>Runs the queued reads inline, which here means on this thread of the pool.</summary>
+    /// <summary>Runs the reads that TryDeferSignal has left to the thread pool.</summary>
     void IThreadPoolWorkItem.Execute()
     {
         Interlocked.Exchange(ref _areReadsScheduled, false);
         SignalInline();
 
-        // Execute continues the read's caller on this thread. The loop is free again, so the caller may block.
-        Interlocked.Exchange(ref _answered, null)?.Execute();
+        // Continue the last read's caller on this thread. The loop is free again, so the caller may block.
+        Interlocked.Exchange(ref _lastInlineRead, null)?.Execute();
     }
 
     protected override WorkResult Execute(in StateMachineWork work, bool isInline)
@@ -166,7 +163,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             if (!work.IsRead)
                 return WorkResult.NeedsDedicatedThread;
 
-            Interlocked.Exchange(ref _answered, null)?.Schedule(); // its caller must not wait for this read
+            // The previous read was not the last, so another thread continues its caller.
+            Interlocked.Exchange(ref _lastInlineRead, null)?.Schedule();
         }
 
         // The time spent on entries is what a restart would need to replay them.
@@ -206,17 +204,17 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             Replica.Snapshots.TakeIfDue();
     }
 
-    protected override void OnFailed() => FailUnfinished();
+    protected override void OnFailed() => StopAndLoseRequests();
 
     protected override void Dispose(bool disposing)
     {
-        FailUnfinished(); // first, because callers must not wait for a state machine that hangs
+        StopAndLoseRequests(); // first, because callers must not wait for a state machine that hangs
         base.Dispose(disposing);
         JoinUnlessStuck();
         Replica.Snapshots.JoinWriter();
         _durable?.Dispose();
 
-        // Remember the instance, so that PrepareReplay can warn if a later node gets it.
+        // PrepareReplay warns if a later node gets this instance. A typed one is reset, and a database replays nothing.
         if (AppliedIndex > 0 && _durable is null && _typed is null && _machine is not NoState)
             UsedMachines.AddOrUpdate(_machine, null);
 
@@ -239,8 +237,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         return true;
     }
 
-    /// <summary>Stops the loop, and completes all unfinished requests as lost (outcome unknown).</summary>
-    private void FailUnfinished()
+    private void StopAndLoseRequests()
     {
         _isStopped = true;
         VisitUnfinished(static (in work) => work.Request?.Lose());
@@ -273,7 +270,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
             return;
 
         if (isInline)
-            Volatile.Write(ref _answered, read);
+            Volatile.Write(ref _lastInlineRead, read);
         else
             read.Schedule();
     }
@@ -282,12 +279,17 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     {
         Watchdog.Enter(StateMachineActivity.Applying, work.Entry.Index);
         Apply(work.Entry, work.Request as Request<TResult>);
+        RecordProposalId(work);
+        _results.Expire(work.Entry.Time);
+        PayloadBlock.Release(work.Entry.Payload);
+    }
+
+    /// <summary>Updates the table from which a snapshot's receiver learns which of its proposals took effect.</summary>
+    private void RecordProposalId(in StateMachineWork work)
+    {
         Snapshots.Proposals.Add(work.Id.Session, work.Id.Sequence);
         if (work.Entry.Type == EntryType.Configuration)
             Snapshots.Proposals.ForgetRemoved(ClusterConfiguration.Decode(work.Entry.Payload.Span));
-
-        _results.Expire(work.Entry.Time);
-        PayloadBlock.Release(work.Entry.Payload);
     }
 
     private void Apply(in LogEntry entry, Request<TResult>? waiter)
@@ -295,7 +297,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         bool isInDatabase = _durable?.Holds(entry.Id) == true;
         if (entry.Type == EntryType.Application && TokenEntry.VersionOf(entry.Payload.Span) is { } version)
         {
-            // If the database already holds this entry, its checkpoint has set the version, and Raise does nothing.
+            // The node's own entry, which raises the application version. If the database holds it, Raise does nothing.
             Version.Raise(version, entry.Id);
             SetApplied(entry.Id, entry.Time);
         }

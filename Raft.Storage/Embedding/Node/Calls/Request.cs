@@ -28,14 +28,14 @@ internal enum Verdict
 /// any lock: the caller's continuation runs later, on the thread pool.
 /// </summary>
 /// <remarks>
-/// The objects of successful requests are pooled, so a request that has been answered may already be in use for
-/// another call. A late answer could then reach that call, so only a node that is stopping may answer twice. The
-/// methods are thread-safe. The <see cref="RequestQueue"/> sets the properties under its lock, with three exceptions:
-/// Refuse sets Reason, TryRepeat sets MayBeApplied, and the apply loop may clear HasToken.
+/// An attempt has two independent states. Its phase decides whether it may still take effect (TryBegin against
+/// TryWithdraw), and its verdict what the caller is told. Successful requests are reused for other calls, which a
+/// late answer would reach. So only a node that is stopping may answer after a success. The methods are thread-safe.
+/// The <see cref="RequestQueue"/> sets the properties under its lock; Refuse, TryRepeat and ForbidRetry each set one.
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
-    // The values of _phase, which settles the race between executing a request and withdrawing it.
+    // The values of _phase.
     private const int Waiting = 0;
     private const int Begun = 1;
     private const int Withdrawn = 2;
@@ -81,10 +81,7 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>The idle requests of this class, which the request joins after a successful call.</summary>
     public Stack<Request>? Pool { get; init; }
 
-    /// <summary>
-    /// Whether the entry has an idempotency token, which makes a retry after an unknown outcome safe. The apply loop
-    /// clears it if a retry would break the order of the calls.
-    /// </summary>
+    /// <summary>Whether the entry has an idempotency token that permits a retry after an unknown outcome.</summary>
     public bool HasToken { get; set; }
 
     /// <summary>
@@ -103,14 +100,17 @@ internal abstract class Request : IThreadPoolWorkItem
     public bool TryWithdraw() => Interlocked.CompareExchange(ref _phase, Withdrawn, Waiting) != Begun;
 
     /// <summary>
-    /// Records that the proposal may have been applied. Returns whether its token makes another attempt safe. The
-    /// caller makes that attempt.
+    /// Called by the forwarder before it resends a proposal that may have been applied already. Records that doubt,
+    /// and returns whether the proposal may be resent.
     /// </summary>
     public bool TryRepeat()
     {
         MayBeApplied = true;
         return HasToken;
     }
+
+    /// <summary>Disregards the token from now on, because a retry would break the order of the calls.</summary>
+    public void ForbidRetry() => HasToken = false;
 
     /// <summary>Answers that the attempt had no effect, and never will.</summary>
     public void Refuse(ProposeResult reason)
@@ -122,15 +122,10 @@ internal abstract class Request : IThreadPoolWorkItem
         }
     }
 
-    /// <summary>
-    /// Answers that the attempt's outcome is unknown. Unlike Abandon, it spares a read whose function has started.
-    /// </summary>
-    public virtual void Lose() => Abandon();
+    /// <summary>Answers that the attempt's outcome is unknown. ReadRequest spares a read that is running.</summary>
+    public virtual void Lose() => LoseEvenIfRunning();
 
-    /// <summary>
-    /// Answers that the attempt's outcome is unknown, even if a read function is running. Used for cancellation.
-    /// </summary>
-    public void Abandon()
+    public void LoseEvenIfRunning()
     {
         if (TryAnswer(Verdict.Unknown))
             Schedule();
@@ -150,10 +145,10 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <returns>Whether a result awaits delivery. If so, call <see cref="Schedule"/> or Execute.</returns>
     public virtual bool TryRead() => throw new NotSupportedException();
 
-    /// <summary>Processes the answer, on the thread pool.</summary>
+    /// <summary>Completes the caller's task with the answer, or starts a retry. Runs on the thread pool.</summary>
     public abstract void Execute();
 
-    /// <summary>Has the thread pool process the answer.</summary>
+    /// <summary>Queues Execute to the thread pool, if a caller waits.</summary>
     public void Schedule()
     {
         if (Queue is not null)
@@ -242,8 +237,8 @@ internal sealed class ReadRequest<T> : ReadRequest<Func<T>, T>
 }
 
 /// <summary>
-/// A read: a function that runs against the state machine between two entries. The request is its own task, and so is
-/// reused only once the caller has taken the result.
+/// A read: a function that runs against the state machine between two entries. Instead of the inherited Task, the
+/// caller awaits a ValueTask that this object backs, so it is reused only once the caller has taken the result.
 /// </summary>
 internal class ReadRequest<TArgument, T> : Request<T>, IValueTaskSource<T>
 {

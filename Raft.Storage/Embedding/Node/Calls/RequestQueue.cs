@@ -50,7 +50,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private readonly LinkedList<Request> _byDeadline = [];
     private readonly Queue<Request> _proposals = new();
     private readonly Queue<Request> _reads = new();
-    private readonly Queue<Request> _retries = new();
+    private readonly Queue<Request> _awaitingRetry = new();
     private readonly Stack<Request> _idleProposals = new();
     private readonly Dictionary<Type, Stack<Request>> _idleReads = [];
 
@@ -63,7 +63,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private bool _isDeadlineTimerSet;
     private bool _isRetryTimerSet;
     private bool _isClosed; // new requests are refused
-    private bool _isStopped; // queued requests are refused too
+    private bool _isDisposed;
 
     /// <param name="member">The replica host to which the requests are submitted.</param>
     /// <param name="options">The node's timeout and clock.</param>
@@ -84,7 +84,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         _submit = SubmitBatch;
         TimeSpan never = Timeout.InfiniteTimeSpan;
         _deadlineTimer = _time.CreateTimer(_ => OnDeadline(), null, never, never);
-        _retryTimer = Platform.Time.CreateTimer(_ => OnRetry(), null, never, never);
+        _retryTimer = Platform.Time.CreateTimer(_ => OnRetryTimer(), null, never, never);
     }
 
     /// <summary>Whether a request still waits for its answer.</summary>
@@ -97,11 +97,11 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         }
     }
 
-    private bool IsStopped => _isStopped || _member.Ended.IsCompleted;
+    private bool IsStopped => _isDisposed || _member.Ended.IsCompleted;
 
     /// <summary>Queues a proposal. <typeparamref name="TResult"/> must be the same in all calls.</summary>
     /// <param name="payload">The caller's bytes, which are copied.</param>
-    /// <param name="token">The token of the entry's header; null for no header.</param>
+    /// <param name="token">The idempotency token for the entry's header; null for no header.</param>
     /// <param name="cancellation">Cancels the wait.</param>
     public Task<TResult> ProposeAsync<TResult>(ReadOnlySpan<byte> payload, Guid? token, CancellationToken cancellation)
     {
@@ -119,13 +119,11 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             request.Entry = entry;
             request.Buffer = buffer;
             request.MayBeApplied = false;
-            // NoToken fills the header of an entry that needs one only to escape its payload.
+            // NoToken is a placeholder, for a payload that gets a header only because it begins like one.
             request.HasToken = token is { } given && given != TokenEntry.NoToken;
             task = request.Task;
 
-            // Reset must come last, because it makes the request answerable again. An apply loop that is stopping may
-            // still refer to this pooled object from its previous use, and may answer the request as soon as it is
-            // reset.
+            // Reset comes last, because a stopping apply loop may still hold this object, and can answer it at once.
             request.Reset();
             submitsNow = Add(request, cancellation);
         }
@@ -171,7 +169,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         {
             // Requests remain queued if they are blocked, if Raft is not running, or if they arrived after the step.
             if (_proposals.Count + _reads.Count > 0)
-                ScheduleRetry();
+                StartRetryTimer();
         }
     }
 
@@ -215,8 +213,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             bool isUnknown = request is { Verdict: Verdict.Unknown, IsRead: false };
             request.MayBeApplied |= isUnknown;
 
-            // A refused proposal is not retried, because later ones have overtaken it. A proposal whose result was lost
-            // in a snapshot is retried if it has a token, because the retry then gets the stored result.
+            // A refused proposal is not retried, because later ones have overtaken it. A proposal with an unknown
+            // outcome is retried if it has a token, which keeps it from being applied twice.
             bool mayRetry = request.IsRead || (isUnknown && request.HasToken);
 
             // OnDeadline has taken an expired request out of the list, unless its timer is late.
@@ -224,8 +222,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             if (mayRetry && !isExpired && !IsStopped && !request.Cancellation.IsCancellationRequested)
             {
                 request.Reset();
-                _retries.Enqueue(request);
-                ScheduleRetry();
+                _awaitingRetry.Enqueue(request);
+                StartRetryTimer();
                 return null;
             }
 
@@ -251,7 +249,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         lock (_lock)
         {
             _isClosed = true;
-            _isStopped = true;
+            _isDisposed = true;
             RefuseUnsubmitted();
             _deadlineTimer.Dispose();
             _retryTimer.Dispose();
@@ -306,12 +304,18 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         request.Registration = cancellation.UnsafeRegister(
             static state => ((Request)state!).Queue!.OnCancelled((Request)state), request);
         if (request.IsLocal)
-            return false;
+            return false; // it bypasses Raft
 
         QueueOf(request).Enqueue(request);
         if (!request.IsRead && _blockedBy is not null)
             return false; // the retry timer submits it, after the blocked proposal
 
+        return JoinBatch();
+    }
+
+    /// <summary>Returns true if the batch is due at once. Otherwise leaves its submission to the thread pool.</summary>
+    private bool JoinBatch()
+    {
         bool isAlone = _byDeadline.Count == 1 && !_wasConcurrent;
         _batchLength++;
         if (_batchLength >= BatchSize || isAlone)
@@ -350,35 +354,42 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             if (_reads.Count > 0)
                 _member.Read(server, _reads);
 
-            // A proposal is dequeued only after it has been handled, so a blocked one stays at the head.
-            _blockedBy = null;
-            for (; _proposals.TryPeek(out Request? request); _proposals.Dequeue())
-            {
-                if (request.Verdict != Verdict.Pending)
-                    continue; // expired or cancelled
-
-                ProposeResult result = _member.Propose(server, request.Entry, request);
-                if (result is ProposeResult.NotLeader or ProposeResult.Overloaded)
-                {
-                    _blockedBy = result;
-                    break;
-                }
-
-                if (result != ProposeResult.Accepted)
-                    request.Refuse(result);
-            }
+            ProposeUntilBlocked(server);
         }
 
         server.Replicate();
     }
 
-    private void ScheduleRetry()
+    private void ProposeUntilBlocked(RaftServer server)
     {
-        if (!_isRetryTimerSet && !_isStopped)
+        _blockedBy = null;
+        while (_proposals.TryPeek(out Request? request))
+        {
+            if (request.Verdict == Verdict.Pending) // neither expired nor cancelled
+            {
+                ProposeResult result = _member.Propose(server, request.Entry, request);
+                if (result is ProposeResult.NotLeader or ProposeResult.Overloaded)
+                {
+                    _blockedBy = result;
+                    return;
+                }
+
+                if (result != ProposeResult.Accepted)
+                    request.Refuse(result);
+            }
+
+            _proposals.Dequeue();
+        }
+    }
+
+    private void StartRetryTimer()
+    {
+        if (!_isRetryTimerSet && !_isDisposed)
             _isRetryTimerSet = _retryTimer.Change(RetryPause, Timeout.InfiniteTimeSpan);
     }
 
-    private void OnRetry()
+    /// <summary>Submits both the requests that get another attempt, and those that could not be submitted.</summary>
+    private void OnRetryTimer()
     {
         List<Request> localReads = [];
         lock (_lock)
@@ -387,7 +398,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             if (IsStopped)
                 RefuseUnsubmitted();
 
-            while (_retries.TryDequeue(out Request? request))
+            while (_awaitingRetry.TryDequeue(out Request? request))
             {
                 if (request.IsLocal)
                     localReads.Add(request);
@@ -413,15 +424,13 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             while (_byDeadline.First?.Value is { } request && request.Deadline <= now)
             {
                 _byDeadline.RemoveFirst();
-                // An expired request is refused if it can still be withdrawn. Otherwise its outcome is reported as
-                // unknown.
                 if (request.TryWithdraw())
                     request.Refuse(_blockedBy ?? ProposeResult.NotLeader);
                 else
-                    request.Lose();
+                    request.Lose(); // it has begun, so its outcome is unknown
             }
 
-            if (_isStopped || _byDeadline.First?.Value is not { } next)
+            if (_isDisposed || _byDeadline.First?.Value is not { } next)
             {
                 _isDeadlineTimerSet = false;
                 return;
@@ -439,7 +448,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         {
             // The caller's wait ends even if it is too late to withdraw the request.
             request.TryWithdraw();
-            request.Abandon();
+            request.LoseEvenIfRunning();
         }
     }
 
@@ -457,7 +466,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
 
     private void RefuseUnsubmitted()
     {
-        foreach (Queue<Request> queue in (ReadOnlySpan<Queue<Request>>)[_proposals, _reads, _retries])
+        foreach (Queue<Request> queue in (ReadOnlySpan<Queue<Request>>)[_proposals, _reads, _awaitingRetry])
         {
             while (queue.TryDequeue(out Request? request))
                 request.Refuse(ProposeResult.NotLeader);

@@ -4,10 +4,17 @@ using Raft.Storage.Membership;
 namespace Raft.Storage.Node;
 
 /// <summary>Runs the calls of a <see cref="RaftNode{TResult}"/> that concern the members or the leader.</summary>
+/// <remarks>
+/// A node that stops first waits for the calls that have entered <c>drain</c>. A leader that steps down first waits for
+/// its leader work, the program's tasks that run only on the leader. If such a task makes a call that ends the
+/// leadership, ExemptCaller keeps it from waiting for itself.
+/// </remarks>
 internal sealed class MembershipCalls<TResult>(
     RaftNode<TResult> node, RaftNodeOptions options, NodeMember member, ClusterMembership cluster,
     RequestQueue requests, CallDrain drain, CallFailures<TResult> failures, CancellationToken stopping)
 {
+    private const int MostUpToDateVoter = 0; // in place of a node id
+
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
 
     public async Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken)
@@ -37,7 +44,7 @@ internal sealed class MembershipCalls<TResult>(
         using CallDrain.Scope call = drain.Enter();
         node.EnsureRunning();
         requests.Submit(); // earlier proposals are appended before the transfer blocks the log
-        member.Leadership.Work.ExemptCaller(); // leader work that calls this method must not wait for its own end
+        member.Leadership.Work.ExemptCaller();
 
         // Start another transfer whenever the previous one has ended, until this node no longer leads.
         Task transfer = Task.CompletedTask;
@@ -52,9 +59,8 @@ internal sealed class MembershipCalls<TResult>(
                 break;
             }
 
-            // 0 selects the most up-to-date voter.
             if (transfer.IsCompleted)
-                transfer = cluster.TransferLeadershipAsync(0);
+                transfer = cluster.TransferLeadershipAsync(MostUpToDateVoter);
         }
         while (await WaitForRetryAsync(deadline).ConfigureAwait(false));
 
@@ -65,7 +71,7 @@ internal sealed class MembershipCalls<TResult>(
     public async Task LeaveAsync(CancellationToken cancellationToken)
     {
         node.EnsureRunning();
-        member.IsLeaving = true;
+        member.IsLeaving = true; // so that the removal does not count as a failure of the node
         try
         {
             await RemoveAsync(node.NodeId, cancellationToken).ConfigureAwait(false);
@@ -77,12 +83,11 @@ internal sealed class MembershipCalls<TResult>(
         }
         catch (RaftUnavailableException)
         {
-            member.IsLeaving = false; // a later removal by another node is a failure again
+            member.IsLeaving = false; // nothing was removed, whereas an unknown outcome may still take effect
             throw;
         }
 
-        // Without an exception, this is an orderly stop.
-        member.Fail(null);
+        member.Fail(exception: null); // an orderly stop
     }
 
     public async Task RecoverAloneAsync(CancellationToken cancellationToken)
@@ -100,8 +105,9 @@ internal sealed class MembershipCalls<TResult>(
                 {
                     hasBegun = true;
                     member.Replica.Digests.WarnIfDiverged();
-                    server.RecoverAlone(
-                        RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required));
+                    long termAboveLostOnes =
+                        RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required);
+                    server.RecoverAlone(termAboveLostOnes);
                 });
             }
 
@@ -117,6 +123,10 @@ internal sealed class MembershipCalls<TResult>(
         throw hasBegun ? failures.OutcomeUnknown("The recovery") : failures.Unavailable("the recovery could not begin");
     }
 
+    /// <summary>
+    /// Waits until an application version is active, and then until every member has replaced the entries of earlier
+    /// versions with a snapshot.
+    /// </summary>
     public async Task RetireVersionsAsync(int version, CancellationToken cancellationToken)
     {
         using CallDrain.Scope call = drain.Enter();
@@ -125,7 +135,7 @@ internal sealed class MembershipCalls<TResult>(
         await node.ReadAsync(static () => true, cancellationToken).ConfigureAwait(false);
         VersionRetirement retirement = member.Upgrades.Retirement!;
         using Deadline deadline = new(options, cancellationToken);
-        (int Version, int Member) oldest = default; // Member stays 0 until the requested version is active
+        (int Version, int Member) oldest = default; // the oldest version in use, and a member that still needs it
         do
         {
             if (node.ActiveVersion < version)
@@ -144,7 +154,8 @@ internal sealed class MembershipCalls<TResult>(
         if (node.Completion.IsCompleted)
             throw failures.Stopped();
 
-        string obstacle = oldest.Member == 0
+        bool isNotActiveYet = oldest.Member == 0;
+        string obstacle = isNotActiveYet
             ? $"Version {node.ActiveVersion} is still active; the leader logs what the next one waits for."
             : $"Node {oldest.Member} has not reported its snapshot. It may still be writing it, have failed to, "
                 + "be down, or run an earlier release of Raft.Storage.";
@@ -164,9 +175,6 @@ internal sealed class MembershipCalls<TResult>(
     {
         using CallDrain.Scope call = drain.Enter();
         node.EnsureRunning();
-
-        // A leader waits for the program's leader work before it steps down. If that work makes this call, it must be
-        // exempt, or it would wait for itself.
         if (MayEndOwnLeadership(request))
             member.Leadership.Work.ExemptCaller();
 
@@ -199,7 +207,7 @@ internal sealed class MembershipCalls<TResult>(
 
         bool isOwnRemoval = request.Change == MembershipChange.Remove && request.NodeId == node.NodeId;
         if (isOwnRemoval && member.WasRemoved)
-            return;
+            return; // a peer has reported the removal, so the leader's reply is not needed
 
         if (reply is null)
             throw client.MayTakeEffect ? failures.OutcomeUnknown(subject) : failures.Unavailable(reason);

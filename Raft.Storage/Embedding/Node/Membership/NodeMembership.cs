@@ -7,6 +7,10 @@ namespace Raft.Storage.Node;
 /// Adapts a RaftNode to <see cref="ClusterMembership"/>, which bootstraps, joins and changes a cluster. This class
 /// translates the node's options, stores its identity, starts Raft, and proposes configuration changes.
 /// </summary>
+/// <remarks>
+/// The node calls Resume and then RunAsync. If its directory has no identity yet, ClusterMembership then calls back
+/// either BootstrapAsync, to found a cluster, or EnterCluster, to join one.
+/// </remarks>
 internal sealed class NodeMembership : IMembershipHost, IDisposable
 {
     private static readonly TimeSpan CommitPollInterval = TimeSpan.FromMilliseconds(2);
@@ -70,16 +74,7 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     /// <param name="isStateUntouched">Whether the state machine is still as it was before the first entry.</param>
     public void Resume(Func<bool> isStateUntouched)
     {
-        if (Files.IsMember && Files.IsWitness != (_options.Role == MemberRole.Witness))
-        {
-            string finding = Files.IsWitness
-                ? $"is the directory of a witness, according to its file '{ReplicaFiles.WitnessName}'"
-                : $"is not the directory of a witness, or has lost its file '{ReplicaFiles.WitnessName}'";
-            throw new StorageException(
-                $"'{Files.Path}' {finding}, but {nameof(RaftNodeOptions.Role)} is {_options.Role}. "
-                + "To change that, join with an empty directory.");
-        }
-
+        ThrowIfWitnessRoleChanged();
         try
         {
             if (Files.IsMember)
@@ -87,16 +82,17 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
         }
         catch (StorageException failure)
         {
+            TimeSpan leaderStepsDownAfter = _options.Raft.ElectionTimeout + IdleHeartbeats.IntervalOf(_options);
+
             // A new member applies the cluster's data from the start, so it needs an untouched state machine.
-            TimeSpan leaderTimeout = _options.Raft.ElectionTimeout + IdleHeartbeats.IntervalOf(_options);
-            if (!isStateUntouched() || !Platform.Wait(Cluster.CanRejoinAsync(failure, leaderTimeout)))
+            if (!isStateUntouched() || !Platform.Wait(Cluster.CanRejoinAsync(failure, leaderStepsDownAfter)))
                 throw;
 
             Cluster.ArchiveDamagedNode();
             _member.Reopen();
         }
 
-        Cluster.Prepare();
+        Cluster.Prepare(); // decides whether to bootstrap or join, before the node listens
     }
 
     /// <summary>
@@ -181,6 +177,19 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
 
     public void Dispose() => Cluster.Dispose();
 
+    private void ThrowIfWitnessRoleChanged()
+    {
+        if (Files.IsMember && Files.IsWitness != (_options.Role == MemberRole.Witness))
+        {
+            string finding = Files.IsWitness
+                ? $"is the directory of a witness, according to its file '{ReplicaFiles.WitnessName}'"
+                : $"is not the directory of a witness, or has lost its file '{ReplicaFiles.WitnessName}'";
+            throw new StorageException(
+                $"'{Files.Path}' {finding}, but {nameof(RaftNodeOptions.Role)} is {_options.Role}. "
+                + "To change that, join with an empty directory.");
+        }
+    }
+
     private static MembershipOptions Translate(RaftNodeOptions options)
     {
         TimeSpan joinTimeout = options.Raft.ElectionTimeout * 4;
@@ -227,11 +236,11 @@ internal sealed class NodeMembership : IMembershipHost, IDisposable
     private async Task ReportCommitAsync(EntryId entry, Action<ProposalFate> done)
     {
         long deadline = Platform.TickCount + (long)Cluster.Options.RequestTimeout.TotalMilliseconds;
-        ProposalFate? fate = _member.Inspect(FateOf, ProposalFate.Unknown);
+        ProposalFate? fate = _member.Inspect(FateOf, otherwise: ProposalFate.Unknown);
         while (fate is null && Platform.TickCount < deadline)
         {
             await Platform.Delay(CommitPollInterval).ConfigureAwait(false);
-            fate = _member.Inspect(FateOf, ProposalFate.Unknown);
+            fate = _member.Inspect(FateOf, otherwise: ProposalFate.Unknown);
         }
 
         done(fate ?? ProposalFate.Unknown);

@@ -19,11 +19,11 @@ namespace Raft.Storage.Node;
 internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember member, Func<ClusterMembership> membership)
     : IMembershipProtocol
 {
-    // The reply for a change that is appended but not committed. Peers parse this text, so it must not change.
-    private const string InDoubt = "the members are being changed";
+    // A Retry with exactly this text means that the change is appended but not committed. Peers compare it.
+    private const string InDoubtText = "the members are being changed";
 
-    // The values of Number in a refusal. Release 0.3.0 always sends 0. Its refusal is transient if the text contains
-    // OldNoMajority.
+    // An answer's Number depends on its kind. These are the values in a refusal. Release 0.3.0 always sends 0, and its
+    // refusal is transient if the text contains OldNoMajority.
     private const int Transient = 1;
     private const int Permanent = 2;
     private const string OldNoMajority = "there would be no majority";
@@ -42,8 +42,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         if (HostPort.AreSame(address, dialer.OwnAddress))
             return membership().BootstrapState with { Seeds = null };
 
-        NodeAnswer answer = await AskAsync(address, StateRequest, static () => { }, cancellationToken)
-            .ConfigureAwait(false);
+        NodeAnswer answer = await AskAsync(address, StateRequest, cancellationToken).ConfigureAwait(false);
         if (answer.Reply == NodeReply.State && answer.Text.Split('\n', 4) is [var run, var phase, var id, var name])
             return new BootstrapState(run, phase, id, Seeds: null, name);
 
@@ -52,12 +51,13 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         return new BootstrapState(Instance: address, oldPhase, ClusterId: "", Seeds: null);
     }
 
+    /// <summary>Returns the random id of the current run of the node at an address.</summary>
     public async Task<MembershipReply> GetInstanceAsync(string address, CancellationToken cancellationToken) => new(
         MembershipStatus.Done,
         (await GetBootstrapStateAsync(address, cancellationToken).ConfigureAwait(false)).Instance);
 
     public async Task<bool> IsReadyLeaderAsync(string address, CancellationToken cancellationToken) =>
-        await AskAsync(address, StateRequest, static () => { }, cancellationToken).ConfigureAwait(false)
+        await AskAsync(address, StateRequest, cancellationToken).ConfigureAwait(false)
             is { Reply: NodeReply.State, Number: ReadyLeader };
 
     /// <summary>
@@ -80,9 +80,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         }
         catch (Exception exception) when (LinkFailures.IsExpected(exception))
         {
-            // A node refuses a connection from a peer that has the same node id as the node itself. The error names the
-            // id of the refusing node. If that is the expected id, the refusal still proves that the expected node is
-            // at the address.
+            // When this node looks for a copy of itself, that copy refuses a peer with its own id. The error names the
+            // refusing node, so it still proves who is at the address.
             if (exception.Message == NodeGate.WrongNodeError(nodeId))
                 return true;
 
@@ -93,11 +92,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     public async Task<MembershipReply> SendAsync(
         string address, MembershipRequest request, CancellationToken cancellationToken)
     {
-        // For a join, the frame's Text and Number are the joining node's address and protocol version. For any other
-        // change, they are the cluster id and the member's id.
-        MembershipFrame question = request.Change == MembershipChange.Join
-            ? new(request.Change, request.Address, member.Protocol.Announced, request.ClusterName, request.Role)
-            : new(request.Change, member.Identity.ClusterId, request.NodeId, Role: request.Role);
+        MembershipFrame question = ToFrame(request);
         bool wasSent = false;
         try
         {
@@ -108,17 +103,18 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             if (answer.Reply == NodeReply.VersionRequired && answer.Number <= member.ApplicationVersion)
             {
                 question = question with { Offer = member.ApplicationVersion };
-                answer = await AskAsync(address, question, static () => { }, cancellationToken).ConfigureAwait(false);
+                answer = await AskAsync(address, question, cancellationToken).ConfigureAwait(false);
             }
 
             return answer.Reply switch
             {
-                NodeReply.VersionRequired => StopBelow(answer.Number),
+                NodeReply.VersionRequired => StopAsOutdated(answer.Number),
                 NodeReply.Done => new(MembershipStatus.Done, answer.Text, answer.Number),
                 NodeReply.Redirect => new(MembershipStatus.Redirect, answer.Text),
                 NodeReply.Refused => new(MembershipStatus.Refused, answer.Text) { IsTransient = IsTransient(answer) },
                 NodeReply.NoCluster => new(MembershipStatus.Retry, "it belongs to no cluster"),
-                _ => new(answer.Text == InDoubt ? MembershipStatus.InDoubt : MembershipStatus.Retry, answer.Text),
+                _ when answer.Text == InDoubtText => new(MembershipStatus.InDoubt, answer.Text),
+                _ => new(MembershipStatus.Retry, answer.Text),
             };
         }
         catch (IOException exception) when (wasSent)
@@ -141,9 +137,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         if (CheckCompatibility(question) is { } refusal)
             return refusal;
 
-        MembershipRequest request = question.Change == MembershipChange.Join
-            ? new(question.Change, 0, question.Text) { ClusterName = question.ClusterName, EvictsFormerMember = true }
-            : new(question.Change, question.Number) { CanBeForced = false };
+        MembershipRequest request = FromFrame(question);
         Completion<MembershipReply> replied = new();
         membership().Handle(request with { Role = question.Role }, replied.SetResult);
         MembershipReply reply = await replied.Task.ConfigureAwait(false);
@@ -152,10 +146,26 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             MembershipStatus.Done => new(NodeReply.Done, reply.Text, reply.NodeId),
             MembershipStatus.Redirect => new(NodeReply.Redirect, reply.Text),
             MembershipStatus.Retry => new(NodeReply.Retry, reply.Text),
-            MembershipStatus.InDoubt => new(NodeReply.Retry, InDoubt),
+            MembershipStatus.InDoubt => new(NodeReply.Retry, InDoubtText),
             MembershipStatus.NoSuchMember =>
-                member.Inspect(server => AnswerForUnknown(server, question), new(NodeReply.Retry)),
+                member.Inspect(server => AnswerForNonMember(server, question), new(NodeReply.Retry)),
             _ => new(NodeReply.Refused, reply.Text, reply.IsTransient ? Transient : Permanent),
+        };
+    }
+
+    private MembershipFrame ToFrame(MembershipRequest request) => request.Change == MembershipChange.Join
+        ? new(request.Change, request.Address, member.Protocol.Announced, request.ClusterName, request.Role)
+        : new(request.Change, member.Identity.ClusterId, request.NodeId, Role: request.Role);
+
+    private static MembershipRequest FromFrame(MembershipFrame question)
+    {
+        if (question.Change != MembershipChange.Join)
+            return new(question.Change, question.MemberId) { CanBeForced = false }; // the frame has no such flag
+
+        return new(question.Change, 0, question.JoinerAddress)
+        {
+            ClusterName = question.ClusterName,
+            EvictsFormerMember = true, // a joiner of release 0.2.0 leaves the removal of its former id to the leader
         };
     }
 
@@ -167,23 +177,23 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
     /// Answers a request about a node that is not a member. A repeated removal succeeds once the original removal is
     /// committed.
     /// </summary>
-    private static NodeAnswer AnswerForUnknown(RaftServer server, MembershipFrame question)
+    private static NodeAnswer AnswerForNonMember(RaftServer server, MembershipFrame question)
     {
-        int id = question.Number;
+        int id = question.MemberId;
         if (!server.Configuration.UsedIds.Contains(id))
             return new(NodeReply.Refused, $"there never was a node {id}");
         if (question.Change != MembershipChange.Remove)
             return new(NodeReply.Refused, $"node {id} was removed");
         if (server.ConfigurationAt(server.Cursors.Committed).HasRemoved(id))
             return new(NodeReply.Done);
-        return new(NodeReply.Retry, InDoubt);
+        return new(NodeReply.Retry, InDoubtText);
     }
 
     /// <summary>
     /// Stops this joining node, because its application version is below the cluster's. The cluster's version never
     /// falls, so retries would fail.
     /// </summary>
-    private MembershipReply StopBelow(int required)
+    private MembershipReply StopAsOutdated(int required)
     {
         string reason = VersionState.Refusal("the cluster", required, member.ApplicationVersion);
         member.Fail(RaftUnavailableException.Permanent(reason));
@@ -203,7 +213,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             if (CheckJoiningNode(question, protocol) is { } refusal)
                 return refusal;
         }
-        else if (IsFromOtherCluster(question.Text, clusterId, protocol))
+        else if (IsFromOtherCluster(question.ClusterId, clusterId, protocol))
         {
             return new(NodeReply.Retry, "it belongs to another cluster");
         }
@@ -229,13 +239,14 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
 
         // Releases 0.1.0 and 0.2.0 both send version 0, so assume the protocol of 0.2.0 (HeadersVersion). A node of
         // 0.1.0 is refused later, when it connects as a peer.
-        int joinerProtocol = Math.Max(question.Number, NodeCodec.HeadersVersion);
+        int joinerProtocol = Math.Max(question.JoinerProtocol, NodeCodec.HeadersVersion);
         if (protocol.GetRefusalReason(joinerProtocol) is { } reason)
             return new(NodeReply.Refused, $"the joining node is refused: {reason}");
 
-        int required = member.Inspect(server => member.Upgrades.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
-        if (question.Offer < required && question.Role != MemberRole.Witness)
-            return new(NodeReply.VersionRequired, Number: required);
+        int minApplicationVersion =
+            member.Inspect(server => member.Upgrades.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
+        if (question.Offer < minApplicationVersion && question.Role != MemberRole.Witness)
+            return new(NodeReply.VersionRequired, Number: minApplicationVersion);
 
         return null;
     }
@@ -253,12 +264,15 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         return protocol.Required > NodeCodec.HeadersVersion;
     }
 
+    private Task<NodeAnswer> AskAsync(string address, MembershipFrame question, CancellationToken cancellation) =>
+        AskAsync(address, question, onSending: static () => { }, cancellation);
+
     private async Task<NodeAnswer> AskAsync(
-        string address, MembershipFrame question, Action sending, CancellationToken cancellation)
+        string address, MembershipFrame question, Action onSending, CancellationToken cancellation)
     {
         try
         {
-            return await dialer.SendRequestAsync(address, question, sending, cancellation).ConfigureAwait(false);
+            return await dialer.SendRequestAsync(address, question, onSending, cancellation).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is not IOException && LinkFailures.IsExpected(exception))
         {

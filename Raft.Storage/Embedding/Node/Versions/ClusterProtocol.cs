@@ -10,13 +10,12 @@ namespace Raft.Storage.Node;
 /// diverge without noticing.
 /// </summary>
 /// <remarks>
-/// Once the leader is connected to all members, it finds the newest version that all of them speak. If that is 3 or
-/// more, the leader makes it the required version and notifies the members. Every node stores the required version in
-/// its metadata file, and from then on rejects connections of older peers. An older release also refuses to open a
-/// metadata file that holds a required version. New entry formats are proposed only after this upgrade. Methods are
-/// called under the consensus lock; properties may be read by any thread.
+/// Once the leader is connected to all members, it makes the newest version that all of them speak the required one,
+/// and notifies them. That is an upgrade; only after it are new entry formats proposed. Every node stores the required
+/// version in its metadata file, which an older release then refuses to open, and rejects connections of older peers.
+/// Methods are called under the consensus lock; properties may be read by any thread.
 /// </remarks>
-/// <param name="offered">The version that this node is configured to speak.</param>
+/// <param name="offered">The version up to which this node lets the cluster upgrade.</param>
 /// <param name="network">Reaches the other members.</param>
 /// <param name="logger">Reports the upgrade.</param>
 internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger logger)
@@ -24,18 +23,17 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     // The first version that a cluster can require, and the last one that changed the form of commands.
     private const int FirstRequirableVersion = NodeCodec.EscapesVersion;
     private const int NewestCommandsVersion = NodeCodec.ContentVersion;
+    private const int NotConnected = 0; // in place of a member's version
 
     // How long a leader may take to hear from all members, and to announce the upgrade.
     private static readonly TimeSpan UpgradeDelay = TimeSpan.FromSeconds(1);
 
-    // For each member, the version that it spoke when it was last connected.
-    private readonly Dictionary<int, int> _spoken = [];
+    // For each member, its version when it was last connected, which IsUpgradeImminent needs while the member is down.
+    private readonly Dictionary<int, int> _lastSpoken = [];
 
     // For each member, the connection on which the required version was last sent.
     private readonly Dictionary<int, IFrameQueue> _notified = [];
     private ReplicaFiles? _files;
-
-    // When IsUpgradeImminent began to count UpgradeDelay. It is never reset.
     private long? _upgradeAwaitedSince;
     private volatile int _required; // 0 until the cluster's first upgrade
 
@@ -83,13 +81,12 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     public bool IsUpgradeImminent(RaftServer server, bool isBootstrapping, int initialVoters)
     {
         Member[] others = [.. server.Configuration.Members.Where(member => member.Id != server.NodeId)];
-        if (offered < NewestCommandsVersion
-            || others.Any(member => RefreshVersionOf(member.Id) is > 0 and < NewestCommandsVersion))
-        {
+        bool isAnyKnownToBeTooOld = offered < NewestCommandsVersion
+            || others.Any(member => RefreshVersionOf(member.Id) is > 0 and < NewestCommandsVersion);
+        if (isAnyKnownToBeTooOld)
             return false;
-        }
 
-        // No member is known to be too old. Only a leader can upgrade, and only after the bootstrap, so wait for that.
+        // Only a leader can upgrade, and only after the bootstrap, so wait for that.
         if (server.Leader == 0 || isBootstrapping)
             return true;
 
@@ -98,9 +95,15 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
             return true;
 
         // A member that is down during a rolling upgrade prevents the upgrade, whichever version it last spoke.
-        if (_required > 0 && others.Any(member => network.ProtocolOf(member.Id) == 0))
+        if (_required > 0 && others.Any(member => network.ProtocolOf(member.Id) == NotConnected))
             return false;
 
+        return StartOrContinueWait();
+    }
+
+    /// <summary>Returns true until UpgradeDelay has passed since the first call.</summary>
+    private bool StartOrContinueWait()
+    {
         _upgradeAwaitedSince ??= Platform.Time.GetTimestamp();
         return Platform.Time.GetElapsedTime(_upgradeAwaitedSince.Value) < UpgradeDelay;
     }
@@ -113,13 +116,13 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     public void Update(RaftServer server, bool isBootstrapping)
     {
         Affinity.Require(ThreadRole.Consensus);
-        if (Math.Max(_spoken.Count, _notified.Count) > server.Configuration.Members.Count)
+        bool hasFormerMembers = Math.Max(_lastSpoken.Count, _notified.Count) > server.Configuration.Members.Count;
+        if (hasFormerMembers)
         {
-            _spoken.ForgetRemoved(server.Configuration);
+            _lastSpoken.ForgetRemoved(server.Configuration);
             _notified.ForgetRemoved(server.Configuration);
         }
 
-        // Remember the members' versions, so that IsUpgradeImminent still knows them while a member is down.
         if (_required < offered)
         {
             foreach (Member member in server.Configuration.Members)
@@ -169,18 +172,18 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
 
     private bool IsConnectedBelow(int member, int version)
     {
-        int spoken = network.ProtocolOf(member); // 0 if it is not connected
-        return spoken > 0 && spoken < version;
+        int spoken = network.ProtocolOf(member);
+        return spoken > NotConnected && spoken < version;
     }
 
     /// <summary>Records a connected member's version. Returns the last one recorded; 0 if there is none.</summary>
     private int RefreshVersionOf(int member)
     {
         int spoken = network.ProtocolOf(member);
-        if (spoken > 0)
-            _spoken[member] = spoken;
+        if (spoken > NotConnected)
+            _lastSpoken[member] = spoken;
 
-        return _spoken.GetValueOrDefault(member);
+        return _lastSpoken.GetValueOrDefault(member);
     }
 
     /// <summary>The newest version that all members speak; 0 if one of them is not connected.</summary>
@@ -190,7 +193,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
 }
 
 /// <summary>The protocol versions of a node.</summary>
-/// <param name="Announced">The version that it announces.</param>
+/// <param name="Announced">The version that it speaks, as it tells its peers.</param>
 /// <param name="Required">The oldest version that it accepts from a peer.</param>
 internal readonly record struct ProtocolRange(int Announced, int Required)
 {
