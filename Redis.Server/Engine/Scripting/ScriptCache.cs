@@ -31,7 +31,7 @@ internal sealed class CachedScript(string sha, byte[] body, ScriptHeader header)
         set => Volatile.Write(ref _isRemoved, value);
     }
 
-    /// <summary>The script's node in the LRU list of EVAL scripts, or null if it is never evicted.</summary>
+    /// <summary>The script's node in the LRU list of EVAL scripts, or null if it is "pinned": never evicted.</summary>
     public LinkedListNode<CachedScript>? LruNode { get; set; }
 
     /// <summary>The value of the cache's use counter when the script was last used.</summary>
@@ -54,21 +54,23 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     public const int MaxEvalScripts = 500;
 
     // The names of the snapshot's auxiliary fields for pinned (SCRIPT LOAD) and evictable (EVAL) scripts.
-    private const string Field = "raft-script";
+    private const string PinnedField = "raft-script";
     private const string EvictableField = "raft-eval-script";
 
     // Estimated overhead per script: the digest string, the object and the dictionary entry.
     private const int EntryBytes = 240;
 
-    private const int DigestSlots = 64;
+    private const int CacheSlots = 64;
 
     private readonly ConcurrentDictionary<string, CachedScript> _scripts = new();
     private readonly LinkedList<CachedScript> _lru = new(); // least recently used first
     private long _bytes;
     private long _evicted;
     private long _uses;
-    private readonly CachedScript?[] _lookupCache = new CachedScript?[64]; // direct-mapped; see FindBySource
-    private readonly CachedScript?[] _digestCache = new CachedScript?[DigestSlots]; // likewise, by digest
+
+    // Direct-mapped caches, by source and by digest. Eviction leaves them alone, so a hit must check IsRemoved.
+    private readonly CachedScript?[] _lookupCache = new CachedScript?[CacheSlots];
+    private readonly CachedScript?[] _digestCache = new CachedScript?[CacheSlots];
 
     public bool IsUserData => true;
 
@@ -96,7 +98,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
             return null;
 
         // A cheap hash of the first three digits. A collision only costs a cache miss.
-        ref CachedScript? cacheSlot = ref _digestCache[(sha[0] + (17 * sha[1]) + (71 * sha[2])) % DigestSlots];
+        ref CachedScript? cacheSlot = ref _digestCache[(sha[0] + (17 * sha[1]) + (71 * sha[2])) % CacheSlots];
         CachedScript? script = Volatile.Read(ref cacheSlot);
         if (script is { IsRemoved: false } && Ascii.Equals(sha, script.Sha))
             return script;
@@ -201,7 +203,7 @@ internal sealed class ScriptCache(Action<int> release) : ISnapshotPart
     public void Save(RdbExtras extras)
     {
         foreach (string name in PinnedDigests)
-            extras.Add(Field, _scripts[name].Body);
+            extras.Add(PinnedField, _scripts[name].Body);
         foreach (CachedScript script in _lru)
             extras.Add(EvictableField, script.Body);
     }

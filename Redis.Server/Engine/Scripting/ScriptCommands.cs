@@ -6,10 +6,10 @@ namespace Redis.Server.Engine.Scripting;
 
 /// <summary>Implements EVAL, EVALSHA, their read-only variants and the SCRIPT subcommands.</summary>
 /// <remarks>
-/// A call that is known to be read-only runs as a read, without a log entry; each command in <c>Rows</c> has a
-/// predicate that recognizes such calls. The script cache is replicated, so only the application of a log entry
-/// (<c>IsApplying</c>) may change it. A read on the leader (<c>MayWriteBack</c>) that needs to change the cache sets
-/// <c>NeedsWriteBack</c>, and is then proposed as an entry. A read on a follower leaves the cache unchanged.
+/// A call that is known to be read-only runs as a read, without a log entry. In <c>Rows</c>, the predicate after the
+/// handler recognizes calls that are declared read-only, and <c>IsInferredRead</c> those whose source has no write.
+/// The script cache is replicated, so only a log entry (<c>IsApplying</c>) may change it. A read on the leader
+/// (<c>MayWriteBack</c>) that needs such a change runs again as an entry. Any other read leaves the cache unchanged.
 /// </remarks>
 internal static class ScriptCommands
 {
@@ -125,35 +125,40 @@ internal static class ScriptCommands
     {
         if (!TryParseKeyCount(context, args, Errors.NotInteger, out int keys))
             return;
-        Scripts scripts = Scripts.Of(context);
-        CachedScript? script = scripts.Cache.FindBySource(args[1]);
-        bool isNew = script is null;
-        if (isNew && context.Step.MayWriteBack)
-        {
-            // A log entry must add the script to every replica's cache.
-            context.Request = context.Request with { NeedsWriteBack = true };
-            return;
-        }
+        if (Scripts.Of(context).Cache.FindBySource(args[1]) is { } cached)
+            Run(context, cached, args, keys, isReadOnly);
+        else if (context.Step.MayWriteBack)
+            RunAgainAsEntry(context); // which adds the script to every replica's cache
+        else
+            EvalNew(context, args, keys, isReadOnly);
+    }
 
-        script ??= CompileNew(context, ScriptCache.ComputeDigest(args[1]), args[1]);
+    private static void EvalNew(CommandContext context, CommandArgs args, int keys, bool isReadOnly)
+    {
+        CachedScript? script = CompileNew(context, ScriptCache.ComputeDigest(args[1]), args[1]);
         if (script is null)
             return;
 
-        // Older releases never evict scripts, so eviction starts only once all members support it.
-        if (isNew && context.Step.IsApplying)
-        {
-            if (context.Version >= GroupVersion.RecentScripts)
-                scripts.Cache.AddEvictable(script);
-            else
-                scripts.Cache.Pin(script);
-        }
-
+        if (context.Step.IsApplying)
+            AddToCache(context, script);
         Run(context, script, args, keys, isReadOnly);
 
-        // A read does not add a new script to the cache, so free the script's compiled code.
-        if (isNew && !context.Step.IsApplying && script.Compiled is { } compiled)
-            scripts.Release(compiled);
+        // A read has not cached the script, so nothing else would free its compiled code.
+        if (!context.Step.IsApplying && script.Compiled is { } compiled)
+            Scripts.Of(context).Release(compiled);
     }
+
+    private static void AddToCache(CommandContext context, CachedScript script)
+    {
+        // Older releases never evict scripts, so eviction starts only once all members support it.
+        if (context.Version >= GroupVersion.RecentScripts)
+            Scripts.Of(context).Cache.AddEvictable(script);
+        else
+            Scripts.Of(context).Cache.Pin(script);
+    }
+
+    private static void RunAgainAsEntry(CommandContext context) =>
+        context.Request = context.Request with { NeedsWriteBack = true };
 
     private static void EvalSha(CommandContext context, CommandArgs args, bool isReadOnly)
     {
@@ -172,8 +177,7 @@ internal static class ScriptCommands
         ScriptCache cache = Scripts.Of(context).Cache;
         if (context.Step.MayWriteBack && cache.IsNearEviction(script))
         {
-            // A log entry must first refresh the script's LRU position on every replica.
-            context.Request = context.Request with { NeedsWriteBack = true };
+            RunAgainAsEntry(context); // which refreshes the script's LRU position on every replica
         }
         else if (Scripts.Of(context).Compile(script, out string error) is not { } compiled)
         {

@@ -12,12 +12,16 @@ namespace Redis.Server.Engine.Scripting;
 /// <see cref="ScriptCache"/> and <see cref="FunctionLibraries"/> store the scripts and functions.
 /// </summary>
 /// <remarks>
-/// Redis scripts are Lua 5.1, and are translated to run on Lua 5.4. The prelude (Prelude.lua) sets up their sandbox. A
-/// script must behave identically on all replicas, so newer behavior is switched on only by the group version, the
-/// feature level that all members of the Raft group support. One such feature is "portable" math, which uses this
-/// server's own functions instead of the platform's C library. From <see cref="GroupVersion.ScriptCosts"/> on, a new
-/// engine takes over, which is "metered": it charges each operation by its cost. That engine is built with all features
-/// on, so it has no trace of earlier versions.
+/// <para>
+/// Redis scripts are Lua 5.1, and are translated to run on Lua 5.4. The prelude (Prelude.lua) sets up their sandbox.
+/// A script must behave identically on all replicas, so three features depend on the group version, which all members
+/// support: "portable" math, which replaces the platform's C library; "details" in which Redis 8.8 differs; and
+/// "shortcuts", which are library functions that take fewer instructions.
+/// </para>
+/// <para>
+/// An unmetered engine switches these features before each script. From <see cref="GroupVersion.ScriptCosts"/> on, a
+/// new, "metered" instance takes over, which charges each operation by its cost, and has all three on from the start.
+/// </para>
 /// </remarks>
 internal sealed class ScriptEngine : IDisposable
 {
@@ -41,7 +45,8 @@ internal sealed class ScriptEngine : IDisposable
     // In EVAL and FCALL, the keys follow the command, the script and the number of keys.
     private const int FirstKey = 3;
 
-    // Indexes into _globals.
+    // The three situations in which Lua code runs, as indexes into the arrays below.
+    private const int InLibraryLoad = 0;
     private const int InFunction = 1;
     private const int InScript = 2;
 
@@ -53,7 +58,8 @@ internal sealed class ScriptEngine : IDisposable
     private readonly JsonLibrary _json;
     private readonly MathLibrary _math;
 
-    // The int fields below are Lua registry references to values from the prelude. First, the global environments.
+    // The int fields below are Lua registry references to values from the prelude. First, the environments:
+    // the proxies through which code sees the tables in _globals.
     private readonly int _scriptEnvironment;
     private readonly int _functionEnvironment;
 
@@ -68,20 +74,18 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _instantiatePortable;
 
     // Functions that switch a feature of the group version on or off.
-    private readonly int _usePortable;
-    private readonly int _useRedis88Details;
+    private readonly int _switchPortableMath;
+    private readonly int _switchRedis88Details;
     private readonly int _toggleShortcuts;
     private bool _hasShortcuts;
 
-    // The environment of the chunks that the running script loads.
-    private int _chunkEnvironment;
+    private int _loadstringEnvironment;
 
-    // Lua code runs in three situations: loading a library, running a function, and running a script. Each of the next
-    // three arrays refers to one Lua table per situation. _versionTables has the tables that hold REDIS_VERSION, and
-    // _globals has the tables of globals. _serverAliases has the "redis" tables that the global "server" refers to.
-    private readonly int[] _versionTables;
+    // One Lua table for each situation.
+    private readonly int[] _versionTables; // the writable table behind "redis", which holds REDIS_VERSION
     private readonly int[] _globals;
-    private readonly int[] _serverAliases;
+    private readonly int[] _serverAliases; // "redis" as scripts see it, which is also the global "server"
+
     private readonly int _os;
     private string _redisVersion = "";
     private readonly List<RegisteredFunction> _registered = [];
@@ -131,15 +135,15 @@ internal sealed class ScriptEngine : IDisposable
         // must be the same on old and new members (see ObjectSpace).
         lua.PushReference(preparePortable);
         lua.NewTable();
-        Add(lua, _math.PortableFunctions);
+        AddFunctions(lua, _math.PortableFunctions);
         RunSetup(lua, arguments: 1);
         _instantiatePortable = lua.CreateReference();
-        _usePortable = lua.CreateReference();
+        _switchPortableMath = lua.CreateReference();
         lua.PushReference(prepareDetails);
         _machine.PushFunction(lua, _json.DecodeArrayWithMetatable);
         RunSetup(lua, arguments: 1);
         _json.Options.ArrayMetatable = lua.CreateReference();
-        _useRedis88Details = lua.CreateReference();
+        _switchRedis88Details = lua.CreateReference();
         _toggleShortcuts = PrepareShortcuts(lua);
         if (completeMetered is { } complete)
             CompleteMetered(lua, complete);
@@ -154,10 +158,13 @@ internal sealed class ScriptEngine : IDisposable
     public bool HasWritten => _redis.Run.HasWritten;
 
     /// <summary>Whether the running script exceeds its memory limit on this node.</summary>
-    public bool IsOverMemory => _machine.IsOverMemory;
+    public bool IsLocalHeapOverLimit => _machine.IsLocalHeapOverLimit;
 
     /// <summary>The size of the Lua heap in bytes.</summary>
     public long UsedMemory => _machine.UsedMemory;
+
+    // The last version without shortcuts if they are on, and otherwise the first one with them.
+    private int VersionWithShortcutsToggled => GroupVersion.ScriptShortcuts - (_hasShortcuts ? 1 : 0);
 
     private bool IsOutOfMemory => _machine.IsOutOfMemory || _monitor.LastVerdict == ScriptVerdict.OutOfMemory;
 
@@ -217,21 +224,16 @@ internal sealed class ScriptEngine : IDisposable
     /// <param name="library">The compiled library code.</param>
     /// <param name="isRequested">
     /// True if a client's command loads the library. False if the library is being restored: it has loaded successfully
-    /// before, so <see cref="ScriptMonitor"/> does not supervise it.
+    /// before, so neither <see cref="ScriptMonitor"/> nor the present free memory may stop it.
     /// </param>
     /// <param name="error">The error message, if loading failed.</param>
     public IReadOnlyList<RegisteredFunction>? LoadLibrary(int library, bool isRequested, out string error)
     {
         LuaOutcome outcome = RunLibrary(library, isRequested, _context.Version, out error);
 
-        // The shortcuts (fast paths of library functions) change instruction counts, and nothing records whether a
-        // restored library first ran with them. So retry at a group version with the opposite setting: the one before
-        // ScriptShortcuts if they are on, and otherwise ScriptShortcuts itself.
+        // The shortcuts change instruction counts, and nothing records whether a restored library first ran with them.
         if (!isRequested && outcome == LuaOutcome.Stopped && !IsMetered)
-        {
-            int oppositeVersion = GroupVersion.ScriptShortcuts - (_hasShortcuts ? 1 : 0);
-            outcome = RunLibrary(library, isRequested, oppositeVersion, out error);
-        }
+            outcome = RunLibrary(library, isRequested, VersionWithShortcutsToggled, out error);
 
         return outcome == LuaOutcome.Returned ? [.. _registered] : null;
     }
@@ -281,8 +283,9 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushReference(entryPoint);
         lua.PushReference(_math.IsPortable && _portableVariants.TryGetValue(code, out int variant) ? variant : code);
 
-        // In old entries, a function could read the KEYS and ARGV of this node's last script through loadstring.
-        _chunkEnvironment = IsMetered && entryPoint != _startScript ? _functionEnvironment : _scriptEnvironment;
+        // An unmetered engine must keep an old flaw: what a function loads gets the environment of scripts, with the
+        // KEYS and ARGV of this node's last script.
+        _loadstringEnvironment = IsMetered && entryPoint != _startScript ? _functionEnvironment : _scriptEnvironment;
     }
 
     private void SwitchTo(int version)
@@ -295,11 +298,11 @@ internal sealed class ScriptEngine : IDisposable
 
         bool isPortable = version >= GroupVersion.PortableMath;
         if (_math.IsPortable != isPortable)
-            _math.IsPortable = Switch(_usePortable, isPortable);
+            _math.IsPortable = Switch(_switchPortableMath, isPortable);
 
         bool hasDetails = version >= GroupVersion.Redis88Details;
         if (_json.Options.SupportsArrayMetatable != hasDetails)
-            _json.Options.SupportsArrayMetatable = Switch(_useRedis88Details, hasDetails);
+            _json.Options.SupportsArrayMetatable = Switch(_switchRedis88Details, hasDetails);
 
         if (hasShortcuts && !_hasShortcuts)
             _hasShortcuts = Switch(_toggleShortcuts, true);
@@ -332,7 +335,7 @@ internal sealed class ScriptEngine : IDisposable
         // version on.
         _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.ScriptResultLimit;
         _machine.MeasureBufferLimit = _measureBufferLimit;
-        _machine.StopsByErrors = _hasShortcuts;
+        _machine.StopsByErrors = _hasShortcuts; // only their xpcall runs a script's handler where it can be stopped
         _machine.ChargesActualWork = IsMetered && _context.Version >= GroupVersion.ActualWork;
         _redis.Begin(run);
         _json.Begin();
@@ -360,7 +363,7 @@ internal sealed class ScriptEngine : IDisposable
 
         for (int i = 0; i < _globals.Length; i++)
         {
-            if (i > 0) // "os" is not available while a library loads
+            if (i != InLibraryLoad)
                 SetGlobal(lua, _globals[i], "os"u8, RedisVersion.IsPast70(version) ? _os : null);
 
             SetGlobal(lua, _globals[i], "server"u8, RedisVersion.IsPast70(version) ? _serverAliases[i] : null);
@@ -388,7 +391,7 @@ internal sealed class ScriptEngine : IDisposable
         PushTable(lua, args, FirstKey, keys);
         PushTable(lua, args, FirstKey + keys, args.Count - FirstKey - keys);
         bool wasInTransaction = _context.Request.IsInTransaction;
-        _context.Request.IsInTransaction = true;
+        _context.Request.IsInTransaction = true; // as in MULTI, no command may block
         int database = _context.Keyspace.Number;
         ScriptLimits limits = _context.Request.ScriptLimits.In(_context.Version);
         limits = limits with { Memory = _context.Budget.LowerScriptMemory(limits.Memory) };
@@ -432,12 +435,11 @@ internal sealed class ScriptEngine : IDisposable
         new LuaToReply(lua, _context.Reply, _redis.Version, IsMetered).Write();
     }
 
-    // isCounted means that the error statistics already include this error.
-    private void WriteError(string error, string name, bool isCounted = false)
+    private void WriteError(string error, string name, bool isInErrorStatistics = false)
     {
         string location = LuaMachine.FindLocation(_machine.Script) is { } found
             ? $" script: {name}, on {found.Source}:{found.Line}." : $" script: {name}";
-        if (isCounted)
+        if (isInErrorStatistics)
             _context.Reply.RepeatError(Encoding.Latin1.GetBytes(error + location));
         else
             _context.Reply.Error(error + location);
@@ -455,9 +457,9 @@ internal sealed class ScriptEngine : IDisposable
 
     private int? Compile(ReadOnlySpan<byte> code, string chunk, int environment, out string error)
     {
-        int? compiled = Compile(code, chunk, environment, isPortable: false, out error);
+        int? compiled = CompileVariant(code, chunk, environment, isPortable: false, out error);
         if (compiled is { } original && code.Contains((byte)'^')
-            && Compile(code, chunk, environment, isPortable: true, out _) is { } portable)
+            && CompileVariant(code, chunk, environment, isPortable: true, out _) is { } portable)
         {
             _portableVariants.Add(original, portable);
         }
@@ -465,7 +467,8 @@ internal sealed class ScriptEngine : IDisposable
         return compiled;
     }
 
-    private int? Compile(ReadOnlySpan<byte> code, string chunk, int environment, bool isPortable, out string error)
+    private int? CompileVariant(
+        ReadOnlySpan<byte> code, string chunk, int environment, bool isPortable, out string error)
     {
         LuaThread lua = _machine.Main;
         int top = lua.Top;
@@ -531,7 +534,7 @@ internal sealed class ScriptEngine : IDisposable
         string error;
         try
         {
-            if (TryLoad(lua, code, ChunkNames.Format(name), name, _chunkEnvironment, _math.IsPortable, out error))
+            if (TryLoad(lua, code, ChunkNames.Format(name), name, _loadstringEnvironment, _math.IsPortable, out error))
                 return 1;
         }
         finally
@@ -539,7 +542,7 @@ internal sealed class ScriptEngine : IDisposable
             _machine.IsCompiling = false;
         }
 
-        _machine.Spend(ChunkCost * 2); // the translator's exception
+        _machine.Spend(ChunkCost * 2); // a failure costs extra, for the exception that the translator throws
         lua.PushNil();
         lua.Push(error);
         return 2;
@@ -572,7 +575,7 @@ internal sealed class ScriptEngine : IDisposable
 
     /// <summary>
     /// Returns three values for error messages: the "chunk:line: " prefix of the calling script, whether the call used
-    /// method syntax, and the name of the called function ("" if unknown).
+    /// method syntax, and the name of the called function: "" if it has none, and "?" if no script has called it.
     /// </summary>
     private int Where(LuaThread lua)
     {
@@ -588,7 +591,7 @@ internal sealed class ScriptEngine : IDisposable
     /// Wraps a C function in a closure. The address of a bare C function differs between processes, and would change
     /// the iteration order of a table that uses it as a key.
     /// </summary>
-    private static int Box(LuaThread lua)
+    private static int WrapInClosure(LuaThread lua)
     {
         lua.PushNil();
         LuaApi.lua_pushcclosure(lua.Handle, LuaApi.lua_tocfunction(lua.Handle, 1), 1);
@@ -615,10 +618,9 @@ internal sealed class ScriptEngine : IDisposable
     private void PushHostFunctions(LuaThread lua)
     {
         lua.NewTable();
-        Add(lua, [.. new StringLibrary(_machine).Functions, .. _math.Functions, .. _redis.Functions, ("load", LoadText),
-            ("registered", Register), ("fix", FixMessage), ("where", Where), ("spend", ChargeInstructions),
-            ("clock", Clock),
-            ("box", Box)]);
+        AddFunctions(lua, [.. new StringLibrary(_machine).Functions, .. _math.Functions, .. _redis.Functions,
+            ("load", LoadText), ("registered", Register), ("fix", FixMessage), ("where", Where),
+            ("spend", ChargeInstructions), ("clock", Clock), ("box", WrapInClosure)]);
         AddTable(lua, "struct"u8, new StructLibrary(_machine, _math).Functions);
         lua.Pop();
         AddTable(lua, "cmsgpack"u8, new MessagePackLibrary(_machine, _math).Functions);
@@ -635,13 +637,14 @@ internal sealed class ScriptEngine : IDisposable
         lua.Pop();
     }
 
-    /// <summary>Runs Metered.lua, and returns the reference of its part that follows the prelude.</summary>
+    /// <summary>Runs Metered.lua, which returns a function for CompleteMetered to call after the prelude.</summary>
     private int PrepareMetered(LuaThread lua)
     {
         if (!LuaMachine.Load(lua, Prelude.Metered, LuaMachine.PreludeChunk))
             throw new NodeFaultException(Encoding.Latin1.GetString(lua.Bytes(-1)));
         lua.NewTable();
-        Add(lua, [.. new StringLibrary(_machine).Functions, ("spend", ChargeInstructions), ("adopt", _machine.Adopt)]);
+        AddFunctions(lua, [.. new StringLibrary(_machine).Functions,
+            ("spend", ChargeInstructions), ("adopt", _machine.MeterCoroutine)]);
         RunSetup(lua, arguments: 1);
         return lua.CreateReference();
     }
@@ -653,7 +656,7 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushReference(_globals[InFunction]);
         lua.PushReference(_instantiatePortable);
         lua.NewTable();
-        Add(lua, new StringLibrary(_machine).Functions.Where(row => row.Name is "match_at"), isDirect: true);
+        AddFunctions(lua, new StringLibrary(_machine).Functions.Where(row => row.Name is "match_at"), isDirect: true);
         RunSetup(lua, arguments: 4);
         _machine.TakeOperators(lua);
 
@@ -677,7 +680,8 @@ internal sealed class ScriptEngine : IDisposable
         Shortcuts shortcuts = new(_machine);
         AddDirect("", IsMetered ? [.. shortcuts.Functions, .. shortcuts.MeteredFunctions] : shortcuts.Functions);
         lua.NewTable(); // argument 3: helpers
-        Add(lua, [("fix", FixMessage), ("caught", shortcuts.Caught), ("charge_coroutine", shortcuts.ChargeCoroutine)]);
+        AddFunctions(lua,
+            [("fix", FixMessage), ("caught", shortcuts.Caught), ("charge_coroutine", shortcuts.ChargeCoroutine)]);
         lua.PushReference(_globals[InScript]);
         lua.PushReference(_globals[InFunction]);
         RunSetup(lua, arguments: 5);
@@ -685,7 +689,7 @@ internal sealed class ScriptEngine : IDisposable
         return lua.CreateReference();
 
         void AddDirect(string prefix, IEnumerable<(string Name, LuaFunction Function)> functions) =>
-            Add(lua, functions.Select(row => (prefix + row.Name, row.Function)), isDirect: true);
+            AddFunctions(lua, functions.Select(row => (prefix + row.Name, row.Function)), isDirect: true);
     }
 
     /// <summary>
@@ -695,14 +699,15 @@ internal sealed class ScriptEngine : IDisposable
         IEnumerable<(string Name, LuaFunction Function)> functions)
     {
         lua.NewTable();
-        Add(lua, functions);
+        AddFunctions(lua, functions);
         lua.PushCopy(-1);
         lua.SetField(-3, name);
     }
 
     // Adds functions to the table on top of the stack. A "direct" function raises its Lua errors itself; any other
     // needs a wrapper in Lua.
-    private void Add(LuaThread lua, IEnumerable<(string Name, LuaFunction Function)> functions, bool isDirect = false)
+    private void AddFunctions(
+        LuaThread lua, IEnumerable<(string Name, LuaFunction Function)> functions, bool isDirect = false)
     {
         foreach ((string name, LuaFunction function) in functions)
         {

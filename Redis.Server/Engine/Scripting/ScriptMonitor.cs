@@ -54,15 +54,15 @@ internal sealed class ScriptMonitor(CommandContext context)
     // The SHA-1 digest or function name of the running script; null while no script runs.
     private string? _name;
     private bool _isFunction;
-    private bool _isReplicated;
-    private bool _isKilled;
+    private bool _runsOnAllNodes;
+    private bool _isKillRequested;
     private long _startedAt;
     private long _servedAt;
 
     // The running script's log entry, and how many verdicts and leader replies that entry has waited for.
     private long _entryIndex;
-    private long _entriesBegun;
     private int _decisionCount;
+    private long _entriesBegunAtLastScript;
 
     /// <summary>The BUSY error for other clients during a long script; otherwise null. Thread-safe.</summary>
     public byte[]? BusyError => _busyError;
@@ -86,10 +86,10 @@ internal sealed class ScriptMonitor(CommandContext context)
     {
         get
         {
-            if (_isKilled && !_engine!.HasWritten)
+            if (_isKillRequested && !_engine!.HasWritten) // it may have written since the request
                 return ScriptVerdict.Killed;
 
-            return _engine!.IsOverMemory ? ScriptVerdict.OutOfMemory : ScriptVerdict.Continue;
+            return _engine!.IsLocalHeapOverLimit ? ScriptVerdict.OutOfMemory : ScriptVerdict.Continue;
         }
     }
 
@@ -99,17 +99,17 @@ internal sealed class ScriptMonitor(CommandContext context)
         _engine = engine;
         _name = name;
         _isFunction = isFunction;
-        _isReplicated = context.Step.IsApplying && Host is not null;
-        _isKilled = false;
+        _runsOnAllNodes = context.Step.IsApplying && Host is not null;
+        _isKillRequested = false;
         LastVerdict = ScriptVerdict.Continue;
         _startedAt = Milliseconds;
         _servedAt = _startedAt;
         _entryIndex = context.Step.Entry.Index;
 
         // An entry may run several scripts, whose decisions are numbered in one sequence. Only a new entry resets it.
-        if (_entriesBegun != context.Step.EntriesBegun)
+        if (_entriesBegunAtLastScript != context.Step.EntriesBegun)
         {
-            _entriesBegun = context.Step.EntriesBegun;
+            _entriesBegunAtLastScript = context.Step.EntriesBegun;
             _decisionCount = 0;
         }
     }
@@ -128,7 +128,7 @@ internal sealed class ScriptMonitor(CommandContext context)
         if (_name is null || IsDisabled)
             return true;
         ServeOtherClients();
-        if (!_isReplicated && _isKilled)
+        if (!_runsOnAllNodes && _isKillRequested) // otherwise the request waits for the next pause
             LastVerdict = ScriptVerdict.Killed;
         return LastVerdict == ScriptVerdict.Continue;
     }
@@ -140,7 +140,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     {
         if (_name is null)
             return true;
-        if (_isReplicated)
+        if (_runsOnAllNodes)
             LastVerdict = Host!.WaitForVerdict(_entryIndex, ++_decisionCount);
         else
             LastVerdict = LocalVerdict;
@@ -155,7 +155,7 @@ internal sealed class ScriptMonitor(CommandContext context)
     /// </summary>
     public byte[]? GetAgreedReply(byte[] localReply)
     {
-        if (!_isReplicated)
+        if (!_runsOnAllNodes)
             return localReply;
         byte[]? agreed = Host!.WaitForLeaderReply(_entryIndex, ++_decisionCount, localReply);
         if (agreed is null)
@@ -192,7 +192,7 @@ internal sealed class ScriptMonitor(CommandContext context)
         {
             reply.Error("NOTBUSY No scripts in execution right now."u8);
         }
-        else if (_isReplicated && !Host!.IsLeader)
+        else if (_runsOnAllNodes && !Host!.IsLeader)
         {
             reply.Error("UNKILLABLE The busy script was sent by a master instance in the context of replication and cannot be killed."u8);
         }
@@ -206,7 +206,7 @@ internal sealed class ScriptMonitor(CommandContext context)
         }
         else
         {
-            _isKilled = true;
+            _isKillRequested = true;
             reply.Ok();
         }
     }

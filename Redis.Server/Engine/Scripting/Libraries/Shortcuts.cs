@@ -7,14 +7,16 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// Fast paths for the usual cases of library functions that Prelude.lua implements in Lua. Each function returns 1 with
-/// its result on the stack, or 0 to leave the call to the prelude (see Shortcuts.lua).
+/// Fast paths for the usual cases of library functions that Prelude.lua implements in Lua. A shortcut returns its
+/// number of results: 1, or Declined to make its wrapper in Shortcuts.lua leave the call to the prelude.
 /// </summary>
 /// <remarks>
 /// Which cases take a fast path decides a script's instruction count, so a change needs a group version.
 /// </remarks>
 internal sealed class Shortcuts(LuaMachine machine)
 {
+    private const int Declined = 0;
+
     // Longer results are left to Lua code, which can pause before it allocates.
     private const int MaxLength = 4096;
 
@@ -24,23 +26,24 @@ internal sealed class Shortcuts(LuaMachine machine)
     // Covers the instructions that a coroutine runs after its last count hook, which are not counted otherwise.
     private const int CoroutineCost = 100;
 
-    // Up to here, LuaBitOp's conversion keeps the low bits of an integer.
+    // Up to here, a cast gives the same low bits of an integer as the conversion in Redis's "bit" library.
     private const double MaxExact = 1L << 51;
 
-    private readonly byte[] _text = new byte[MaxLength + Numbers.MaxDoubleLength];
-    private int _length;
+    // The extra space lets a number be formatted first, and the length be checked afterwards.
+    private readonly byte[] _result = new byte[MaxLength + Numbers.MaxDoubleLength];
+    private int _resultLength;
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
     [
         ("_G.tostring", ToText),
-        ("_G.tonumber", static lua => lua.Top == 1 && TryNumber(lua, 1, out double x) ? Return(lua, x) : 0),
-        ("math.floor", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Floor(x)) : 0),
-        ("math.ceil", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Ceiling(x)) : 0),
-        ("math.abs", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Abs(x)) : 0),
+        ("_G.tonumber", static lua => lua.Top == 1 && TryNumber(lua, 1, out double x) ? Return(lua, x) : Declined),
+        ("math.floor", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Floor(x)) : Declined),
+        ("math.ceil", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Ceiling(x)) : Declined),
+        ("math.abs", static lua => TryNumber(lua, 1, out double x) ? Return(lua, Math.Abs(x)) : Declined),
         ("math.min", Binary(Math.Min)), ("math.max", Binary(Math.Max)),
         ("operators.__add", Binary(static (x, y) => x + y)), ("operators.__sub", Binary(static (x, y) => x - y)),
         ("operators.__mul", Binary(static (x, y) => x * y)), ("operators.__div", Binary(static (x, y) => x / y)),
-        ("string.format", Format), ("string.sub", Substring), ("table.concat", Concat), ("table.insert", Append),
+        ("string.format", Format), ("string.sub", Substring), ("table.concat", Concat), ("table.insert", InsertLast),
     ];
 
     /// <summary>
@@ -49,19 +52,21 @@ internal sealed class Shortcuts(LuaMachine machine)
     /// </summary>
     public IEnumerable<(string Name, LuaFunction Function)> MeteredFunctions =>
     [
-        ("bit.tobit", Bits(static x => x)), ("bit.bnot", Bits(static x => ~x)),
-        ("bit.bswap", Bits(BinaryPrimitives.ReverseEndianness)),
-        ("bit.band", Fold(static (x, y) => x & y)), ("bit.bor", Fold(static (x, y) => x | y)),
-        ("bit.bxor", Fold(static (x, y) => x ^ y)),
+        ("bit.tobit", UnaryBits(static x => x)), ("bit.bnot", UnaryBits(static x => ~x)),
+        ("bit.bswap", UnaryBits(BinaryPrimitives.ReverseEndianness)),
+        ("bit.band", FoldBits(static (x, y) => x & y)), ("bit.bor", FoldBits(static (x, y) => x | y)),
+        ("bit.bxor", FoldBits(static (x, y) => x ^ y)),
         ("bit.lshift", Shift(static (x, n) => x << n)), ("bit.rshift", Shift(static (x, n) => x >>> n)),
         ("bit.arshift", Shift(static (x, n) => x >> n)),
         ("bit.rol", Shift(static (x, n) => (int)BitOperations.RotateLeft((uint)x, n))),
         ("bit.ror", Shift(static (x, n) => (int)BitOperations.RotateRight((uint)x, n))),
-        ("math.sqrt", static lua => TryNumber(lua, 1, out double x) && x >= 0 ? Return(lua, Math.Sqrt(x)) : 0),
+        ("math.sqrt", static lua => TryNumber(lua, 1, out double x) && x >= 0 ? Return(lua, Math.Sqrt(x)) : Declined),
         ("math.fmod", Remainder),
-        ("string.len", static lua => lua.TypeOf(1) == LuaType.String ? Return(lua, lua.Bytes(1).Length) : 0),
+        ("string.len", static lua => lua.TypeOf(1) == LuaType.String ? Return(lua, lua.Bytes(1).Length) : Declined),
         ("string.byte", Byte), ("string.char", Character), ("table.remove", RemoveLast),
     ];
+
+    // The next two are not shortcuts, but helpers for the pcall and the coroutines of Shortcuts.lua.
 
     /// <summary>Charges for catching the error in the first argument, and returns whether it is a table.</summary>
     public int Caught(LuaThread lua)
@@ -103,13 +108,13 @@ internal sealed class Shortcuts(LuaMachine machine)
 
     private static LuaFunction Binary(Func<double, double, double> function) => lua =>
         lua.Top == 2 && TryNumber(lua, 1, out double x) && TryNumber(lua, 2, out double y)
-            ? Return(lua, function(x, y)) : 0;
+            ? Return(lua, function(x, y)) : Declined;
 
     private static int Remainder(LuaThread lua)
     {
         if (!TryNumber(lua, 1, out double x) || !TryNumber(lua, 2, out double y))
-            return 0;
-        return x is >= 0 and < MaxExact && y >= 1 ? Return(lua, x % y) : 0;
+            return Declined;
+        return x is >= 0 and < MaxExact && y >= 1 ? Return(lua, x % y) : Declined;
     }
 
     private static bool TryBits(LuaThread lua, int index, out int bits)
@@ -119,13 +124,13 @@ internal sealed class Shortcuts(LuaMachine machine)
         return Math.Abs(value) <= MaxExact && double.IsInteger(value);
     }
 
-    private static LuaFunction Bits(Func<int, int> function) => lua =>
-        TryBits(lua, 1, out int x) ? Return(lua, function(x)) : 0;
+    private static LuaFunction UnaryBits(Func<int, int> function) => lua =>
+        TryBits(lua, 1, out int x) ? Return(lua, function(x)) : Declined;
 
     private static LuaFunction Shift(Func<int, int, int> function) => lua =>
-        TryBits(lua, 1, out int x) && TryBits(lua, 2, out int n) ? Return(lua, function(x, n & 31)) : 0;
+        TryBits(lua, 1, out int x) && TryBits(lua, 2, out int n) ? Return(lua, function(x, n & 31)) : Declined;
 
-    private static LuaFunction Fold(Func<int, int, int> function) => lua =>
+    private static LuaFunction FoldBits(Func<int, int, int> function) => lua =>
     {
         bool areAllIntegers = TryBits(lua, 1, out int result);
         for (int i = 2; areAllIntegers && i <= lua.Top; i++)
@@ -134,7 +139,7 @@ internal sealed class Shortcuts(LuaMachine machine)
             result = function(result, next);
         }
 
-        return areAllIntegers ? Return(lua, result) : 0;
+        return areAllIntegers ? Return(lua, result) : Declined;
     };
 
     private static int Byte(LuaThread lua)
@@ -147,16 +152,17 @@ internal sealed class Shortcuts(LuaMachine machine)
             3 => TryNumber(lua, 2, out at) && TryNumber(lua, 3, out double last) && last == at,
             _ => false,
         };
-        return isSingleByte && at >= 1 && at <= lua.Bytes(1).Length ? Return(lua, lua.Bytes(1)[(int)at - 1]) : 0;
+        return isSingleByte && at >= 1 && at <= lua.Bytes(1).Length ? Return(lua, lua.Bytes(1)[(int)at - 1]) : Declined;
     }
 
     private int Character(LuaThread lua)
     {
-        for (_length = 0; _length < lua.Top; _length++)
+        for (_resultLength = 0; _resultLength < lua.Top; _resultLength++)
         {
-            if (_length == MaxLength || !TryNumber(lua, _length + 1, out double code) || code is < 0 or > 255)
-                return 0;
-            _text[_length] = (byte)code;
+            int argument = _resultLength + 1;
+            if (_resultLength == MaxLength || !TryNumber(lua, argument, out double code) || code is < 0 or > 255)
+                return Declined;
+            _result[_resultLength] = (byte)code;
         }
 
         return ReturnText(lua);
@@ -165,14 +171,14 @@ internal sealed class Shortcuts(LuaMachine machine)
     private static int RemoveLast(LuaThread lua)
     {
         if (lua.Top != 1 || !HasPlainTable(lua))
-            return 0;
+            return Declined;
 
         long last = lua.RawLength(1);
         if (last <= 0)
-            return 0;
+            return Declined;
         lua.GetRaw(1, last);
         if (!lua.IsTrue(-1))
-            return 0; // the wrapper would take false for no result
+            return Declined; // the wrapper would take false for no result
         lua.PushNil();
         lua.SetRaw(1, last);
         return 1;
@@ -181,10 +187,10 @@ internal sealed class Shortcuts(LuaMachine machine)
     /// <summary>
     /// Implements table.insert(t, value). The table is returned only to show that the call was handled.
     /// </summary>
-    private static int Append(LuaThread lua)
+    private static int InsertLast(LuaThread lua)
     {
         if (lua.Top != 2 || !HasPlainTable(lua))
-            return 0;
+            return Declined;
         lua.SetRaw(1, lua.RawLength(1) + 1);
         return 1;
     }
@@ -193,16 +199,16 @@ internal sealed class Shortcuts(LuaMachine machine)
     {
         double to = -1;
         if (lua.TypeOf(1) != LuaType.String || !TryNumber(lua, 2, out double from))
-            return 0;
+            return Declined;
         if (!lua.IsNoneOrNil(3) && !TryNumber(lua, 3, out to))
-            return 0;
+            return Declined;
 
         ReadOnlySpan<byte> text = lua.Bytes(1);
         long first = LuaNumbers.Truncate(from), last = LuaNumbers.Truncate(to);
         int start = (int)Math.Clamp(first < 0 ? first + text.Length : first - 1, 0, text.Length);
         int end = (int)Math.Clamp(last < 0 ? last + text.Length + 1 : last, start, text.Length);
         if (end - start > MaxLength)
-            return 0;
+            return Declined;
         lua.Push(text[start..end]);
         return 1;
     }
@@ -210,27 +216,27 @@ internal sealed class Shortcuts(LuaMachine machine)
     private int ToText(LuaThread lua)
     {
         if (lua.Top == 1 && lua.TypeOf(1) == LuaType.String)
-            return 1;
-        _length = 0;
-        return TryWriteValue(lua, 1) ? ReturnText(lua) : 0;
+            return 1; // the argument is its own result
+        _resultLength = 0;
+        return TryWriteValue(lua, 1) ? ReturnText(lua) : Declined;
     }
 
     private int Concat(LuaThread lua)
     {
         if (lua.Top > 2 || !(lua.IsNoneOrNil(2) || lua.TypeOf(2) == LuaType.String) || !HasPlainTable(lua))
-            return 0;
+            return Declined;
         ReadOnlySpan<byte> separator = lua.Bytes(2); // empty unless the argument is a string
         long count = lua.RawLength(1);
         if (count > MaxLength)
-            return 0;
+            return Declined;
         machine.Charge(lua, count);
         machine.Spend(count * 3); // only a metered machine adds this charge
-        _length = 0;
+        _resultLength = 0;
         for (long i = 1; i <= count; i++)
         {
             lua.GetRaw(1, i);
             if (!TryWriteValue(lua, -1) || (i < count && !TryWrite(separator)))
-                return 0;
+                return Declined;
             lua.Pop();
         }
 
@@ -242,24 +248,23 @@ internal sealed class Shortcuts(LuaMachine machine)
     {
         ReadOnlySpan<byte> rest = lua.Bytes(1);
         if (rest.Length is 0 or > MaxLength)
-            return 0;
+            return Declined;
         // Charge one for each byte, but at most MaxLiteralCost plus one for each '%'.
         machine.Charge(lua, Math.Min(rest.Length, MaxLiteralCost + rest.Count((byte)'%')));
-        _length = 0;
-        int argument = 1;
+        _resultLength = 0;
+        int lastUsedArgument = 1; // the format itself
         while (rest.IndexOf((byte)'%') is >= 0 and int at)
         {
-            if (!TryWrite(rest[..at]) || !TryWriteSpecification(lua, rest[at..], ref argument, out int length))
-                return 0;
+            if (!TryWrite(rest[..at]) || !TryWriteSpecification(lua, rest[at..], ref lastUsedArgument, out int length))
+                return Declined;
             rest = rest[(at + length)..];
         }
 
-        return TryWrite(rest) ? ReturnText(lua) : 0;
+        return TryWrite(rest) ? ReturnText(lua) : Declined;
     }
 
     /// <summary>
-    /// Writes the text for the specification at the start of the format, and finds that specification's length. The
-    /// argument is the stack index of the last value that was used.
+    /// Writes the text for the specification at the start of the format, and finds that specification's length.
     /// </summary>
     private bool TryWriteSpecification(LuaThread lua, ReadOnlySpan<byte> format, ref int argument, out int length)
     {
@@ -275,14 +280,14 @@ internal sealed class Shortcuts(LuaMachine machine)
         if (format is [_, (byte)'d', ..])
         {
             return TryNumber(lua, argument, out double value)
-                && TryAdvance(Numbers.FormatInteger(LuaNumbers.Truncate(value), _text.AsSpan(_length)));
+                && TryAdvance(Numbers.FormatInteger(LuaNumbers.Truncate(value), _result.AsSpan(_resultLength)));
         }
 
-        return machine.IsMetered && TryWriteNumber(lua, argument, format, out length);
+        return machine.IsMetered && TryWritePaddedNumber(lua, argument, format, out length);
     }
 
     /// <summary>Writes a number for a specification such as %05d, %02x or %.2f, whose length it finds.</summary>
-    private bool TryWriteNumber(LuaThread lua, int index, ReadOnlySpan<byte> format, out int length)
+    private bool TryWritePaddedNumber(LuaThread lua, int index, ReadOnlySpan<byte> format, out int length)
     {
         bool hasZeros = format is [_, (byte)'0', ..];
         length = hasZeros ? 2 : 1;
@@ -316,21 +321,22 @@ internal sealed class Shortcuts(LuaMachine machine)
     private bool TryWriteValue(LuaThread lua, int index) => lua.TypeOf(index) switch
     {
         LuaType.String => TryWrite(lua.Bytes(index)),
-        LuaType.Number => TryAdvance(FloatFormat.ToText(machine, lua.Number(index), _text.AsSpan(_length))),
+        LuaType.Number => TryAdvance(FloatFormat.ToText(machine, lua.Number(index), _result.AsSpan(_resultLength))),
         _ => false,
     };
 
-    private bool TryWrite(ReadOnlySpan<byte> text) => text.TryCopyTo(_text.AsSpan(_length)) && TryAdvance(text.Length);
+    private bool TryWrite(ReadOnlySpan<byte> text) =>
+        text.TryCopyTo(_result.AsSpan(_resultLength)) && TryAdvance(text.Length);
 
     private bool TryAdvance(int written)
     {
-        _length += written;
-        return _length <= MaxLength;
+        _resultLength += written;
+        return _resultLength <= MaxLength;
     }
 
     private int ReturnText(LuaThread lua)
     {
-        lua.Push(_text.AsSpan(0, _length));
+        lua.Push(_result.AsSpan(0, _resultLength));
         return 1;
     }
 }

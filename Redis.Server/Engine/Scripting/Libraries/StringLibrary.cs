@@ -10,7 +10,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// string library from these functions. As in Lua's C API, each function returns the number of results that it pushed.
 /// <c>machine.Charge</c> counts work towards the script's instruction limit, and <c>machine.Spend</c> does so only from
 /// GroupVersion.ScriptCosts on. The divisor in such a call is the number of bytes that count as one instruction.
-/// <c>machine.Reserve</c> checks the memory for a string, whereas <c>lua.TryReserve</c> grows the Lua stack.
+/// <c>machine.Reserve</c> checks the memory for a string. A match "is aborted" at the instruction limit.
 /// </remarks>
 internal sealed class StringLibrary(LuaMachine machine)
 {
@@ -20,10 +20,12 @@ internal sealed class StringLibrary(LuaMachine machine)
     // The instructions that a script is charged for each capture that it receives.
     private const int CaptureCost = 5;
 
+    private const int SpareStackSlots = 4;
+
     private readonly ResultBuffer _result = new(machine);
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
-        [("find", lua => Find(lua, isFind: true)), ("match", lua => Find(lua, isFind: false)), ("match_at", MatchAt),
+        [("find", lua => Find(lua, isFind: true)), ("match", lua => Find(lua, isFind: false)), ("match_at", NextMatch),
             ("gsub", Substitute), ("rep", Repeat), ("unsigned", Unsigned)];
 
     private static readonly SearchValues<byte> Specials = SearchValues.Create("^$*+?.([%-"u8);
@@ -33,26 +35,16 @@ internal sealed class StringLibrary(LuaMachine machine)
     {
         string name = isFind ? "find" : "match";
         ReadOnlySpan<byte> text = LuaArguments.Text(lua, 1, name), pattern = LuaArguments.Text(lua, 2, name);
-        long init = LuaArguments.Integer(lua, 3, name, 1);
-        init = init < 0 ? Math.Max(text.Length + init, 0) : Math.Max(init - 1, 0);
-        if (init > text.Length)
-            init = text.Length; // Lua 5.1 clamps the start position
+        int firstStart = ToOffset(LuaArguments.Integer(lua, 3, name, 1), text.Length);
         machine.Spend(pattern.Length / 32);
 
         // Search for a substring if the fourth argument ("plain") is set or the pattern has no special characters.
         if (isFind && (lua.IsTrue(4) || pattern.IndexOfAny(Specials) < 0))
-        {
-            int at = Search(lua, text[(int)init..], pattern);
-            if (at < 0)
-                return PushNil(lua);
-            lua.Push((double)(init + at + 1));
-            lua.Push((double)(init + at + pattern.Length));
-            return 2;
-        }
+            return FindPlain(lua, text, pattern, firstStart);
 
         PatternMatch match = new(machine, lua, text, pattern);
         bool isAnchored = pattern is [(byte)'^', ..];
-        for (int start = (int)init; start <= text.Length; start++)
+        for (int start = firstStart; start <= text.Length; start++)
         {
             int end = match.MatchAt(start, patternStart: isAnchored ? 1 : 0);
             if (end >= 0)
@@ -75,11 +67,26 @@ internal sealed class StringLibrary(LuaMachine machine)
         return PushNil(lua);
     }
 
+    /// <summary>A Lua position counts from 1, or from the end if negative. Lua 5.1 clamps it to the text.</summary>
+    private static int ToOffset(long position, int length) =>
+        (int)Math.Clamp(position < 0 ? length + position : position - 1, 0, length);
+
+    private int FindPlain(LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> wanted, int offset)
+    {
+        int at = IndexOfAndCharge(lua, text[offset..], wanted);
+        if (at < 0)
+            return PushNil(lua);
+        long start = offset + at;
+        lua.Push((double)(start + 1));
+        lua.Push((double)(start + wanted.Length));
+        return 2;
+    }
+
     /// <summary>
     /// Finds a substring. From GroupVersion.ScriptCosts on (a "metered" machine), the script is charged for the bytes
     /// that are compared. Older log entries are charged for the whole text.
     /// </summary>
-    private int Search(LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> wanted)
+    private int IndexOfAndCharge(LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> wanted)
     {
         const int MaxPrefix = 16;
         if (!machine.IsMetered)
@@ -113,7 +120,7 @@ internal sealed class StringLibrary(LuaMachine machine)
     /// "from", returns its start, its end, the matched text and the captures. If the pattern has no captures, the
     /// matched text is returned again in their place.
     /// </summary>
-    private int MatchAt(LuaThread lua)
+    private int NextMatch(LuaThread lua)
     {
         ReadOnlySpan<byte> text = LuaArguments.Text(lua, 1, "gsub"), pattern = LuaArguments.Text(lua, 2, "gsub");
         bool isAnchored = pattern is [(byte)'^', ..] && !lua.IsTrue(4);
@@ -157,7 +164,7 @@ internal sealed class StringLibrary(LuaMachine machine)
             if (end >= 0)
             {
                 count++;
-                Replace(match, text, replacement, start, end);
+                WriteReplacement(match, text, replacement, start, end);
             }
 
             // Continue after the match. If there is none, or it is empty, copy one byte to make progress.
@@ -179,8 +186,8 @@ internal sealed class StringLibrary(LuaMachine machine)
     }
 
     /// <summary>Appends the replacement for one match to the result, expanding %0 to %9.</summary>
-    private void Replace(PatternMatch match, ReadOnlySpan<byte> text, ReadOnlySpan<byte> replacement, int start,
-        int end)
+    private void WriteReplacement(
+        PatternMatch match, ReadOnlySpan<byte> text, ReadOnlySpan<byte> replacement, int start, int end)
     {
         machine.Spend(replacement.Length);
         for (int i = 0; i < replacement.Length; i++)
@@ -192,9 +199,13 @@ internal sealed class StringLibrary(LuaMachine machine)
             }
 
             i++;
-            if (i >= replacement.Length || !char.IsAsciiDigit((char)replacement[i]))
+            if (i >= replacement.Length)
             {
-                _result.Write(i < replacement.Length ? replacement.Slice(i, 1) : "\0"u8); // Lua 5.1 copies the NUL
+                _result.Write("\0"u8); // after a final '%', Lua 5.1 copies the string's terminator
+            }
+            else if (!char.IsAsciiDigit((char)replacement[i]))
+            {
+                _result.Write(replacement.Slice(i, 1));
             }
             else if (replacement[i] == '0')
             {
@@ -253,7 +264,7 @@ internal sealed class StringLibrary(LuaMachine machine)
         bool defaultsToWholeMatch)
     {
         int count = match.Count == 0 && defaultsToWholeMatch ? 1 : match.Count;
-        lua.TryReserve(count + 4);
+        lua.TryReserve(count + SpareStackSlots);
         for (int i = 0; i < count; i++)
         {
             (int from, int length) = match.Capture(i, start, end);

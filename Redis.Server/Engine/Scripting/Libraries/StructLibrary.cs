@@ -4,12 +4,16 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
 /// The Lua library "struct" (struct.pack, struct.unpack, struct.size), compatible with the one in Redis, which is by
-/// Roberto Ierusalimschy.
+/// Roberto Ierusalimschy ("the C library").
 /// </summary>
+/// <remarks>
+/// The options of a format are: b, h, l and iN for signed integers, in upper case and T for unsigned ones; f and d for
+/// floats; x for a padding byte; s for a zero-terminated string; cN for N bytes, and c0 for a string of any length.
+/// </remarks>
 internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
 {
     private const int MaxIntegerSize = 32;
-    private const int MaxAlign = 8;
+    private const int DefaultMaxAlign = 8;
 
     // machine.Spend counts work against the script's instruction limit.
     private const int CopiedBytesPerInstruction = 32;
@@ -24,15 +28,16 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     {
         private readonly ReadOnlySpan<byte> _text = text;
         private int _position;
-        private int _align = 1;
+        private int _maxAlign = 1;
 
         public char Option { get; private set; }
 
+        /// <summary>The bytes of the option's value; 0 if it has no value, or no fixed size.</summary>
         public int Size { get; private set; }
 
         public bool IsBigEndian { get; private set; }
 
-        public bool Next()
+        public bool MoveNext()
         {
             if (_position >= _text.Length || _text[_position] == 0)
                 return false;
@@ -44,8 +49,8 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                 'h' or 'H' => 2,
                 'l' or 'L' or 'T' or 'd' => 8,
                 'f' => 4,
-                'c' => Number(1),
-                'i' or 'I' => IntegerSize(),
+                'c' => ReadNumber(absent: 1),
+                'i' or 'I' => ReadIntegerSize(),
                 _ => 0,
             };
             return true;
@@ -58,14 +63,14 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         {
             if (Size == 0 || Option == 'c')
                 return 0;
-            int align = Math.Min(Size, _align);
+            int align = Math.Min(Size, _maxAlign);
 
             // The first mask gives the offset from the last boundary. The second makes the padding 0 at a boundary.
             return align > 1 ? (int)(align - (position & (align - 1))) & (align - 1) : 0;
         }
 
         /// <summary>Applies an option that consumes no value: a space, a byte order or an alignment.</summary>
-        public void Control(string function)
+        public void ApplySetting(string function)
         {
             switch (Option)
             {
@@ -78,8 +83,8 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                     IsBigEndian = false;
                     break;
                 case '!':
-                    int align = Number(MaxAlign);
-                    _align = int.IsPow2(align) ? align
+                    int align = ReadNumber(absent: DefaultMaxAlign);
+                    _maxAlign = int.IsPow2(align) ? align
                         : throw new LuaErrorException($"alignment {align} is not a power of 2");
                     break;
                 default:
@@ -87,17 +92,15 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
             }
         }
 
-        private int IntegerSize()
+        private int ReadIntegerSize()
         {
-            int size = Number(sizeof(int));
+            int size = ReadNumber(absent: sizeof(int));
             return size <= MaxIntegerSize
                 ? size : throw new LuaErrorException($"integral size {size} is larger than limit of {MaxIntegerSize}");
         }
 
-        /// <summary>
-        /// Reads the decimal number after an option; returns <paramref name="absent"/> if there is none.
-        /// </summary>
-        private int Number(int absent)
+        /// <summary>Reads the optional decimal number after an option.</summary>
+        private int ReadNumber(int absent)
         {
             if (_position >= _text.Length || !char.IsAsciiDigit((char)_text[_position]))
                 return absent;
@@ -121,10 +124,10 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         _output.Clear();
         lua.PushNil(); // a missing argument is reported as nil, as in the C library
         int argument = 2;
-        while (format.Next())
+        while (format.MoveNext())
         {
             for (int padding = format.Padding(_output.Length); padding > 0; padding--)
-                Zero();
+                WriteZero();
             switch (format.Option)
             {
                 case 'b' or 'B' or 'h' or 'H' or 'l' or 'L' or 'T' or 'i' or 'I':
@@ -133,7 +136,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                     WriteInteger(bits, format.Size, format.IsBigEndian);
                     break;
                 case 'x':
-                    Zero();
+                    WriteZero();
                     break;
                 case 'f':
                     float single = (float)math.Canonical(LuaArguments.Number(lua, argument++, "pack"));
@@ -153,10 +156,10 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                     machine.Spend(size / CopiedBytesPerInstruction);
                     _output.Write(text[..size]);
                     if (format.Option == 's')
-                        Zero();
+                        WriteZero();
                     break;
                 default:
-                    format.Control("pack");
+                    format.ApplySetting("pack");
                     break;
             }
         }
@@ -165,7 +168,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         return 1;
     }
 
-    private void Zero() => _output.Write("\0"u8);
+    private void WriteZero() => _output.Write("\0"u8);
 
     /// <summary>
     /// Casts to an unsigned 64-bit integer as C compilers for x86-64 do: NaN gives 2^63, and 2^64 or more gives 0.
@@ -199,19 +202,19 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         if (position < 0)
             position = long.MaxValue / 2; // the C library's offset is unsigned, so it wraps to a huge value
         int results = 0;
-        while (format.Next())
+        while (format.MoveNext())
         {
             position += format.Padding(position);
             int size = format.Size;
-            Require(data, position, size);
-            machine.Reserve(size);
-            if (!lua.TryReserve(2))
+            ThrowIfTooShort(data, position, size);
+            machine.Reserve(size); // memory, in case the result is a string
+            if (!lua.TryReserve(2)) // stack slots, for this result and the final position
                 throw new LuaErrorException("too many results");
             switch (format.Option)
             {
                 case 'b' or 'B' or 'h' or 'H' or 'l' or 'L' or 'T' or 'i' or 'I':
                     lua.Push(ReadInteger(data.Slice((int)position, size), format.IsBigEndian,
-                        char.IsAsciiLetterLower(format.Option)));
+                        isSigned: char.IsAsciiLetterLower(format.Option)));
                     results++;
                     break;
                 case 'x':
@@ -232,7 +235,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                         throw new LuaErrorException("format 'c0' needs a previous size");
                     size = (int)length;
                     lua.Pop();
-                    Require(data, position, size);
+                    ThrowIfTooShort(data, position, size);
                     lua.Push(data.Slice((int)position, size));
                     break;
                 case 'c':
@@ -248,7 +251,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                     results++;
                     break;
                 default:
-                    format.Control("unpack");
+                    format.ApplySetting("unpack");
                     break;
             }
 
@@ -259,7 +262,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
         return results + 1;
     }
 
-    private static void Require(ReadOnlySpan<byte> data, long position, int size)
+    private static void ThrowIfTooShort(ReadOnlySpan<byte> data, long position, int size)
     {
         if (size < 0 || size > data.Length || position > data.Length - size)
             throw LuaErrorException.Argument(2, "unpack", "data string too short");
@@ -286,7 +289,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     {
         Format format = new(machine, LuaArguments.Text(lua, 1, "size"));
         long position = 0;
-        while (format.Next())
+        while (format.MoveNext())
         {
             position += format.Padding(position);
             if (format.Option == 's')
@@ -294,7 +297,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
             if (format.Option == 'c' && format.Size == 0)
                 throw LuaErrorException.Argument(1, "size", "option 'c0' has no fixed size");
             if (!char.IsAsciiLetterOrDigit(format.Option))
-                format.Control("size");
+                format.ApplySetting("size");
             position += format.Size;
         }
 

@@ -7,7 +7,8 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// </summary>
 /// <remarks>
 /// The estimate reads only the instruction's operands, so it is the same on every node. The opcodes and the placement
-/// of keys are those of lopcodes.h and ltable.c of Lua 5.4.
+/// of keys are those of lopcodes.h and ltable.c of Lua 5.4. A table has an array part for the keys from 1 up, and
+/// "nodes" for all others. Colliding nodes form a chain, which begins at the key's "main node".
 /// </remarks>
 internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlot, bool> isOwnString)
 {
@@ -17,10 +18,9 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     private const int OpcodeMask = 127;
     private const int ConstantOperandFlag = 1 << 15;
 
-    // These three are the amounts that count as one instruction.
-    private const int ComparedBytes = 64;
-    private const int HashedBytes = 6;
-    private const int ScannedSlots = 6;
+    private const int ComparedBytesPerInstruction = 64;
+    private const int HashedBytesPerInstruction = 6;
+    private const int SlotsPerInstruction = 6;
 
     private const int MetatableCost = 4;
     private const int IterationCost = 4;
@@ -29,8 +29,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     private const int CachedNodes = 1 << 17;
     private const int CacheMiss = 8;
 
-    // The estimate in progress. The private methods retrace Lua's steps and add their cost here, so some are called for
-    // that alone. None of them changes a table.
+    // The estimate in progress. The private methods retrace Lua's steps and add their cost here, but change no table.
     private long _cost;
 
     private enum Operation
@@ -68,44 +67,44 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         switch ((Operation)(code & OpcodeMask))
         {
             case Operation.GetUpvalueField:
-                Access(LuaClosure.Upvalue(closure, b), constants[c], isWrite: false);
+                ChargeAccess(LuaClosure.Upvalue(closure, b), constants[c], isWrite: false);
                 break;
             case Operation.Get or Operation.GetMethod when (code & ConstantOperandFlag) == 0:
-                Access(registers[b], registers[c], isWrite: false);
+                ChargeAccess(registers[b], registers[c], isWrite: false);
                 break;
             case Operation.GetItem:
-                Access(registers[b], new LuaSlot(LuaSlot.IntegerTag, c), isWrite: false);
+                ChargeAccess(registers[b], new LuaSlot(LuaSlot.IntegerTag, c), isWrite: false);
                 break;
             case Operation.GetField or Operation.GetMethod:
-                Access(registers[b], constants[c], isWrite: false);
+                ChargeAccess(registers[b], constants[c], isWrite: false);
                 break;
             case Operation.SetUpvalueField:
-                Access(LuaClosure.Upvalue(closure, a), constants[b], isWrite: true);
+                ChargeAccess(LuaClosure.Upvalue(closure, a), constants[b], isWrite: true);
                 break;
             case Operation.Set:
-                Access(registers[a], registers[b], isWrite: true);
+                ChargeAccess(registers[a], registers[b], isWrite: true);
                 break;
             case Operation.SetItem:
-                Access(registers[a], new LuaSlot(LuaSlot.IntegerTag, b), isWrite: true);
+                ChargeAccess(registers[a], new LuaSlot(LuaSlot.IntegerTag, b), isWrite: true);
                 break;
             case Operation.SetField:
-                Access(registers[a], constants[b], isWrite: true);
+                ChargeAccess(registers[a], constants[b], isWrite: true);
                 break;
             case Operation.Equal:
-                AreEqual(registers[a], registers[b]);
+                CompareAndCharge(registers[a], registers[b]);
                 break;
             case Operation.EqualConstant:
-                AreEqual(registers[a], constants[b]);
+                CompareAndCharge(registers[a], constants[b]);
                 break;
             case Operation.Less or Operation.LessOrEqual:
-                Order(registers[a], registers[b]);
+                ChargeOrdering(registers[a], registers[b]);
                 break;
             case Operation.Call or Operation.TailCall:
-                Call(registers + a, arguments: b - 1); // B counts the function too
+                ChargeCall(registers + a, arguments: b - 1); // B counts the function too
                 break;
             case Operation.BeginIteration or Operation.Iterate:
                 _cost += IterationCost;
-                Call(registers + a, arguments: 2);
+                ChargeCall(registers + a, arguments: 2);
                 break;
         }
 
@@ -116,7 +115,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     public long OfLookup(LuaTable* table, LuaSlot key)
     {
         _cost = 0;
-        Find(table, key);
+        FindAndCharge(table, key);
         return _cost;
     }
 
@@ -127,7 +126,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     {
         if (value.Type != LuaType.Table || value.Table->Metatable == null)
             return default;
-        LuaSlot* found = Find(value.Table->Metatable, name);
+        LuaSlot* found = FindAndCharge(value.Table->Metatable, name);
         return found != null ? *found : default;
     }
 
@@ -135,81 +134,92 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
     /// Adds the cost of indexing a value. A missing key leads on to the __index or __newindex metamethod, and each such
     /// step costs MetatableCost. A write that finds no metamethod inserts the key.
     /// </summary>
-    private void Access(LuaSlot target, LuaSlot key, bool isWrite)
+    private void ChargeAccess(LuaSlot target, LuaSlot key, bool isWrite)
     {
-        for (int i = 0; i < MaxChain && target.Type == LuaType.Table; i++, _cost += MetatableCost)
+        for (int i = 0; i < MaxChain && target.Type == LuaType.Table; i++)
         {
             LuaTable* table = target.Table;
-            LuaSlot* found = Find(table, key);
+            LuaSlot* found = FindAndCharge(table, key);
             if (found != null && found->Type != LuaType.Nil)
                 return;
             target = Metamethod(target, isWrite ? internals.NewIndexName : internals.IndexName);
-            if (target.Type != LuaType.Nil)
-                continue;
-            if (isWrite && found == null)
-                Insert(table, key);
-            return;
+            if (target.Type == LuaType.Nil)
+            {
+                if (isWrite && found == null)
+                    ChargeInsert(table, key);
+                return;
+            }
+
+            _cost += MetatableCost;
         }
     }
 
-    /// <summary>
-    /// Adds the cost of inserting a key. If no node is free, Lua counts all keys, even if the table keeps its size.
-    /// </summary>
-    private void Insert(LuaTable* table, LuaSlot key)
+    /// <summary>An insertion costs extra only if no node is free. Lua then counts all keys, to rehash them.</summary>
+    private void ChargeInsert(LuaTable* table, LuaSlot key)
     {
         bool hasNodes = table->LastFree != null;
-        if (hasNodes && MainNode(table, Normalize(key))->Value.Type == LuaType.Nil)
-            return;
+        bool isMainNodeFree = hasNodes && MainNode(table, Normalize(key))->Value.Type == LuaType.Nil;
+        if (!isMainNodeFree && !HasUnusedNode(table))
+            _cost += table->ArraySize / SlotsPerInstruction + table->NodeCount * 2;
+    }
+
+    /// <summary>Searches as Lua does: downwards from LastFree, for a node without a key.</summary>
+    private static bool HasUnusedNode(LuaTable* table)
+    {
         for (LuaNode* node = table->LastFree; node > table->Nodes;)
         {
             node--;
-            bool isFree = node->KeyTag == 0;
-            if (isFree)
-                return;
+            if (node->KeyTag == 0)
+                return true;
         }
 
-        _cost += table->ArraySize / ScannedSlots + table->NodeCount * 2;
+        return false;
     }
 
     /// <summary>
     /// Adds the cost of a call. If the number of arguments varies, the hook cannot see it, and it is given as -1.
     /// </summary>
-    private void Call(LuaSlot* function, int arguments)
+    private void ChargeCall(LuaSlot* function, int arguments)
     {
         // Each link of a chain of __call moves all arguments, and adds one.
         LuaSlot handler = *function;
         for (int links = 0; links < MaxChain && handler.Type == LuaType.Table; links++)
         {
             handler = CallHandlerOf(handler);
-            _cost += 1 + links / ScannedSlots;
+            _cost += 1 + links / SlotsPerInstruction;
         }
 
-        // Only next, rawequal, rawget and rawset are retraced. Their arguments follow the function on the stack.
+        ChargeBuiltIn(function, arguments);
+    }
+
+    /// <summary>Retraces next, rawequal, rawget and rawset. Their arguments follow the function on the stack.</summary>
+    private void ChargeBuiltIn(LuaSlot* function, int arguments)
+    {
         nint code = function->NativeCode; // 0 unless it is a C function
         if (code == internals.Next && arguments == 1 && function[1].Type == LuaType.Table)
-            Advance(function[1].Table, default);
+            ChargeNext(function[1].Table, key: default);
         if (code == 0 || arguments < 2)
             return;
         if (code == internals.RawEqual)
-            AreEqual(function[1], function[2]);
+            CompareAndCharge(function[1], function[2]);
         if (function[1].Type != LuaType.Table)
             return;
         if (code == internals.Next)
-            Advance(function[1].Table, function[2]);
+            ChargeNext(function[1].Table, function[2]);
         else if (code == internals.RawGet)
-            Find(function[1].Table, function[2]);
-        else if (code == internals.RawSet && Find(function[1].Table, function[2]) == null)
-            Insert(function[1].Table, function[2]);
+            FindAndCharge(function[1].Table, function[2]);
+        else if (code == internals.RawSet && FindAndCharge(function[1].Table, function[2]) == null)
+            ChargeInsert(function[1].Table, function[2]);
     }
 
     /// <summary>Adds the cost of 'next', which must skip the slots of removed keys.</summary>
-    private void Advance(LuaTable* table, LuaSlot key)
+    private void ChargeNext(LuaTable* table, LuaSlot key)
     {
         // Positions count the slots of the array first, and then the nodes.
         long size = table->ArraySize, start = 0;
         if (key.Type != LuaType.Nil)
         {
-            LuaSlot* found = Find(table, key);
+            LuaSlot* found = FindAndCharge(table, key);
             if (found == null)
                 return;
             bool isInArray = found >= table->Array && found < table->Array + size;
@@ -219,11 +229,11 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         long at = start, end = size + table->NodeCount;
         while (at < end && (at < size ? table->Array[at].Type : table->Nodes[at - size].Value.Type) == LuaType.Nil)
             at++;
-        _cost += (at - start) / ScannedSlots;
+        _cost += (at - start) / SlotsPerInstruction;
     }
 
     /// <summary>Returns the slot of a key's value, which may be empty, or null if the key has none.</summary>
-    private LuaSlot* Find(LuaTable* table, LuaSlot key)
+    private LuaSlot* FindAndCharge(LuaTable* table, LuaSlot key)
     {
         key = Normalize(key);
         if (key.Tag == LuaSlot.IntegerTag && (ulong)(key.Bits - 1) < (ulong)table->ArraySize)
@@ -234,12 +244,12 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         _cost += table->NodeCount > CachedNodes ? CacheMiss : 0;
         LuaNode* node = MainNode(table, key);
         long links = 0;
-        bool isFound = AreEqual(node->Key, key);
+        bool isFound = CompareAndCharge(node->Key, key);
         while (!isFound && node->Next != 0)
         {
             node += node->Next;
             links++;
-            isFound = AreEqual(node->Key, key);
+            isFound = CompareAndCharge(node->Key, key);
         }
 
         // Rounding down makes the usual chains, of fewer than four links, free.
@@ -275,7 +285,7 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
             // because a constant may already have its hash from an earlier run on some nodes.
             header->Hash = HashSeed.Hash(key.Text, 0);
             header->HasHash = 1;
-            _cost += isOwnString(key) ? key.Text.Length / HashedBytes : 0;
+            _cost += isOwnString(key) ? key.Text.Length / HashedBytesPerInstruction : 0;
         }
 
         return header->Hash;
@@ -290,8 +300,8 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         return hash <= int.MaxValue ? hash : ~hash;
     }
 
-    /// <summary>Compares two values, and adds the cost of comparing long strings.</summary>
-    private bool AreEqual(LuaSlot left, LuaSlot right)
+    /// <summary>Returns whether two values are equal. Only long strings cost extra.</summary>
+    private bool CompareAndCharge(LuaSlot left, LuaSlot right)
     {
         if (left.Tag != right.Tag)
             return false;
@@ -300,16 +310,16 @@ internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlo
         if (!left.IsLongString || left.Text.Length != right.Text.Length)
             return false;
         int common = left.Text.CommonPrefixLength(right.Text);
-        _cost += common / ComparedBytes;
+        _cost += common / ComparedBytesPerInstruction;
         return common == left.Text.Length;
     }
 
     /// <summary>Lua orders strings with strcoll, which it calls again after each zero byte.</summary>
-    private void Order(LuaSlot left, LuaSlot right)
+    private void ChargeOrdering(LuaSlot left, LuaSlot right)
     {
         if (left.Type != LuaType.String || right.Type != LuaType.String)
             return;
         ReadOnlySpan<byte> common = left.Text[..left.Text.CommonPrefixLength(right.Text)];
-        _cost += common.Length * 2L / ComparedBytes + common.Count((byte)0) * 2L;
+        _cost += common.Length * 2L / ComparedBytesPerInstruction + common.Count((byte)0) * 2L;
     }
 }

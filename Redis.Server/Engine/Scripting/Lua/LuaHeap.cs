@@ -5,8 +5,8 @@ namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
 /// The memory of one Lua state. From GroupVersion.ScriptCosts on, Lua's allocator is <see cref="WorkMeter"/>, which
-/// takes its blocks from here. Earlier group versions use <see cref="Allocator"/>, which measures a script's
-/// allocations as follows.
+/// takes its blocks from here with Allocate, Resize and Free. Earlier group versions use
+/// UnmeteredAllocator. All the charging and pausing in this class, described below, serves only those.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -28,14 +28,14 @@ internal sealed unsafe class LuaHeap : IDisposable
     private const nuint Function = 6;
     private const nuint Thread = 8;
 
-    // The allocation size of a 40-byte string with its header. Lua interns strings up to this size.
+    // The size of a 40-byte string with its header. Lua interns strings up to this size; any other is "long".
     public const nuint MaxShortStringSize = 65;
 
     /// <summary>
     /// A script that is due to pause normally does so at Lua's next instruction-count hook. But if the script is about
     /// to allocate a string of at least this size, it pauses before that allocation.
     /// </summary>
-    private const nuint LargeString = 1 << 20;
+    private const nuint HugeString = 1 << 20;
 
     private const long ReportIntervalBytes = 1 << 20;
 
@@ -91,7 +91,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     }
 
     /// <summary>The allocator function (lua_Alloc).</summary>
-    public static delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> Allocator => &Allocate;
+    public static delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> UnmeteredAllocator => &OnAllocate;
 
     /// <summary>The allocator's user data pointer, for lua_newstate.</summary>
     public nint Data => (nint)_state;
@@ -106,7 +106,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         set => _state->Charged = value;
     }
 
-    /// <summary>The size of the large string allocation that is awaiting a verdict, or 0.</summary>
+    /// <summary>The size of the huge string allocation that is awaiting a verdict, or 0.</summary>
     public long PendingBytes => _state->PendingBytes;
 
     /// <summary>
@@ -120,7 +120,8 @@ internal sealed unsafe class LuaHeap : IDisposable
     }
 
     /// <summary>
-    /// Starts charging allocations to a new script. Returns false if garbage must be collected first.
+    /// Starts charging a new script, and giving its objects deterministic addresses. Returns false if no range of such
+    /// addresses is free until the garbage of earlier scripts is collected.
     /// </summary>
     public bool TryBeginScript()
     {
@@ -132,11 +133,11 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// <summary>Stops giving new objects deterministic addresses.</summary>
     public void EndScript() => _objects?.IsActive = false;
 
-    /// <summary>Called before a large string is allocated. Returns whether the script is due to pause.</summary>
+    /// <summary>Called before a huge string is allocated. Returns whether the script is due to pause.</summary>
     public Func<bool> IsPauseDue { get; set; } = () => false;
 
     /// <summary>Pauses the script for a verdict. Returns false to refuse the allocation.</summary>
-    public Func<bool> RequestAllocation { get; set; } = () => true;
+    public Func<bool> PauseForVerdict { get; set; } = () => true;
 
     /// <summary>Returns whether the script exceeds its memory limit, counting uncollected garbage.</summary>
     public Func<bool> IsOverLimit { get; set; } = () => false;
@@ -149,8 +150,8 @@ internal sealed unsafe class LuaHeap : IDisposable
     {
         if (_used + (long)size > _reportedUpTo)
             ReportGrowth((long)size);
-        bool isObject = kind is Table or Function or Thread && _objects is { IsActive: true };
-        nint address = isObject ? _objects!.Allocate((long)size) : _state->Blocks.Allocate(size);
+        bool needsFixedAddress = kind is Table or Function or Thread && _objects is { IsActive: true };
+        nint address = needsFixedAddress ? _objects!.Allocate((long)size) : _state->Blocks.Allocate(size);
         if (address != 0)
             _used += (long)size;
         return address;
@@ -167,7 +168,7 @@ internal sealed unsafe class LuaHeap : IDisposable
     public void Free(nint block, nuint size)
     {
         _used -= (long)size;
-        if (_objects?.TryRelease(block) != true)
+        if (_objects is null || !_objects.TryRelease(block))
             _state->Blocks.Free(block, size);
     }
 
@@ -186,13 +187,16 @@ internal sealed unsafe class LuaHeap : IDisposable
     }
 
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
-    private static nint Allocate(nint data, nint block, nuint oldSize, nuint newSize)
+    private static nint OnAllocate(nint data, nint block, nuint oldSize, nuint newSize)
     {
         State* state = (State*)data;
 
-        // For a new block, Lua passes the object's type tag in place of the old size.
         if (block == 0)
-            return newSize > 0 && TryCharge(state, oldSize, newSize) ? FromState(state).Allocate(oldSize, newSize) : 0;
+        {
+            nuint kind = oldSize; // for a new block, Lua passes the object's type tag in place of the old size
+            return newSize > 0 && TryCharge(state, kind, newSize) ? FromState(state).Allocate(kind, newSize) : 0;
+        }
+
         if (newSize > 0)
             return FromState(state).Resize(block, oldSize, newSize);
         FromState(state).Free(block, oldSize);
@@ -202,20 +206,21 @@ internal sealed unsafe class LuaHeap : IDisposable
     private static LuaHeap FromState(State* state) => Unsafe.As<LuaHeap>(GCHandle.FromIntPtr(state->Owner).Target!);
 
     /// <summary>
-    /// Adds an allocation to <see cref="Charged"/>, and pauses for a verdict before a large string if a pause is due.
+    /// Adds an allocation to <see cref="Charged"/>, and pauses for a verdict before a huge string if a pause is due.
     /// Returns false to fail the allocation.
     /// </summary>
     private static bool TryCharge(State* state, nuint kind, nuint size)
     {
         bool isLongString = kind == String && size > MaxShortStringSize;
-        if (state->Attempt == Attempt.First && (isLongString || kind is Table or Function or Thread))
+        bool isRetry = state->Attempt != Attempt.First;
+        if (!isRetry && (isLongString || kind is Table or Function or Thread))
             state->Charged += (long)size;
-        if (!isLongString || size < LargeString || state->CanRefuse == 0)
+        if (!isLongString || size < HugeString || state->CanRefuse == 0)
             return true;
-        return MayAllocateLargeString(state, size);
+        return TryAdmitHugeString(state, size);
     }
 
-    private static bool MayAllocateLargeString(State* state, nuint size)
+    private static bool TryAdmitHugeString(State* state, nuint size)
     {
         Attempt attempt = state->Attempt;
         state->Attempt = Attempt.First;
@@ -230,7 +235,7 @@ internal sealed unsafe class LuaHeap : IDisposable
         bool isGranted = false;
         if (attempt == Attempt.First && heap.IsOverLimit())
             state->Attempt = Attempt.AfterCollection;
-        else if (heap.RequestAllocation())
+        else if (heap.PauseForVerdict())
             isGranted = true;
         else if (attempt == Attempt.First)
             state->Attempt = Attempt.Refused; // Lua retries only a first attempt

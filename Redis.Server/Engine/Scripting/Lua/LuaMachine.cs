@@ -29,12 +29,23 @@ internal enum LuaOutcome
 /// stop them by yielding. Unlike an error, a yield cannot be caught by pcall and is safe from managed code.
 /// </summary>
 /// <remarks>
+/// <para>
 /// Every replica runs the same script and must stop it at the same point. Instruction counts are the same on all
 /// replicas, but memory use is not. A script therefore pauses after each fixed amount of work (<see cref="OnPause"/>),
 /// and the leader decides for all replicas whether it continues. A failure of this node alone (a node fault) must not
-/// become the script's result, so <see cref="Run"/> throws it. From GroupVersion.ScriptCosts on, the machine is
-/// "metered": it leaves all counting to its <see cref="WorkMeter"/>. The counters of this class serve only older log
-/// entries, and the way they count must not change.
+/// become the script's result, so <see cref="Run"/> throws it. For each script, call Begin, Run and Reset.
+/// </para>
+/// <para>
+/// From GroupVersion.ScriptCosts on, the machine is "metered": it leaves all counting to its <see cref="WorkMeter"/>.
+/// An unmetered machine serves older log entries with the counters of this class, whose way of counting must not
+/// change. So Charge counts in both kinds of machine, and Spend only in a metered one.
+/// </para>
+/// <para>
+/// A Lua error must not unwind through managed frames. A managed function therefore returns its error, after
+/// ErrorSentinel, and a wrapper written in Lua raises it. A "direct" function needs no wrapper, and
+/// <see cref="RaiseOnReturn"/> raises its error. For the same reason, the heap may refuse an allocation (CanRefuse)
+/// only while Lua code runs.
+/// </para>
 /// </remarks>
 internal sealed unsafe class LuaMachine : IDisposable
 {
@@ -47,7 +58,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     // Instructions between two checks of the limits.
     private const int HookInterval = 1000;
 
-    // A script's work is measured in bytes: the bytes that it allocates, plus this many for each instruction. The
+    // UnmeteredWork is measured in bytes: those that the script allocates, plus this many for each instruction. The
     // number stands for an instruction's time and for the small allocations that LuaHeap does not count.
     private const int InstructionBytes = 25;
 
@@ -60,19 +71,18 @@ internal sealed unsafe class LuaMachine : IDisposable
     // If a script grows the heap by more than this, its thread's stack may be large, and is shrunk.
     private const long MaxRetainedStack = 64 << 10;
 
-    // The instructions that are charged for calling a direct function (see PushFunction), besides its own charges.
-    // A metered machine charges them for every managed function.
-    private const int DirectCallCost = 10;
+    // A metered machine charges this before every managed call, and an unmetered one only after a direct call.
+    private const int ManagedCallCost = 10;
 
     // The depth of calls up to which catching an error costs nothing extra.
-    private const int FreeFrames = 1000;
+    private const int UnmeteredFreeFrames = 1000;
 
     // In a metered machine: the cost of catching an error, and of each frame that a managed exception passes.
     private const int CaughtErrorCost = 100;
     private const int ThrowCost = 1000;
 
-    // A hook that raises an error without a managed frame. luaL_error reads the hook's lua_Debug as its format. That
-    // begins with the int LUA_HOOKCOUNT, which makes a constant, terminated string without conversions.
+    // A hook that raises an error without a managed frame. Lua passes a hook a lua_Debug, which luaL_error takes for
+    // its format string. That is safe: it begins with the int LUA_HOOKCOUNT, which reads as a short string without '%'.
     private static readonly nint RaisingHook = Export("luaL_error");
 
     private static readonly nint Dispatcher = (nint)(delegate* unmanaged[Cdecl]<nint, int>)&Dispatch;
@@ -82,22 +92,22 @@ internal sealed unsafe class LuaMachine : IDisposable
     private readonly LuaHeap _heap = new();
     private readonly WorkMeter? _meter;
     private readonly nint _main;
-    private readonly Func<bool> _shouldContinue;
+    private readonly Func<bool> _pollAndPauseIfDue;
     private readonly Func<bool> _pause;
     private LuaThread _script;
 
-    // The Lua thread in which the count hook last ran.
-    private nint _hookThread;
+    // Only an unmetered machine needs these six.
+    private nint _hookThread; // the Lua thread in which the count hook last ran
     private long _instructionsLeft;
     private long _instructionLimit;
-    private long _memoryLimit;
     private long _usedAtStart;
     private long _workBetweenPauses;
-    // The value of WorkDone at which the script pauses next.
-    private long _nextPause;
+    private long _nextPause; // a value of UnmeteredWork
+
+    private long _memoryLimit;
     private bool _isStopping;
     private bool _hasReturned;
-    private NodeFaultException? _failure;
+    private NodeFaultException? _nodeFault;
 
     public LuaMachine(bool isMetered)
     {
@@ -105,17 +115,17 @@ internal sealed unsafe class LuaMachine : IDisposable
         Func<bool> poll = () => OnPoll(), pause = () => OnPause();
         _meter = isMetered ? new WorkMeter(_heap, () => InvokeCallback(poll), () => InvokeCallback(pause)) : null;
         delegate* unmanaged[Cdecl]<nint, nint, nuint, nuint, nint> allocator =
-            isMetered ? WorkMeter.Allocator : LuaHeap.Allocator;
+            isMetered ? WorkMeter.Allocator : LuaHeap.UnmeteredAllocator;
         nint data = _meter?.Data ?? _heap.Data;
         _main = LuaApi.lua_newstate(allocator, data);
         HashSeed.SetToZero(_main, (nint)allocator, data);
         if (!LuaStack.MatchesLibrary(Main))
             throw HashSeed.Unexpected();
-        _shouldContinue = ShouldContinue;
+        _pollAndPauseIfDue = PollAndPauseIfDue;
         _pause = Pause;
-        _heap.IsPauseDue = () => WorkDone >= _nextPause;
+        _heap.IsPauseDue = () => UnmeteredWork >= _nextPause;
         _heap.IsOverLimit = () => ScriptMemory > _memoryLimit;
-        _heap.RequestAllocation = () => InvokeCallback(_pause);
+        _heap.PauseForVerdict = () => InvokeCallback(_pause);
         *ExtraSpace(_main) = GCHandle<LuaMachine>.ToIntPtr(_self);
         nint script = LuaApi.lua_newthread(_main); // the main thread's stack keeps it from being collected
         _script = new LuaThread(script);
@@ -171,15 +181,15 @@ internal sealed unsafe class LuaMachine : IDisposable
     public Func<bool> OnPause { get; set; } = () => true;
 
     /// <summary>
-    /// Whether the script exceeds its memory limit after garbage collection. The result differs between nodes, so use
-    /// it only for the decision that the leader proposes in <see cref="OnPause"/>.
+    /// Whether the script exceeds its memory limit after a garbage collection, which this may run. The result differs
+    /// between nodes, so use it only for the decision that the leader proposes in <see cref="OnPause"/>.
     /// </summary>
-    public bool IsOverMemory
+    public bool IsLocalHeapOverLimit
     {
         get
         {
             if (_meter is not null)
-                return _meter.IsOverMemory;
+                return _meter.IsLocalHeapOverLimit;
             if (ScriptMemory <= _memoryLimit)
                 return false;
             // Collect garbage, unless the script paused inside an allocation (PendingBytes is not 0). In that case Lua
@@ -191,8 +201,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>
-    /// Whether a script that must stop where it cannot yield is unwound by errors. Lua then runs message handlers
-    /// without the hook, so none may be the script's own.
+    /// Whether a script that must stop where it cannot yield is unwound by errors. Set it only if scripts cannot
+    /// install message handlers of their own, because Lua would run those without the count hook.
     /// </summary>
     public bool StopsByErrors { get; set; }
 
@@ -221,12 +231,9 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     private long ScriptMemory => _heap.Used + _heap.PendingBytes - _usedAtStart;
 
-    private long WorkDone => (_instructionLimit - _instructionsLeft) * InstructionBytes + _heap.Charged;
+    private long UnmeteredWork => (_instructionLimit - _instructionsLeft) * InstructionBytes + _heap.Charged;
 
     /// <summary>Pushes <paramref name="function"/> as a Lua function.</summary>
-    /// <remarks>
-    /// A "direct" function raises its Lua errors itself. Any other needs a Lua wrapper that checks for ErrorSentinel.
-    /// </remarks>
     public void PushFunction(LuaThread lua, LuaFunction function, bool isDirect = false)
     {
         LuaApi.lua_pushinteger(lua.Handle, _functions.Count);
@@ -275,7 +282,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public void Begin()
     {
-        _meter?.Begin();
+        _meter?.BeginArguments();
         if (_heap.TryBeginScript())
             return;
         _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0); // a minor collection usually frees earlier scripts' objects
@@ -297,20 +304,18 @@ internal sealed unsafe class LuaMachine : IDisposable
         _usedAtStart = _heap.Used;
         _workBetweenPauses = _nextPause = Math.Min(MaxWorkBetweenPauses, memory / 2);
         _isStopping = false;
-        _failure = null;
-        _meter?.Start(instructions, memory);
+        _nodeFault = null;
+        _meter?.BeginRun(instructions, memory);
         LuaApi.lua_sethook(_script.Handle, &OnCount, LuaApi.MaskCount, HookInterval);
         int results;
-        // The heap may refuse an allocation only while Lua code runs, because the resulting Lua error must not unwind
-        // through managed frames.
         _heap.CanRefuse = true;
         int status = LuaApi.lua_resume(_script.Handle, _main, arguments, &results);
         _heap.CanRefuse = false;
         _hasReturned = status == LuaApi.Ok;
-        bool isStopped = _meter?.Finish() == false; // Finish returns false if the meter has stopped the script
-        if (_failure is not null)
-            throw _failure;
-        if (isStopped)
+        bool isStoppedByMeter = _meter?.EndRun() == false;
+        if (_nodeFault is not null)
+            throw _nodeFault;
+        if (isStoppedByMeter)
             return LuaOutcome.Stopped;
         return status switch
         {
@@ -359,8 +364,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>
-    /// Charges instructions in a metered machine, and does nothing in any other, because older log entries were not
-    /// charged for this work. During the call, Lua may collect garbage, and the script may pause.
+    /// Charges instructions, but only in a metered machine. During the call, Lua may collect, and the script may pause.
     /// </summary>
     /// <exception cref="LuaErrorException">The script must stop.</exception>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -390,7 +394,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     }
 
     /// <summary>Prepares the new coroutine in the first argument for being metered, and returns it.</summary>
-    public int Adopt(LuaThread lua)
+    public int MeterCoroutine(LuaThread lua)
     {
         _meter!.OnNewCoroutine(LuaInternals.CoroutineOf(*lua.State->At(1)));
         return 1;
@@ -409,7 +413,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void ChargePromptly(LuaThread lua, long instructions)
     {
-        if (Charge(lua, instructions) && _meter is null && WorkDone >= _nextPause)
+        if (Charge(lua, instructions) && _meter is null && UnmeteredWork >= _nextPause)
             HookNextInstruction(lua);
     }
 
@@ -418,8 +422,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     {
         byte* activation = stackalloc byte[LuaActivation.Size];
         Spend(CaughtErrorCost);
-        if (LuaApi.lua_getstack(lua.Handle, IsMetered ? 0 : FreeFrames, activation) == 0)
-            return;
+        if (LuaApi.lua_getstack(lua.Handle, IsMetered ? 0 : UnmeteredFreeFrames, activation) == 0)
+            return; // there is no frame at that depth
         int frames = 1;
         while (LuaActivation.MoveToCaller(activation))
             frames++;
@@ -504,7 +508,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     [UnmanagedCallersOnly(CallConvs = [typeof(CallConvCdecl)])]
     private static int Dispatch(nint state) => FromState(state).Call(new LuaThread(state));
 
-    // The runtime compiles an entry point only once, without the profile that this method gets.
+    // Kept apart from Dispatch, which as an unmanaged entry point gets no profile-guided optimization.
     [MethodImpl(MethodImplOptions.NoInlining)]
     private int Call(LuaThread lua)
     {
@@ -515,11 +519,11 @@ internal sealed unsafe class LuaMachine : IDisposable
         int results, arguments = lua.Top;
         try
         {
-            Spend(DirectCallCost + arguments / 2);
+            Spend(ManagedCallCost + arguments / 2);
 
             // After a node fault, the script may catch the resulting Lua error with pcall and keep running briefly. So
             // once a fault is recorded, every further call to a managed function fails.
-            results = _failure is not null ? RaiseFailure(lua) : function(lua);
+            results = _nodeFault is not null ? RaiseNodeFault(lua) : function(lua);
         }
         catch (LuaErrorException exception)
         {
@@ -533,8 +537,8 @@ internal sealed unsafe class LuaMachine : IDisposable
         }
         catch (Exception exception)
         {
-            _failure = NodeFaultException.From(exception); // Run throws it once no Lua frames remain
-            results = RaiseFailure(lua);
+            _nodeFault = NodeFaultException.From(exception); // Run throws it once no Lua frames remain
+            results = RaiseNodeFault(lua);
         }
 
         if (isDirect)
@@ -543,14 +547,18 @@ internal sealed unsafe class LuaMachine : IDisposable
         return results;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private bool HasReturnedError(LuaThread lua, int results) =>
+        results == 2 && lua.TypeOf(-2) == LuaType.LightUserData && lua.Pointer(-2) == ErrorSentinel;
+
     private void EndDirectCall(LuaThread lua, int results)
     {
-        if (results == 2 && lua.TypeOf(-2) == LuaType.LightUserData && lua.Pointer(-2) == ErrorSentinel)
+        if (HasReturnedError(lua, results))
             RaiseOnReturn(lua);
 
         // Hundreds of direct calls fit between two hooks, and each may allocate much, so a pause must not wait.
         if (_meter is null)
-            ChargePromptly(lua, DirectCallCost);
+            ChargePromptly(lua, ManagedCallCost);
     }
 
     /// <summary>
@@ -596,7 +604,7 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     /// <summary>Stops the script after a node fault, even if the script catches the error.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private int RaiseFailure(LuaThread lua)
+    private int RaiseNodeFault(LuaThread lua)
     {
         _isStopping = true;
         _meter?.Stop();
@@ -609,7 +617,7 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     private bool Pause()
     {
-        _nextPause = WorkDone + _workBetweenPauses;
+        _nextPause = UnmeteredWork + _workBetweenPauses;
         return OnPause();
     }
 
@@ -628,7 +636,7 @@ internal sealed unsafe class LuaMachine : IDisposable
         {
             // An exception must not unwind through Lua frames. The callbacks do node-local work, so a failure is a node
             // fault and not a script error.
-            _failure = NodeFaultException.From(exception);
+            _nodeFault = NodeFaultException.From(exception);
             _isStopping = true;
         }
 
@@ -636,16 +644,16 @@ internal sealed unsafe class LuaMachine : IDisposable
         return !_isStopping;
     }
 
-    private bool ShouldContinue() => OnPoll() && (WorkDone < _nextPause || Pause());
+    private bool PollAndPauseIfDue() => OnPoll() && (UnmeteredWork < _nextPause || Pause());
 
     /// <summary>Counts one interval of the hook in an unmetered machine. Returns false to stop the script.</summary>
-    private bool CountInterval(nint state)
+    private bool OnUnmeteredCount(nint state)
     {
         _hookThread = state;
         _instructionsLeft -= HookInterval;
-        if (_instructionsLeft <= 0 || _isStopping || !InvokeCallback(_shouldContinue))
+        if (_instructionsLeft <= 0 || _isStopping || !InvokeCallback(_pollAndPauseIfDue))
             return false;
-        if (LuaApi.lua_gethookcount(state) != HookInterval)
+        if (LuaApi.lua_gethookcount(state) != HookInterval) // undoes HookNextInstruction
             LuaApi.lua_sethook(state, &OnCount, LuaApi.MaskCount, HookInterval);
         return true;
     }
@@ -655,7 +663,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private static void OnCount(nint state, nint activation)
     {
         LuaMachine machine = FromState(state);
-        bool mayContinue = machine._meter?.OnCount((LuaStack*)state) ?? machine.CountInterval(state);
+        bool mayContinue = machine._meter?.OnCount((LuaStack*)state) ?? machine.OnUnmeteredCount(state);
         if (mayContinue)
             return;
 

@@ -9,17 +9,19 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// </summary>
 /// <remarks>
 /// <para>
-/// Work is counted in instructions. Allocations and library functions are charged by their size, and the count hook
-/// samples the instructions whose cost depends on their operands (<see cref="InstructionCost"/>).
+/// Work is counted in instructions. Allocations and library functions are charged by their size. The count hook charges
+/// for the instructions themselves, and takes one as a "sample" of what operands cost (<see cref="InstructionCost"/>).
+/// After every CheckInterval of work, Check enforces the limits, collects garbage if that is due, and far
+/// more rarely "pauses": the script then waits until the leader has decided whether it may continue.
 /// </para>
 /// <para>
 /// A script can see a collection: it turns removed keys into dead ones, so a key that is set again lands elsewhere.
 /// Lua's own schedule, which depends on earlier scripts, is therefore off. Each block ends with the number of the
 /// script that allocated it, which separates the running script's memory from all other. Whether a short string or a
-/// CallInfo needs a block depends on earlier scripts, so these count only when the script pauses and the leader
-/// decides whether it may continue (<see cref="IsOverMemory"/>).
+/// CallInfo needs a block depends on earlier scripts, so these are left out of IsOutOfMemory, on which
+/// all nodes agree. They show only in IsLocalHeapOverLimit, by which the leader decides at a pause.
 /// </para>
-/// <para>For each script, call Begin, Start, Finish and Reset, in that order.</para>
+/// <para>For each script, call BeginArguments, BeginRun, EndRun and Reset, in that order.</para>
 /// </remarks>
 internal sealed unsafe class WorkMeter : IDisposable
 {
@@ -48,14 +50,14 @@ internal sealed unsafe class WorkMeter : IDisposable
     private const int CollectionCost = 20_000;
     private const int SurvivorCost = 3;
 
-    // The bytes that are copied for one instruction. The system must first supply the pages of a large block.
-    private const int CopiedBytes = 32;
-    private const int FreshBytes = 12;
+    // The bytes of a large block cost more, because the system must first supply its pages.
+    private const int SmallBlockBytesPerInstruction = 32;
+    private const int LargeBlockBytesPerInstruction = 12;
     private const long LargeBlock = 1 << 20;
 
     // A block's owner is the number of a script, which is positive, or one of these two values, which count for no
-    // script. A block that belongs to the Lua state keeps that owner when it is resized.
-    private const long OfState = 0;
+    // script. A script that resizes an Uncounted block becomes its owner, whereas OwnedByState never changes.
+    private const long OwnedByState = 0;
     private const long Uncounted = -1;
     private const int OwnerSize = sizeof(long);
 
@@ -74,17 +76,16 @@ internal sealed unsafe class WorkMeter : IDisposable
     private LuaStack* _script;
     private long _stackSize;
 
-    // The owner of new blocks, and the number of the script that started last.
-    private long _owner;
-    private long _scriptNumber;
+    private long _newBlockOwner;
+    private long _scriptNumber; // of the running or last script
 
-    private long _limit;
+    private long _instructionLimit;
     private long _nextCheck;
     private long _pauseInterval;
     private long _nextPause;
 
     private uint _random;
-    private int _interval;
+    private int _sampleInterval;
 
     // After an expensive sample: the shorter interval, and the number of instructions for which it holds.
     private int _shortInterval;
@@ -138,7 +139,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     public bool IsOutOfMemory { get; private set; }
 
     /// <summary>Whether all that survived the last collection exceeds the limit. It differs between nodes.</summary>
-    public bool IsOverMemory => _heapAfterCollection - _heapAtStart > _memoryLimit;
+    public bool IsLocalHeapOverLimit => _heapAfterCollection - _heapAtStart > _memoryLimit;
 
     /// <summary>While set, new blocks do not count, because their number depends on earlier scripts.</summary>
     public bool IsCompiling { get; set; }
@@ -150,7 +151,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// </summary>
     public (long Modulo, long Power) Operators { get; set; }
 
-    // Garbage may take a quarter more than the limit.
+    // The limit for _heldBytes while it includes garbage. After a collection, _memoryLimit applies.
     private long Ceiling => _memoryLimit + _memoryLimit / 4;
 
     /// <summary>Takes over the collector of a state whose standard libraries are open.</summary>
@@ -163,20 +164,17 @@ internal sealed unsafe class WorkMeter : IDisposable
         _ = LuaApi.lua_gc(_main, LuaApi.StopCollector);
     }
 
-    /// <summary>
-    /// Call before the arguments of a script are pushed. Their blocks are charged to the script only if it resizes
-    /// them.
-    /// </summary>
-    public void Begin() => _owner = Uncounted;
+    /// <summary>Call before the arguments of a script are pushed.</summary>
+    public void BeginArguments() => _newBlockOwner = Uncounted;
 
-    public void Start(long instructions, long memory)
+    public void BeginRun(long instructions, long memory)
     {
-        // Without a preceding Begin, this is setup code, whose blocks belong to the state.
-        if (_owner != OfState)
-            _owner = ++_scriptNumber;
+        // Without BeginArguments, this is setup code, whose blocks belong to the state.
+        if (_newBlockOwner != OwnedByState)
+            _newBlockOwner = ++_scriptNumber;
 
         Used = 0;
-        _limit = instructions;
+        _instructionLimit = instructions;
         _nextCheck = CheckInterval;
         _heldBytes = 0;
         _heldBlocks = 0;
@@ -185,21 +183,21 @@ internal sealed unsafe class WorkMeter : IDisposable
         _pauseInterval = Math.Min(MaxPauseInterval, memory / LimitBytesPerInstruction);
         _nextPause = _pauseInterval;
         _random = 0;
-        _interval = SampleInterval;
+        _sampleInterval = SampleInterval;
         _shortIntervalLeft = 0;
         IsStopping = false;
         IsOutOfMemory = false;
         IsCompiling = false;
         _heapAtStart = _heap.Used;
-        OnCollected();
+        ScheduleCollection();
     }
 
     /// <summary>Call when the script has returned, failed or yielded. Returns false if it was stopped.</summary>
-    public bool Finish()
+    public bool EndRun()
     {
-        _owner = OfState;
-        _internals.HideCallHandlers(false);
-        IsOutOfMemory |= _refusedSize != 0 && !IsStopping;
+        _newBlockOwner = OwnedByState;
+        _internals.HideCallHandlers(false); // undoes EndLongCallChain
+        IsOutOfMemory |= _refusedSize != 0 && !IsStopping; // it ended on a refusal that Lua did not retry
         return !IsStopping && !IsOutOfMemory;
     }
 
@@ -233,8 +231,10 @@ internal sealed unsafe class WorkMeter : IDisposable
             _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0);
         if (_heap.Used >= 2 * _permanentHeap)
         {
-            // The last script's arguments survive, so a much larger heap is collected again after the next script.
             _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+
+            // The last script's arguments survive, but are not permanent. So the estimate at most doubles, and a much
+            // larger heap is collected again after the next script.
             _permanentHeap = Math.Min(_heap.Used, Math.Max(2 * _permanentHeap, LargeBlock));
         }
 
@@ -258,41 +258,46 @@ internal sealed unsafe class WorkMeter : IDisposable
         if (_heldBytes + bytes <= Ceiling)
             return true;
         _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
-        return FitsAfterCollection(bytes);
+        return TryContinueAfterCollection(bytes);
     }
 
     /// <summary>Makes the count hook stop the script at the next instruction of each of its running threads.</summary>
     public void Stop()
     {
         IsStopping = true;
-        Interrupt(movingStack: 0);
+        HookNextInstruction(movingStack: 0);
     }
 
     /// <summary>Charges for the instructions since the last hook. Returns false if the script must stop.</summary>
     public bool OnCount(LuaStack* thread)
     {
-        _internals.HideCallHandlers(false);
+        _internals.HideCallHandlers(false); // undoes EndLongCallChain
         int executed = thread->HookInterval;
         // The next instruction is the sample: the cost of its operands stands for that of all the executed ones.
         long cost = IsStopping ? 0 : _costs.OfNext(thread);
         long function = thread->Call->Function->Bits;
-        int charged = function == Operators.Modulo || function == Operators.Power ? executed / 3 : executed;
-        long estimate = Math.Min(cost * executed, Math.Max(cost, MaxEstimate));
-        if (!TrySpend(charged + HookCost + estimate))
+        bool isInOperator = function == Operators.Modulo || function == Operators.Power;
+        int forInstructions = isInOperator ? executed / 3 : executed;
+        long forOperands = Math.Min(cost * executed, Math.Max(cost, MaxEstimate));
+        if (!TrySpend(forInstructions + HookCost + forOperands))
             return false;
 
         _shortIntervalLeft -= executed;
-        if (cost * _interval > MaxEstimate)
-        {
-            // The cap makes the estimate too low for so expensive an instruction, so sample more often for a while.
-            int wanted = (int)Math.Max(MaxEstimate / cost, 1);
-            _shortInterval = _shortIntervalLeft > 0 ? Math.Min(_shortInterval, wanted) : wanted;
-            _shortIntervalLeft = Math.Max(_shortIntervalLeft, Math.Max(cost / 2, 64 * wanted));
-        }
+        if (cost * _sampleInterval > MaxEstimate)
+            SampleMoreOften(cost);
 
-        thread->HookInterval = Draw(2 * CurrentInterval - 1); // CurrentInterval on average
+        thread->HookInterval = Draw(2 * CurrentSampleInterval - 1); // CurrentSampleInterval on average
         thread->HookCountdown = thread->HookInterval;
         return true;
+    }
+
+    /// <summary>Shortens the interval for a while, so that MaxEstimate does not cap samples of this cost.</summary>
+    private void SampleMoreOften(long cost)
+    {
+        const int MinSamples = 64;
+        int wanted = (int)Math.Max(MaxEstimate / cost, 1);
+        _shortInterval = _shortIntervalLeft > 0 ? Math.Min(_shortInterval, wanted) : wanted;
+        _shortIntervalLeft = Math.Max(_shortIntervalLeft, Math.Max(cost / 2, MinSamples * wanted));
     }
 
     /// <summary>
@@ -301,7 +306,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// </summary>
     public void OnNewCoroutine(LuaStack* thread)
     {
-        thread->HookInterval = CurrentInterval;
+        thread->HookInterval = CurrentSampleInterval;
         thread->HookCountdown = Draw(thread->HookInterval);
     }
 
@@ -310,7 +315,8 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     public void Dispose() => _self.Dispose();
 
-    private int CurrentInterval => _shortIntervalLeft > 0 ? Math.Min(_shortInterval, _interval) : _interval;
+    private int CurrentSampleInterval =>
+        _shortIntervalLeft > 0 ? Math.Min(_shortInterval, _sampleInterval) : _sampleInterval;
 
     /// <summary>A number from 1 to <paramref name="max"/>. Every script gets the same sequence.</summary>
     private int Draw(int max)
@@ -327,20 +333,8 @@ internal sealed unsafe class WorkMeter : IDisposable
 
         // A refusal that is still pending is final, because Lua does not retry the allocation of a stack or a buffer.
         IsOutOfMemory = _refusedSize != 0;
-        bool continues = !IsOutOfMemory && Used < _limit;
-        if (continues && (_heldBytes >= _collectAtBytes || Used >= _collectAtWork))
-        {
-            _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
-            continues = FitsAfterCollection(0);
-        }
-
-        continues = continues && _poll();
-        if (continues && Used >= _nextPause)
-        {
-            _nextPause = Used + _pauseInterval;
-            continues = _pause();
-        }
-
+        bool isWithinLimits = !IsOutOfMemory && Used < _instructionLimit;
+        bool continues = isWithinLimits && CollectIfDue() && _poll() && PauseIfDue();
         if (continues)
             _nextCheck = Used + CheckInterval;
         else
@@ -348,27 +342,42 @@ internal sealed unsafe class WorkMeter : IDisposable
         return continues;
     }
 
+    /// <summary>Returns false if the script must stop.</summary>
+    private bool CollectIfDue()
+    {
+        if (_heldBytes < _collectAtBytes && Used < _collectAtWork)
+            return true;
+        _ = LuaApi.lua_gc(_main, LuaApi.CollectAll);
+        return TryContinueAfterCollection(wanted: 0);
+    }
+
+    /// <summary>Returns false if the script must stop.</summary>
+    private bool PauseIfDue()
+    {
+        if (Used < _nextPause)
+            return true;
+        _nextPause = Used + _pauseInterval;
+        return _pause();
+    }
+
     /// <summary>
     /// Charges for the collection that has just run, and schedules the next. If the wanted bytes still do not fit,
     /// stops the script and returns false.
     /// </summary>
-    private bool FitsAfterCollection(long wanted, nint movingStack = 0)
+    private bool TryContinueAfterCollection(long wanted, nint movingStack = 0)
     {
         Used += CollectionCost + _heldBlocks * SurvivorCost;
-        OnCollected();
+        ScheduleCollection();
         if (_heldBytes + wanted <= _memoryLimit)
             return true;
-        IsOutOfMemory |= !IsStopping;
+        IsOutOfMemory |= !IsStopping; // an earlier reason to stop prevails
         IsStopping = true;
-        Interrupt(movingStack);
+        HookNextInstruction(movingStack);
         return false;
     }
 
-    /// <summary>
-    /// Schedules the next collection. Garbage may grow as large as the data, so that collections take a fixed share of
-    /// the time.
-    /// </summary>
-    private void OnCollected()
+    /// <summary>Garbage may grow as large as the data, so that collections take a fixed share of the time.</summary>
+    private void ScheduleCollection()
     {
         long least = Math.Clamp(_memoryLimit / 16, 256 << 10, 4 << 20);
         long garbage = Math.Max(least, Math.Min(_heldBytes, _memoryLimit / 4));
@@ -379,9 +388,9 @@ internal sealed unsafe class WorkMeter : IDisposable
         _heapAfterCollection = _heap.Used;
     }
 
-    /// <summary>Brings the next hook forward in the script's thread, and in the coroutines that it waits for.</summary>
+    /// <summary>Forces a hook and a check, in the script's thread and in the coroutines that it waits for.</summary>
     /// <param name="movingStack">The block that is being resized. If it is a stack, its frames cannot be read.</param>
-    private void Interrupt(nint movingStack)
+    private void HookNextInstruction(nint movingStack)
     {
         _nextCheck = 0;
         LuaStack* thread = _script;
@@ -412,35 +421,35 @@ internal sealed unsafe class WorkMeter : IDisposable
 
         // For a new block, Lua passes the object's type tag in place of the old size.
         if (newSize > 0)
-            return block == 0 ? meter.New(kind: oldSize, newSize) : meter.Resize(block, oldSize, newSize);
+            return block == 0 ? meter.AllocateNew(kind: oldSize, newSize) : meter.Resize(block, oldSize, newSize);
         if (block != 0)
         {
-            if (IsScript(meter._owner))
-                meter.Release(OwnerOf(block, oldSize), oldSize);
+            if (IsScript(meter._newBlockOwner))
+                meter.Uncount(OwnerOf(block, oldSize), oldSize);
             meter._heap.Free(block, oldSize + OwnerSize);
         }
 
         return 0;
     }
 
-    private void Release(long owner, nuint size)
+    private void Uncount(long owner, nuint size)
     {
-        if (owner != _scriptNumber || owner == OfState)
+        if (owner != _scriptNumber || owner == OwnedByState)
             return;
         _heldBytes -= (long)size;
         _heldBlocks--;
     }
 
-    private nint New(nuint kind, nuint size)
+    private nint AllocateNew(nuint kind, nuint size)
     {
         bool isShortString = kind == LuaHeap.String && size <= LuaHeap.MaxShortStringSize;
         bool isCallInfo = kind == 0 && size == (nuint)sizeof(LuaCall);
-        long owner = isShortString || isCallInfo || IsCompiling ? Uncounted : _owner;
-        if (IsScript(owner) && !TryCount(0, size, (long)size))
+        long owner = isShortString || isCallInfo || IsCompiling ? Uncounted : _newBlockOwner;
+        if (IsScript(owner) && !TryCount(block: 0, size, growth: (long)size))
             return 0;
         // Comparing a long string is expensive, so sample more often from now on.
         if (IsScript(owner) && kind == LuaHeap.String && (long)size > BytesPerSample / SampleInterval)
-            _interval = (int)Math.Clamp(BytesPerSample / (long)size, MinSampleInterval, _interval);
+            _sampleInterval = (int)Math.Clamp(BytesPerSample / (long)size, MinSampleInterval, _sampleInterval);
         nint block = _heap.Allocate(kind, size + OwnerSize);
         if (block != 0)
             OwnerOf(block, size) = owner;
@@ -449,15 +458,15 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     private nint Resize(nint block, nuint oldSize, nuint newSize)
     {
-        long before = OwnerOf(block, oldSize);
-        long ownerOfNewBlocks = IsCompiling ? Uncounted : _owner;
-        long owner = before == OfState ? OfState : ownerOfNewBlocks;
-        if (IsScript(_owner) && newSize > oldSize)
-            OnGrowing(block, newSize);
-        long alreadyCounted = before == owner ? (long)oldSize : 0;
+        long oldOwner = OwnerOf(block, oldSize);
+        long resizer = IsCompiling ? Uncounted : _newBlockOwner;
+        long owner = oldOwner == OwnedByState ? OwnedByState : resizer;
+        if (IsScript(_newBlockOwner) && newSize > oldSize)
+            ChargeIfStack(block, newSize);
+        long alreadyCounted = oldOwner == owner ? (long)oldSize : 0;
         if (IsScript(owner) && !TryCount(block, newSize, growth: (long)newSize - alreadyCounted))
             return 0;
-        Release(before, oldSize);
+        Uncount(oldOwner, oldSize); // TryCount adds the whole new size, and not the growth
         block = _heap.Resize(block, oldSize + OwnerSize, newSize + OwnerSize);
         OwnerOf(block, newSize) = owner;
         return block;
@@ -470,14 +479,16 @@ internal sealed unsafe class WorkMeter : IDisposable
     private bool TryCount(nint block, nuint size, long growth)
     {
         bool isAtLimit = _heldBytes + growth > Ceiling || _refusedSize != 0;
-        if (isAtLimit && growth > 0 && !MayExceed(block, size, growth))
+        if (isAtLimit && growth > 0 && !TryExceedCeiling(block, size, growth))
             return false;
         _heldBytes += (long)size;
         _heldBlocks++;
-        Used += BlockCost + ((long)size < LargeBlock ? (long)size / CopiedBytes : (long)size / FreshBytes);
+        Used += BlockCost + ((long)size < LargeBlock
+            ? (long)size / SmallBlockBytesPerInstruction
+            : (long)size / LargeBlockBytesPerInstruction);
         bool isCheckUrgent = _heldBytes >= _collectAtBytes || Used - _nextCheck > MinCollectionInterval;
         if (growth > 0 && isCheckUrgent)
-            Interrupt(block);
+            HookNextInstruction(block);
         return true;
     }
 
@@ -485,38 +496,43 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// Decides about an allocation above the ceiling. The first attempt is refused, which makes Lua collect garbage.
     /// The retry, recognized by its size, succeeds if the block then fits.
     /// </summary>
-    private bool MayExceed(nint block, nuint size, long growth)
+    private bool TryExceedCeiling(nint block, nuint size, long growth)
     {
-        if (!_heap.CanRefuse)
+        if (!_heap.CanRefuse) // managed code is allocating (see TryReserve)
             return true;
         if (_refusedSize != size)
         {
             _refusedSize = size;
-            Interrupt(block);
+            HookNextInstruction(block);
             return false;
         }
 
         _refusedSize = 0;
-        return FitsAfterCollection(growth, block);
+        return TryContinueAfterCollection(growth, block);
     }
 
-    /// <summary>
-    /// Lua follows a chain of __call within one instruction, without a limit, and adds an argument for each link. The
-    /// only sign of that is a growing stack. Hiding __call then ends the chain with Lua 5.1's error.
-    /// </summary>
-    private void OnGrowing(nint block, nuint size)
+    /// <summary>Charges for a growing block if it is the stack of a running thread.</summary>
+    private void ChargeIfStack(nint block, nuint size)
     {
         LuaStack* thread = FindThreadWithStack(block);
         if (thread == null)
             return;
         Used += (long)size / 4; // also covers the thread's CallInfos, whose blocks are not counted
+        EndLongCallChain(thread, block);
+    }
 
+    /// <summary>
+    /// Lua follows a chain of __call within one instruction, without a limit, and adds an argument for each link. The
+    /// only sign of that is a growing stack. Hiding __call until the next hook ends the chain with Lua 5.1's error.
+    /// </summary>
+    private void EndLongCallChain(LuaStack* thread, nint block)
+    {
         long links = CountCallLinks(thread, block);
         if (links < MaxCallHandlers)
             return;
         Used += links * links / 16; // each link has moved all arguments
         _internals.HideCallHandlers(true);
-        Interrupt(block);
+        HookNextInstruction(block);
     }
 
     /// <summary>Returns the running thread whose stack is this block, or null.</summary>
