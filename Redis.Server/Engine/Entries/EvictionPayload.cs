@@ -98,7 +98,7 @@ internal static class EvictionPayload
                 return index;
         }
 
-        return keyspace.FirstExpiring;
+        return keyspace.IndexOfFirstExpiring;
     }
 
     /// <summary>

@@ -9,7 +9,7 @@ namespace Redis.Server.Engine.Store;
 /// <param name="Deadline">
 /// When it times out, in cluster time (the leader's timestamp in the last applied entry); long.MaxValue for never.
 /// </param>
-/// <param name="Type">The type that it waits for. A key of another type does not wake it.</param>
+/// <param name="Type">The type that it waits for. A key of another type leaves it blocked.</param>
 /// <param name="Keys">The keys, in the order of the arguments.</param>
 /// <param name="Frame">The command, to be run again when one of the keys appears.</param>
 /// <param name="Database">The database of the keys.</param>
@@ -23,11 +23,10 @@ internal sealed record BlockedClient(
     public bool IsGroupRead { get; } = Type == RedisType.Stream && IsXReadGroup(Frame);
 
     /// <summary>
-    /// Whether this may be XREADGROUP with CLAIM (any argument "claim" counts). With CLAIM, the command waits not only
-    /// for new entries, but also for other consumers' pending entries to become idle. The waiter must therefore be
-    /// rechecked at <see cref="WakeAt"/>.
+    /// Whether this may be XREADGROUP with CLAIM (any argument "claim" counts). That command also waits for pending
+    /// stream entries to become idle, so a timer wakes it at <see cref="WakeAt"/> to look for them.
     /// </summary>
-    public bool MayClaim { get; } = Type == RedisType.Stream && IsXReadGroup(Frame)
+    public bool HasWakeTimer { get; } = Type == RedisType.Stream && IsXReadGroup(Frame)
         && ContainsArgument(Frame, "$5\r\nclaim\r\n"u8);
 
     /// <summary>
@@ -55,8 +54,8 @@ internal sealed record BlockedClient(
     public string User { get; set; } = "";
 
     /// <summary>
-    /// The error to reply with instead of serving the command, or empty. The client's node proposes this error. It is
-    /// used only if the rights of <see cref="User"/> are not in the replicated state.
+    /// An ACL error that the waiter gets instead of an element when its turn comes, or empty. The client's node
+    /// proposes it, for the case that other nodes cannot look up the rights of <see cref="User"/>.
     /// </summary>
     public byte[] PendingError { get; set; } = [];
 
@@ -92,10 +91,13 @@ internal sealed record BlockedClient(
 /// The blocked commands. They are replicated state: only log entries add or remove them (by a push, a timeout or an
 /// UNBLOCK), so every replica serves the same waiter with the same element.
 /// </summary>
+/// <remarks>
+/// A waiter needs attention in three cases: one of its keys becomes "ready", because it has changed; its deadline
+/// passes; or its wake timer fires (BlockedClient.HasWakeTimer). BlockingCommands acts on all three.
+/// </remarks>
 internal sealed class BlockedClients
 {
-    // The minimum interval, in milliseconds, between log entries that a leader proposes only to recheck waiters in
-    // XREADGROUP with CLAIM (claiming waiters).
+    // The minimum interval, in milliseconds, between log entries that a leader proposes only for wake timers.
     private const long MinWakeInterval = 100;
 
     // Timeouts are checked ten times a second, as in an idle Redis. All that fall into one interval then share a log
@@ -108,21 +110,18 @@ internal sealed class BlockedClients
 
     private readonly SortedDictionary<EntryPosition, BlockedClient> _byId = [];
     private readonly SortedSet<(long Deadline, EntryPosition Id)> _byDeadline = new(EarliestFirst);
-    private readonly SortedSet<(long Time, EntryPosition Id)> _byWake = new(EarliestFirst);
-    // Database number, then key, then the waiters in order of arrival.
-    private readonly Dictionary<int, Dict<List<BlockedClient>>> _byKey = [];
+    private readonly SortedSet<(long Time, EntryPosition Id)> _byWakeTime = new(EarliestFirst);
+    // Each key's waiters are in order of arrival.
+    private readonly Dictionary<int, Dict<List<BlockedClient>>> _byDatabaseAndKey = [];
     // By the hash of the request's idempotency token.
     private readonly Dictionary<ulong, BlockedClient> _byToken = [];
-    // The ready keys: those that have changed in a way that may let a waiter proceed.
-    private readonly Queue<(int Database, byte[] Key)> _ready = new();
+    private readonly Queue<(int Database, byte[] Key)> _readyKeys = new();
     private long _lastWakeCheck;
 
     /// <summary>Number of waiters.</summary>
     public int Count => _byId.Count;
 
-    /// <summary>
-    /// The blocked commands whose elements have been popped, but not yet claimed by the client's node.
-    /// </summary>
+    /// <summary>The elements that were popped for waiters, until the clients' nodes take or release them.</summary>
     public Reservations Reservations { get; } = new();
 
     /// <summary>The waiters in order of arrival. A snapshot must save and restore them in this order.</summary>
@@ -132,29 +131,29 @@ internal sealed class BlockedClients
     public long EarliestDeadline => _byDeadline.Count == 0 ? long.MaxValue : _byDeadline.Min.Deadline;
 
     /// <summary>
-    /// The next time at which a waiter times out or may be able to claim a pending stream entry. When the leader's
-    /// clock passes this time, the leader proposes a log entry, which advances cluster time on all replicas.
+    /// The next deadline or wake timer. When the leader's clock passes this time, the leader proposes a log entry,
+    /// which advances cluster time on all replicas.
     /// </summary>
-    public long NextDueTime => _byWake.Count == 0 ? NextTimeoutCheck : Math.Min(NextTimeoutCheck, NextWakeCheck);
+    public long NextDueTime => _byWakeTime.Count == 0 ? NextTimeoutCheck : Math.Min(NextTimeoutCheck, NextWakeCheck);
 
     /// <summary>How many waiters have a deadline.</summary>
     public int CountWithDeadline => _byDeadline.Count;
 
     /// <summary>How many keys are waited for.</summary>
-    public int KeyCount => _byKey.Values.Sum(static byKey => byKey.Count);
+    public int KeyCount => _byDatabaseAndKey.Values.Sum(static byKey => byKey.Count);
 
-    private long NextWakeCheck => Math.Max(_byWake.Min.Time, _lastWakeCheck + MinWakeInterval);
+    private long NextWakeCheck => Math.Max(_byWakeTime.Min.Time, _lastWakeCheck + MinWakeInterval);
 
     /// <summary>The earliest deadline, rounded up to the resolution without overflowing.</summary>
     private long NextTimeoutCheck => EarliestDeadline > long.MaxValue - TimeoutResolution
         ? long.MaxValue : (EarliestDeadline + TimeoutResolution - 1) / TimeoutResolution * TimeoutResolution;
 
     /// <summary>The number of keys that an XREADGROUP is blocked on.</summary>
-    public int GroupKeyCount => _byKey.Values.Sum(static byKey => Enumerable.Range(0, byKey.Count)
+    public int GroupKeyCount => _byDatabaseAndKey.Values.Sum(static byKey => Enumerable.Range(0, byKey.Count)
         .Count(key => byKey.ValueAt(key).Exists(static client => client.IsGroupRead)));
 
     /// <summary>Whether a key has become ready since its waiters were last served.</summary>
-    public bool HasReady => _ready.Count > 0;
+    public bool HasReady => _readyKeys.Count > 0;
 
     /// <summary>Returns the waiter that this log entry created, or null.</summary>
     public BlockedClient? Find(EntryPosition id) => _byId.GetValueOrDefault(id);
@@ -181,12 +180,12 @@ internal sealed class BlockedClients
         _byId.Add(client.Id, client);
         if (client.Deadline != long.MaxValue)
             _byDeadline.Add((client.Deadline, client.Id));
-        if (client.MayClaim)
-            _byWake.Add((client.WakeAt, client.Id));
-        if (!_byKey.TryGetValue(client.Database, out Dict<List<BlockedClient>>? byKey))
+        if (client.HasWakeTimer)
+            _byWakeTime.Add((client.WakeAt, client.Id));
+        if (!_byDatabaseAndKey.TryGetValue(client.Database, out Dict<List<BlockedClient>>? byKey))
         {
             byKey = new Dict<List<BlockedClient>>();
-            _byKey.Add(client.Database, byKey);
+            _byDatabaseAndKey.Add(client.Database, byKey);
         }
         foreach (byte[] key in client.Keys)
         {
@@ -205,7 +204,7 @@ internal sealed class BlockedClients
         foreach (BlockedClient client in _byId.Values.ToArray())
             Remove(client);
 
-        _ready.Clear();
+        _readyKeys.Clear();
     }
 
     /// <summary>Removes a waiter from all its keys and timers.</summary>
@@ -215,8 +214,8 @@ internal sealed class BlockedClients
         if (client.Once is { } once)
             _byToken.Remove(SipHash.Hash(once.Token));
         _byDeadline.Remove((client.Deadline, client.Id));
-        _byWake.Remove((client.WakeAt, client.Id));
-        Dict<List<BlockedClient>> byKey = _byKey[client.Database];
+        _byWakeTime.Remove((client.WakeAt, client.Id));
+        Dict<List<BlockedClient>> byKey = _byDatabaseAndKey[client.Database];
         foreach (byte[] key in client.Keys)
         {
             int index = byKey.IndexOf(key);
@@ -226,7 +225,7 @@ internal sealed class BlockedClients
         }
 
         if (byKey.Count == 0)
-            _byKey.Remove(client.Database);
+            _byDatabaseAndKey.Remove(client.Database);
     }
 
     /// <summary>
@@ -235,35 +234,31 @@ internal sealed class BlockedClients
     public BlockedClient? NextTimedOut(long now) =>
         EarliestDeadline <= now ? _byId[_byDeadline.Min.Id] : null;
 
-    /// <summary>
-    /// Returns the waiters that may be able to claim an entry now. It also records the time of this check, from which
-    /// the minimum interval to the next one counts.
-    /// </summary>
+    /// <summary>Returns the waiters whose wake timer has fired, and starts a new MinWakeInterval.</summary>
     public BlockedClient[] GetWaitersToWake(long now)
     {
         _lastWakeCheck = now;
-        return _byWake.Count == 0 || _byWake.Min.Time > now ? [] : CollectWaitersToWake(now);
+        return _byWakeTime.Count == 0 || _byWakeTime.Min.Time > now ? [] : CollectWaitersToWake(now);
     }
 
     /// <summary>A separate method, so that the closure is allocated only when a waiter is due.</summary>
     private BlockedClient[] CollectWaitersToWake(long now) =>
-        [.. _byWake.TakeWhile(waiter => waiter.Time <= now).Select(waiter => _byId[waiter.Id])];
+        [.. _byWakeTime.TakeWhile(waiter => waiter.Time <= now).Select(waiter => _byId[waiter.Id])];
 
-    /// <summary>Postpones a claiming waiter's next check until the given time.</summary>
+    /// <summary>Sets a waiter's wake timer.</summary>
     public void WakeLater(BlockedClient client, long time)
     {
-        _byWake.Remove((client.WakeAt, client.Id));
+        _byWakeTime.Remove((client.WakeAt, client.Id));
         client.WakeAt = time;
-        _byWake.Add((time, client.Id));
+        _byWakeTime.Add((time, client.Id));
     }
 
     /// <summary>
-    /// Marks a stream as ready for claiming consumers, because a pending entry was released or its idle time was
-    /// raised.
+    /// Marks a stream as ready for XREADGROUP with CLAIM, because a pending entry was released or its idle time raised.
     /// </summary>
     public void OnEntryClaimable(int database, ReadOnlySpan<byte> key)
     {
-        if (_byWake.Count > 0)
+        if (_byWakeTime.Count > 0)
             SignalKeyAsReady(database, key);
     }
 
@@ -273,7 +268,7 @@ internal sealed class BlockedClients
     /// </summary>
     public void SignalKeyAsReady(int database, ReadOnlySpan<byte> key)
     {
-        if (_byId.Count > 0 && _byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
+        if (_byId.Count > 0 && _byDatabaseAndKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey)
             && byKey.IndexOf(key) is >= 0 and int index)
         {
             MakeReady(database, byKey.KeyArrayAt(index));
@@ -288,7 +283,7 @@ internal sealed class BlockedClients
     {
         if (_byId.Count == 0 || value.Object is not StreamValue)
             return;
-        if (!_byKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey))
+        if (!_byDatabaseAndKey.TryGetValue(database, out Dict<List<BlockedClient>>? byKey))
             return;
 
         int index = byKey.IndexOf(key);
@@ -336,11 +331,11 @@ internal sealed class BlockedClients
     {
         waiting = [];
         key = null!;
-        if (!_ready.TryDequeue(out (int Database, byte[] Key) ready))
+        if (!_readyKeys.TryDequeue(out (int Database, byte[] Key) ready))
             return false;
 
         key = ready.Key;
-        if (_byKey.TryGetValue(ready.Database, out Dict<List<BlockedClient>>? byKey)
+        if (_byDatabaseAndKey.TryGetValue(ready.Database, out Dict<List<BlockedClient>>? byKey)
             && byKey.IndexOf(key) is >= 0 and int index)
         {
             waiting = [.. byKey.ValueAt(index)];
@@ -355,28 +350,28 @@ internal sealed class BlockedClients
     /// </summary>
     public void Reactivate(IEnumerable<BlockedClient> clients)
     {
-        // Each key has one list of waiters, so the list's identity serves to queue the key only once.
+        // MakeReady would search the whole queue for each key. Here, a key's list of waiters identifies duplicates.
         HashSet<List<BlockedClient>> queued = [];
         foreach (BlockedClient client in clients)
         {
             client.IsSuspended = false;
-            Dict<List<BlockedClient>> byKey = _byKey[client.Database];
+            Dict<List<BlockedClient>> byKey = _byDatabaseAndKey[client.Database];
             foreach (byte[] key in client.Keys)
             {
                 if (queued.Add(byKey.ValueAt(byKey.IndexOf(key))))
-                    _ready.Enqueue((client.Database, key));
+                    _readyKeys.Enqueue((client.Database, key));
             }
         }
     }
 
     private void MakeReady(int database, byte[] key)
     {
-        foreach ((int otherDatabase, byte[] other) in _ready)
+        foreach ((int otherDatabase, byte[] other) in _readyKeys)
         {
             if (otherDatabase == database && other.AsSpan().SequenceEqual(key))
                 return;
         }
 
-        _ready.Enqueue((database, key));
+        _readyKeys.Enqueue((database, key));
     }
 }

@@ -7,6 +7,11 @@ namespace Redis.Server.Engine.Store;
 /// The databases of one Raft group, each a <see cref="Keyspace"/>, and their shared state, such as the time and the
 /// blocked clients. Database 0 always exists; the others are created on first use.
 /// </summary>
+/// <remarks>
+/// A log entry sees one time, <see cref="Now"/>. That time stands still between entries, so a read also gets the
+/// current time, <see cref="Clock"/>. Each has a copy for expiry checks, which can be switched off:
+/// ExpiryCutoff copies Now, and <see cref="LeaderClock"/> copies Clock.
+/// </remarks>
 internal sealed class Databases
 {
     // A script or transaction may leave this much garbage in records before they are reused. More would make the
@@ -14,9 +19,12 @@ internal sealed class Databases
     private const int MaxGarbageBytes = 256 * 1024;
 
     private const int DefragmentStepBytes = 64 * 1024;
+    private const int AccessSecondsMask = 0xFFFFFF;
 
     // Sorted by number. Copy-on-write, because other threads read it.
     private volatile Keyspace[] _keyspaces;
+
+    // The earliest expiry of each database, by its index in _keyspaces. May be stale for those in _modifiedKeyspaces.
     private readonly EarliestExpiryTree _expiryTree = new();
 
     // The databases that the current log entry has modified, so that EndEntry need not visit all databases.
@@ -46,14 +54,19 @@ internal sealed class Databases
             index = IndexOf(number);
             if (index < used.Length && used[index].Number == number)
                 return used[index];
-            Keyspace added = new(this, number);
-            _keyspaces = [.. used[..index], added, .. used[index..]];
-            for (int i = index; i < _keyspaces.Length; i++)
-                _keyspaces[i].Position = i;
-            _expiryTree.Insert(index);
-            UpdateTotals(added);
-            return added;
+            return Create(number, index, used);
         }
+    }
+
+    private Keyspace Create(int number, int index, Keyspace[] used)
+    {
+        Keyspace added = new(this, number);
+        _keyspaces = [.. used[..index], added, .. used[index..]];
+        for (int i = index; i < _keyspaces.Length; i++)
+            _keyspaces[i].Position = i;
+        _expiryTree.Insert(index);
+        UpdateTotals(added);
+        return added;
     }
 
     /// <summary>Returns a database, unless it has never been used.</summary>
@@ -91,10 +104,7 @@ internal sealed class Databases
     /// </summary>
     public void SuspendExpiry() => ExpiryCutoff = long.MinValue;
 
-    /// <summary>
-    /// During a read, this node's estimate of the leader's wall clock; otherwise 0. It gives a read the current time,
-    /// because <see cref="Now"/> advances only with log entries.
-    /// </summary>
+    /// <summary>During a read, the current time by the leader's wall clock, as TTL sees it; otherwise 0.</summary>
     public long Clock
     {
         get;
@@ -105,19 +115,30 @@ internal sealed class Databases
         }
     }
 
+    /// <summary>
+    /// The cutoff for <see cref="SawExpiredKey"/>: <see cref="Clock"/> during the first run of a read; otherwise 0.
+    /// </summary>
+    public long LeaderClock { get; set; }
+
+    /// <summary>
+    /// Whether the current read found a key that has expired by <see cref="LeaderClock"/> but not yet by
+    /// <see cref="Now"/>. The read then runs a second time, after a new log entry has advanced Now.
+    /// </summary>
+    public bool SawExpiredKey { get; set; }
+
     /// <summary>The current time in the 24-bit format in which keys store their last access.</summary>
     public int AccessSeconds { get; private set; }
 
     /// <summary>A time in the form of <see cref="AccessSeconds"/>.</summary>
-    public static int ToAccessSeconds(long time) => (int)(time / 1000) & 0xFFFFFF;
+    public static int ToAccessSeconds(long time) => (int)(time / 1000) & AccessSecondsMask;
 
     /// <summary>The seconds from a 24-bit access time until <paramref name="now"/>.</summary>
     public static int SecondsSince(int accessSeconds, long now)
     {
         // Access times have 24 bits and wrap around. One from a faster clock gives a huge difference, which means 0.
         const int maxClockSkew = 24 * 60 * 60;
-        int idle = (ToAccessSeconds(now) - accessSeconds) & 0xFFFFFF;
-        return idle > 0xFFFFFF - maxClockSkew ? 0 : idle;
+        int idle = (ToAccessSeconds(now) - accessSeconds) & AccessSecondsMask;
+        return idle > AccessSecondsMask - maxClockSkew ? 0 : idle;
     }
 
     /// <summary>Tracks the use of keys for an eviction policy; null if the time of the last access is enough.</summary>
@@ -134,20 +155,6 @@ internal sealed class Databases
 
     /// <summary>CLIENT NO-TOUCH: the running command does not change when keys were last used.</summary>
     public bool IsNoTouch { get; set; }
-
-    /// <summary>
-    /// Equal to <see cref="Clock"/> while a read checks expiry by the leader's clock; 0 skips that check.
-    /// <see cref="Now"/> can lag behind the leader's clock, so a key may have expired by that clock
-    /// but not yet by cluster time. A read that finds such a key sets <see cref="SawExpiredKey"/>. The read then runs
-    /// again, without the check, after a new log entry has advanced <see cref="Now"/>.
-    /// </summary>
-    public long LeaderClock { get; set; }
-
-    /// <summary>
-    /// Whether the current read found a key that has expired by <see cref="LeaderClock"/> but not yet by
-    /// <see cref="Now"/>. The code that starts a read resets this flag.
-    /// </summary>
-    public bool SawExpiredKey { get; set; }
 
     /// <summary>Whether values give back spare memory, which shows in MEMORY USAGE.</summary>
     public bool ShrinksValues { get; set; }
@@ -244,7 +251,7 @@ internal sealed class Databases
     /// Sets <see cref="Usage"/>. Access times and frequencies cannot be converted into each other, so switching between
     /// them resets the usage of all keys.
     /// </summary>
-    public void Track(KeyUsage? usage)
+    public void SetUsageTracker(KeyUsage? usage)
     {
         bool hadFrequencies = Frequencies is not null;
         Usage = usage;
@@ -282,8 +289,11 @@ internal sealed class Databases
     {
         if (EarliestExpiry >= Now)
             return;
-        while (budget > 0 && _expiryTree.FirstBefore(Now) is >= 0 and int index)
+        while (budget > 0)
         {
+            int index = _expiryTree.FirstBefore(Now);
+            if (index < 0)
+                return;
             budget -= _keyspaces[index].RemoveExpired(budget);
             _expiryTree.Set(index, _keyspaces[index].EarliestExpiry);
         }
@@ -296,8 +306,8 @@ internal sealed class Databases
     public void MarkModified(Keyspace keyspace) => _modifiedKeyspaces.Add(keyspace);
 
     /// <summary>
-    /// Updates the memory total between the commands of an entry. If <paramref name="mayRepack"/> is set, it may also
-    /// free their garbage as <see cref="EndEntry"/> does, so values that were looked up must not be used afterwards.
+    /// Updates the memory total between the commands of an entry. If they have left much garbage and
+    /// <paramref name="mayRepack"/> is set, it runs <see cref="EndEntry"/> early, which invalidates looked-up values.
     /// </summary>
     public void Settle(bool mayRepack)
     {
@@ -323,6 +333,8 @@ internal sealed class Databases
     {
         if (_modifiedKeyspaces.Count == 0)
             return;
+
+        // Two passes, because after MOVE a value may point into a record that another database is about to free.
         foreach (Keyspace keyspace in _modifiedKeyspaces)
             keyspace.RepackModified(ShrinksValues);
         foreach (Keyspace keyspace in _modifiedKeyspaces)
@@ -335,7 +347,15 @@ internal sealed class Databases
         DefragmentAsRequested();
     }
 
-    /// <summary>Does the work that ReleaseSpare has requested.</summary>
+    /// <summary>The free space between records, which counts towards no limit.</summary>
+    public long SpareBytes => _keyspaces.Sum(static keyspace => keyspace.SpareBytes);
+
+    /// <summary>
+    /// Lets the next <see cref="EndEntry"/> release about this many spare bytes by defragmenting. By itself, a key
+    /// table defragments only fast enough for its own new records, and not for large values or other databases.
+    /// </summary>
+    public void ReleaseSpare(long bytes) => _bytesToDefragment += bytes * KeyTable.DefragmentPace;
+
     private void DefragmentAsRequested()
     {
         while (_bytesToDefragment > 0)
@@ -346,15 +366,6 @@ internal sealed class Databases
                 _bytesToDefragment = 0;
         }
     }
-
-    /// <summary>The free space between records, which counts towards no limit.</summary>
-    public long SpareBytes => _keyspaces.Sum(static keyspace => keyspace.SpareBytes);
-
-    /// <summary>
-    /// Lets the next <see cref="EndEntry"/> release about this many spare bytes by defragmenting. By itself, a key
-    /// table defragments only fast enough for its own new records, and not for large values or other databases.
-    /// </summary>
-    public void ReleaseSpare(long bytes) => _bytesToDefragment += bytes * KeyTable.DefragmentPace;
 
     /// <summary>
     /// Whether <see cref="Defragment"/> could reclaim fragmented memory. May be read from any thread.
@@ -372,7 +383,7 @@ internal sealed class Databases
     }
 
     /// <summary>
-    /// Takes one step in one database. If memory is short, a database with less free space (IsLoose) also qualifies.
+    /// Takes one step in a fragmented database or, if memory is short, in one that is only mildly fragmented ("loose").
     /// </summary>
     private bool TryDefragment(bool isMemoryShort)
     {
@@ -410,12 +421,24 @@ internal sealed class Databases
         }
 
         Now = loaded.Now;
-        if (Frequencies is not null)
+        if (Frequencies is not null) // loaded keys have access times instead
             Array.ForEach(_keyspaces, static keyspace => keyspace.ResetUsage());
         Observer?.OnFlushed();
     }
 
-    /// <summary>Removes all of a client's watches.</summary>
+    /// <summary>Watches a key for a client on this node, so that later modifications mark its set dirty.</summary>
+    public void Watch(Keyspace keyspace, ReadOnlySpan<byte> key, WatchSet localWatches)
+    {
+        if (localWatches.Count == 0)
+            Watchers++;
+
+        keyspace.Watch(key, localWatches);
+    }
+
+    /// <summary>
+    /// Removes all watches of a set. This may also be a replicated set, which adds its keys directly to each
+    /// <see cref="Keyspace"/>, and so is not among the Watchers.
+    /// </summary>
     public void Unwatch(WatchSet watches)
     {
         if (watches.Count > 0 && watches.IsLocal)
@@ -434,15 +457,6 @@ internal sealed class Databases
     {
         foreach (Keyspace keyspace in _keyspaces)
             keyspace.InvalidateWatches();
-    }
-
-    /// <summary>Watches a key, so that later modifications mark <paramref name="watches"/> dirty.</summary>
-    public void Watch(Keyspace keyspace, ReadOnlySpan<byte> key, WatchSet watches)
-    {
-        if (watches.Count == 0)
-            Watchers++;
-
-        keyspace.Watch(key, watches);
     }
 
     /// <summary>Starts copy-on-write for the long strings of a snapshot.</summary>

@@ -24,11 +24,11 @@ internal sealed class DigestView
 
     private readonly Databases _databases;
     private readonly long _now;
-    private readonly Queue<DigestSection> _sections = new();
+    private readonly Queue<DigestSection> _sections = new(); // one for each database that is yet to be walked
 
     // Each MoveNext of these iterators hashes one piece, and yields the piece's size in bytes.
     private readonly Queue<IEnumerator<int>> _pendingWork = new();
-    private readonly FrozenStrings _strings = new();
+    private readonly FrozenStrings _frozenStrings = new();
     private Digest _sum;
 
     /// <summary>Captures the state. Only one view may exist at a time.</summary>
@@ -39,9 +39,9 @@ internal sealed class DigestView
     {
         _databases = databases;
         _now = now;
-        AddSnapshotParts(parts);
-        _pendingWork.Enqueue(AddStoredReplies(databases.StoredReplies.Blocks()));
-        databases.FrozenDigestStrings = _strings;
+        EnqueueSnapshotParts(parts);
+        _pendingWork.Enqueue(AddStoredRepliesInSteps(databases.StoredReplies.Blocks()));
+        databases.FrozenDigestStrings = _frozenStrings;
         foreach (Keyspace keyspace in databases.Used)
             _sections.Enqueue(keyspace.BeginDigest(this));
     }
@@ -101,23 +101,23 @@ internal sealed class DigestView
         key.Add(expiry);
         // Only a value that is stored apart from its key can be large.
         RedisValue outOfLine = keys.OutOfLineValueAt(index);
-        if (outOfLine.FreezeString() is { } text)
+        if (outOfLine.FreezeString() is { } text) // null unless it is a large string
         {
-            _strings.Add(text);
-            _pendingWork.Enqueue(AddString(key, text));
+            _frozenStrings.Add(text);
+            _pendingWork.Enqueue(AddStringInSteps(key, text));
             return 0;
         }
 
         if (outOfLine.Object is { MemoryBytes: > LargeValueBytes } large)
         {
-            _pendingWork.Enqueue(AddCollection(key, large.Freeze()));
+            _pendingWork.Enqueue(AddCollectionInSteps(key, large.Freeze()));
             return 0;
         }
 
         RedisValue value = keys.ValueAt(index);
         if (value.Object is { } small)
         {
-            using IEnumerator<int> parts = AddCollection(key, small);
+            using IEnumerator<int> parts = AddCollectionInSteps(key, small);
             while (parts.MoveNext())
             {
                 // Each step hashes one piece.
@@ -136,7 +136,7 @@ internal sealed class DigestView
     /// Queues the state other than keys, as the name-value fields that a snapshot would store. The order of the fields
     /// is ignored, because nodes list their cached scripts in different orders.
     /// </summary>
-    private void AddSnapshotParts(IEnumerable<ISnapshotPart> parts)
+    private void EnqueueSnapshotParts(IEnumerable<ISnapshotPart> parts)
     {
         RdbExtras extras = [];
         foreach (ISnapshotPart part in parts)
@@ -145,10 +145,10 @@ internal sealed class DigestView
         foreach (byte[] library in extras.Functions)
             extras.Add("function", library);
 
-        _pendingWork.Enqueue(AddFields(extras));
+        _pendingWork.Enqueue(AddFieldsInSteps(extras));
     }
 
-    private IEnumerator<int> AddFields(RdbExtras extras)
+    private IEnumerator<int> AddFieldsInSteps(RdbExtras extras)
     {
         foreach ((byte[] name, byte[] value) in extras)
         {
@@ -160,7 +160,7 @@ internal sealed class DigestView
         }
     }
 
-    private IEnumerator<int> AddStoredReplies(Queue<ReadOnlyMemory<byte>> blocks)
+    private IEnumerator<int> AddStoredRepliesInSteps(Queue<ReadOnlyMemory<byte>> blocks)
     {
         while (blocks.TryDequeue(out ReadOnlyMemory<byte> records))
         {
@@ -192,7 +192,7 @@ internal sealed class DigestView
         return stored.Length;
     }
 
-    private IEnumerator<int> AddString(Digest key, FrozenString text)
+    private IEnumerator<int> AddStringInSteps(Digest key, FrozenString text)
     {
         while (!text.IsFinished)
         {
@@ -201,11 +201,11 @@ internal sealed class DigestView
             yield return piece.Length;
         }
 
-        _strings.Remove(text);
+        _frozenStrings.Remove(text);
         _sum.AddUnordered(key);
     }
 
-    private IEnumerator<int> AddCollection(Digest key, RedisObject value)
+    private IEnumerator<int> AddCollectionInSteps(Digest key, RedisObject value)
     {
         key.Add((long)value.Type);
         StrongBox<Digest> digest = new(key);
@@ -225,10 +225,10 @@ internal sealed class DigestView
 /// </remarks>
 internal sealed class DigestSection(DigestView view, int database, KeyTable keys, ExpiryHeap expiries)
 {
-    private readonly BitArray _isAdded = new(keys.Count);
+    private readonly BitArray _isHashed = new(keys.Count);
 
     /// <summary>The number of keys when the digest began.</summary>
-    public int Count => _isAdded.Length;
+    public int Count => _isHashed.Length;
 
     /// <summary>The index of the next key to visit.</summary>
     public int Next { get; set; }
@@ -239,10 +239,10 @@ internal sealed class DigestSection(DigestView view, int database, KeyTable keys
     /// </summary>
     public long Add(int index)
     {
-        if (index >= Count || _isAdded[index])
+        if (index >= Count || _isHashed[index])
             return 0;
 
-        _isAdded[index] = true;
+        _isHashed[index] = true;
         int slot = keys.EntryAt(index).ExpirySlot;
         long expiry = slot > 0 ? expiries.TimeOf(slot) : -1;
         return view.AddKey(database, keys, index, expiry);

@@ -6,43 +6,47 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// The keys and values of a database. If a key's name and value are small, they are packed together into a record, so
-/// they need no heap object. A record is a slice of a large block in a <see cref="RecordArena"/>. Any other value is
-/// stored out of line: in a slot of a separate array, as an <see cref="OutOfLineValue"/>. A small collection is also
-/// out of line while a log entry modifies it, and is packed again when that entry has been applied.
+/// The keys and values of a database. Each key has a table entry, at an index, which points to one of three forms:
+/// <list type="bullet">
+/// <item>A short record: the name and a value of up to 1 KB, packed into a block of the <see cref="RecordArena"/>, so
+/// that they need no heap object.</item>
+/// <item>A long record: the same for a string (LongText) or hash table (FlatHash) of up to 8 KB.</item>
+/// <item>A slot with an <see cref="OutOfLineValue"/>, for any other value. A packed collection also gets a slot while
+/// a log entry modifies it. The slot keeps the former record, which holds the name, until the value is repacked.</item>
+/// </list>
 /// </summary>
 /// <remarks>
-/// A key has two sizes: the counted size, for the memory limits, and the "nominal" size, for MEMORY USAGE. The nominal
-/// size treats a long record (LongText or FlatHash) as an out-of-line value, as it was up to release 0.3.0. The nominal
-/// size of such a value is updated only when the log entry ends, so a long record gets an out-of-line slot while an
-/// entry changes its size.
+/// A key has two sizes. The counted size is for the memory limits, and is the same in all forms. The nominal size is
+/// for MEMORY USAGE, and in a slot it changes only when the log entry ends. A long record must report the same as a
+/// slot, which such a value had up to release 0.3.0. It therefore gets a slot while a log entry changes its size.
 /// </remarks>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
     // Bytes of records moved per log entry during defragmentation.
     private const int DefragmentStepBytes = 512;
 
-    // Further bytes to move for each byte that the entry added. At least a fifth of the old blocks is free space, which
-    // is not reused during defragmentation. This pace releases it as fast as new records need space.
+    // Further bytes to move for each byte that the log entry added. At least a fifth of the old blocks is free space,
+    // which is not reused during defragmentation. This pace releases it as fast as new records need space.
     public const int DefragmentPace = 4;
 
     // The size of an out-of-line slot in MEMORY USAGE.
     private const int NominalSlotBytes = 40;
 
     // A small value that is unpacked for a change leaves about this much garbage when it is packed again.
-    private const int UnpackedBytes = 1024;
+    private const int GarbagePerModifiedSlot = 1024;
 
     private readonly RecordArena _records;
     private readonly OutOfLineValues _outOfLine = new();
-    // The out-of-line slots that the current log entry has modified.
-    private readonly List<int> _modified = [];
+
+    // The slots that the current log entry has modified. A slot may be listed more than once.
+    private readonly List<int> _modifiedSlots = [];
     private readonly int[] _prefetched = new int[Prefetch.MaxKeys];
 
-    // The number of slots at the start of _modified that MeasureModified has already counted.
-    private int _measured;
+    // The number of slots at the start of _modifiedSlots that MeasureModified has already counted.
+    private int _measuredCount;
 
-    // Whether memory is given back (Databases.ShrinksValues).
-    private bool _shrinks;
+    // Set by the first RepackModified that gives back spare memory, and never cleared.
+    private bool _keepsBuffersTight;
     private int _countAtLastRepack;
 
     public KeyTable()
@@ -62,7 +66,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     public long SpareBytes => _records.SpareBytes;
 
     /// <summary>An estimate of the memory that <see cref="EndEntry"/> would free.</summary>
-    public long GarbageBytes => _records.FreedBytes + ((long)_modified.Count * UnpackedBytes);
+    public long GarbageBytes => _records.FreedBytes + ((long)_modifiedSlots.Count * GarbagePerModifiedSlot);
+
+    private int NextIndex => Count;
 
     /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => IndexOf(key, HashOf(key));
@@ -80,7 +86,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>Returns the index of a key with this hash, or -1.</summary>
     public int IndexOfHash(uint hash)
     {
-        int link = Bucket(hash);
+        int link = Bucket(hash); // a link is an index + 1, and 0 ends a bucket's chain
         while (link != 0 && At(link - 1).Hash != hash)
             link = At(link - 1).Next;
         return link - 1;
@@ -110,8 +116,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             return index;
         KeyEntry entry = default;
         int reserved = valueSizeHint <= RecordHeader.MaxBytes ? valueSizeHint : 0;
-        if (!TryAddRecord(ref entry, key, RecordKind.None, 0, reserved))
-            entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), index: Count);
+        if (!TryAddRecord(ref entry, key, RecordKind.None, tag: 0, reserved))
+            entry.OutOfLineIndex = AddOutOfLine(default, RecordArena.NullAddress, key.ToArray(), NextIndex);
         return Add(entry, hash);
     }
 
@@ -130,7 +136,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
         else
         {
-            int slot = AddOutOfLine(value, RecordArena.NullAddress, key, index: Count);
+            int slot = AddOutOfLine(value, RecordArena.NullAddress, key, NextIndex);
             entry.OutOfLineIndex = slot;
             UpdateNominalBytes(ref _outOfLine[slot]);
         }
@@ -161,8 +167,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (value.Object is not null)
         {
             long bytes = CountedSize.OfKey(_records.HeaderAt(entry.Record).NameLength, value.CountedBytes);
-            SetOutOfLine(ref entry, index, value, NominalBytesOf(entry.Record, value));
-            _outOfLine[entry.OutOfLineIndex].Bytes = bytes;
+            MoveOutOfLine(ref entry, index, value, NominalBytesOf(entry.Record, value));
+            _outOfLine[entry.OutOfLineIndex].CountedBytes = bytes;
         }
 
         return value;
@@ -225,30 +231,30 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     public void MeasureModified()
     {
-        for (; _measured < _modified.Count; _measured++)
+        for (; _measuredCount < _modifiedSlots.Count; _measuredCount++)
         {
-            ref OutOfLineValue item = ref _outOfLine[_modified[_measured]];
-            if (item.KeyIndex >= 0)
-                Recount(ref item, item.Bytes);
+            ref OutOfLineValue item = ref _outOfLine[_modifiedSlots[_measuredCount]];
+            if (!item.IsFree)
+                Recount(ref item, item.CountedBytes);
         }
     }
 
     /// <summary>
     /// The first phase of finishing a log entry: packs the small values that it modified back into records.
     /// </summary>
-    /// <param name="shrinks">Whether the table and its values give back spare memory from now on.</param>
+    /// <param name="shrinks">Whether the table and its values give back spare memory.</param>
     public void RepackModified(bool shrinks = false)
     {
-        _shrinks |= shrinks;
+        _keepsBuffersTight |= shrinks;
         if (shrinks && Count < _countAtLastRepack)
             TrimExcess();
 
         _countAtLastRepack = Count;
         MeasureModified();
-        foreach (int slot in _modified)
+        foreach (int slot in _modifiedSlots)
             Repack(slot, shrinks);
-        _modified.Clear();
-        _measured = 0;
+        _modifiedSlots.Clear();
+        _measuredCount = 0;
     }
 
     /// <summary>
@@ -258,7 +264,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// </summary>
     public void EndEntry()
     {
-        RepackModified(); // does nothing if the first phase has already run
+        RepackModified(); // so that a table that is used alone needs only this call
         long added = _records.AddedBytes;
         _records.Recycle();
         if (IsFragmented)
@@ -268,11 +274,11 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>Whether <see cref="Defragment"/> could reclaim memory. May be read from any thread.</summary>
     public bool IsFragmented => _records.IsFragmented || _records.IsEvacuating;
 
-    /// <inheritdoc cref="RecordArena.IsLoose"/>
+    /// <summary>Like IsFragmented, with a lower threshold for a node that is short of memory.</summary>
     public bool IsLoose => _records.IsLoose;
 
     /// <summary>
-    /// Defragments: moves about <paramref name="bytes"/> of records out of old blocks, which are released once empty.
+    /// Evacuates about <paramref name="bytes"/> of records out of old blocks, which are released once empty.
     /// Call it only between log entries.
     /// </summary>
     public void Defragment(int bytes)
@@ -284,16 +290,20 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             bytes -= _records.HeaderAt(record).Units * RecordArena.Unit;
             if (!_records.TryMove(record, out uint copy))
                 return;
-            // Find the table entry that points to the moved record. A link in a bucket's chain is an index + 1.
-            int link = Bucket(HashOf(_records.NameAt(record)));
-            while (At(link - 1).Item.Record != record)
-                link = At(link - 1).Next;
-            EntryAt(link - 1).Record = copy;
+            EntryAt(IndexOfRecord(record)).Record = copy;
         }
     }
 
-    /// <summary>Returns the nominal size of the key at an index, including its value and table entry.</summary>
-    public long BytesOf(int index)
+    private int IndexOfRecord(uint record)
+    {
+        int link = Bucket(HashOf(_records.NameAt(record)));
+        while (At(link - 1).Item.Record != record)
+            link = At(link - 1).Next;
+        return link - 1;
+    }
+
+    /// <summary>MEMORY USAGE: the table entry, plus the nominal size or the real size of a short record.</summary>
+    public long MemoryUsageAt(int index)
     {
         ref KeyEntry entry = ref EntryAt(index);
         if (entry.IsOutOfLine || _records.HeaderAt(entry.Record).IsLong)
@@ -325,7 +335,6 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             _records.PrefetchAt(entry.Record);
     }
 
-    /// <summary>Walks the bucket's chain. A link is an entry's index + 1, and 0 ends the chain.</summary>
     private int IndexOf(ReadOnlySpan<byte> key, uint hash)
     {
         int link = Bucket(hash);
@@ -371,7 +380,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             : new(HashValue.FromFlat(new ListPack(block, start + skip, header.ValueCapacity - skip), prefix));
     }
 
-    /// <summary>The nominal size of a key that is out of line or in a long record; otherwise 0.</summary>
+    /// <summary>A short record has no nominal size, and gives 0.</summary>
     private long NominalBytesOf(in KeyEntry entry) => entry.IsOutOfLine
         ? _outOfLine[entry.OutOfLineIndex].NominalBytes : NominalBytesOf(entry.Record, ValueIn(entry.Record));
 
@@ -382,7 +391,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private void StoreValue(ref KeyEntry entry, int index, in RedisValue value)
     {
         Span<byte> scratch = stackalloc byte[PackedValue.MaxIntegerBytes];
-        // A value that the caller may still modify in place is not packed until the log entry ends.
+        // Two kinds of value are packed only when the log entry ends: one that the caller may still modify in place,
+        // and one for a long record, whose old nominal size must last until then.
         if (!value.IsMutable && value.Pack(scratch) is { FitsRecord: true, IsLong: false } packed
             && TrySetRecord(ref entry, packed))
         {
@@ -393,7 +403,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         RedisValue owned = value.IsInShortRecord ? value.Clone() : value;
         if (!entry.IsOutOfLine)
         {
-            SetOutOfLine(ref entry, index, owned, NominalBytesOf(in entry));
+            MoveOutOfLine(ref entry, index, owned, NominalBytesOf(in entry));
             return;
         }
 
@@ -406,25 +416,33 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (packed.FitsRecord && TrySetRecord(ref entry, packed))
             return;
         RedisValue old = ValueAt(index);
-        int slackDivisor = _shrinks ? 8 : 4; // an eighth or a quarter of a reused buffer may stay unused
+        int slackDivisor = _keepsBuffersTight ? 8 : 4; // an eighth or a quarter of a reused buffer may stay unused
         if (old.CanHold(packed, slackDivisor))
         {
             RedisValue value = old.Overwrite(packed);
             if (entry.IsOutOfLine)
                 _outOfLine[entry.OutOfLineIndex].Value = value;
             else
-                value.Pack([]).CopyTo(_records.ValueAt(entry.Record)); // only an integer needs scratch space
+                value.Pack(scratch: []).CopyTo(_records.ValueAt(entry.Record)); // updates the length in its prefix
             return;
         }
 
-        // A string that is too long for a short record may fit a long one. It then also gets an out-of-line slot, which
-        // keeps the old nominal size until the log entry ends.
-        long nominalBytes = NominalBytesOf(in entry);
-        PackedValue text = PackedValue.FromLongText(packed.Bytes, packed.Length);
-        if (!packed.FitsRecord && text.FitsRecord && TrySetRecord(ref entry, text))
-            SetOutOfLine(ref entry, index, ValueIn(entry.Record), nominalBytes);
-        else
+        if (!TrySetLongRecord(ref entry, index, packed))
             StoreValue(ref entry, index, RedisValue.FromPacked(packed));
+    }
+
+    /// <summary>Stores a string that is too long for a short record, if it fits a long one.</summary>
+    private bool TrySetLongRecord(ref KeyEntry entry, int index, PackedValue packed)
+    {
+        long oldNominalBytes = NominalBytesOf(in entry);
+        PackedValue asLongText = PackedValue.FromLongText(packed.Bytes, packed.Length);
+        bool needsLongRecord = !packed.FitsRecord && asLongText.FitsRecord;
+        if (!needsLongRecord || !TrySetRecord(ref entry, asLongText))
+            return false;
+
+        // The slot only keeps the old nominal size until the log entry ends.
+        MoveOutOfLine(ref entry, index, ValueIn(entry.Record), oldNominalBytes);
+        return true;
     }
 
     private bool TryAddRecord(ref KeyEntry entry, ReadOnlySpan<byte> name, RecordKind kind, byte tag, int valueLength)
@@ -487,9 +505,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return slot;
     }
 
-    private void SetOutOfLine(ref KeyEntry entry, int index, in RedisValue value, long nominalBytes)
+    private void MoveOutOfLine(ref KeyEntry entry, int index, in RedisValue value, long nominalBytes)
     {
-        entry.OutOfLineIndex = AddOutOfLine(value, entry.Record, null, index);
+        entry.OutOfLineIndex = AddOutOfLine(value, entry.Record, name: null, index);
         _outOfLine[entry.OutOfLineIndex].NominalBytes = nominalBytes;
         MarkModified(entry.OutOfLineIndex);
     }
@@ -504,9 +522,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void MarkModified(int slot)
     {
-        // A slot that is already last in the list is added again only if it has been measured since.
-        if (_modified.Count == _measured || _modified[^1] != slot)
-            _modified.Add(slot);
+        bool isAlreadyPending = _modifiedSlots.Count != _measuredCount && _modifiedSlots[^1] == slot;
+        if (!isAlreadyPending)
+            _modifiedSlots.Add(slot);
     }
 
     /// <summary>
@@ -515,7 +533,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private void Repack(int slot, bool shrinks)
     {
         ref OutOfLineValue item = ref _outOfLine[slot];
-        if (item.KeyIndex < 0)
+        if (item.IsFree)
             return; // the value was removed or has already been repacked
         if (shrinks && item.Value.Object is { IsSparse: true })
             item.Value = item.Value.Clone(); // frees the excess capacity of a value that has shrunk
@@ -539,11 +557,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private static void UpdateNominalBytes(ref OutOfLineValue item) =>
         item.NominalBytes = NominalSlotBytes + HeapSize.Array(item.Name!.Length) + item.Value.MemoryBytes;
 
-    /// <summary>A key counts the same in a record as out of line.</summary>
     private long CountedBytesOf(in KeyEntry entry)
     {
         if (entry.IsOutOfLine)
-            return _outOfLine[entry.OutOfLineIndex].Bytes;
+            return _outOfLine[entry.OutOfLineIndex].CountedBytes;
         RecordHeader header = _records.HeaderAt(entry.Record);
         if (header.Kind == RecordKind.None)
             return 0;
@@ -562,7 +579,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void Recount(ref OutOfLineValue item, long before)
     {
-        item.Bytes = CountedSize.OfKey(NameOf(in item).Length, item.Value.CountedBytes);
-        DataBytes += item.Bytes - before;
+        item.CountedBytes = CountedSize.OfKey(NameOf(in item).Length, item.Value.CountedBytes);
+        DataBytes += item.CountedBytes - before;
     }
 }

@@ -7,12 +7,13 @@ namespace Redis.Server.Engine.Store;
 /// The keys of one database, as a deterministic state machine whose time is cluster time (<see cref="Databases.Now"/>,
 /// the leader's timestamp in the current log entry). Reads never change replicated state: an expired key appears
 /// absent, but stays until a log entry removes it. Every modification goes through
-/// <see cref="FindForWrite(ReadOnlySpan{byte})"/>, <see cref="Set"/>, <see cref="Store"/>, <see cref="Remove"/> or an
-/// expiry method, so that a snapshot in progress can save the old value first.
+/// BeforeModify, so that a snapshot or digest in progress sees the old value first. Expiry is judged by
+/// Databases.ExpiryCutoff, which is cluster time, except that nothing expires for the commands of an upstream Redis.
 /// </summary>
 /// <remarks>
-/// A small value is packed into one record with its key. Any other is "out of line". A key's ExpirySlot is its place
-/// in the heap of expiries, or 0 if it has no expiry.
+/// A key's index is its place in the KeyTable. Its ExpirySlot is its place in the heap of expiries, or 0
+/// if it has no expiry. A small value is packed into one record with its key. Large values, streams and hashes with
+/// expiring fields are always "out of line", so code that looks only for these uses OutOfLineValueAt.
 /// </remarks>
 internal sealed class Keyspace : IFieldExpiryObserver
 {
@@ -24,7 +25,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     private readonly Databases _databases;
     private KeyTable _keys = new();
     private ExpiryHeap _expiries;
-    private ExpiryTable _fieldExpiries = new(); // for each hash, the earliest expiry of its fields
+    private ExpiryTable _expiringHashes = new(); // by key: the earliest expiry of the hash's fields
     private SnapshotSection? _snapshot;
     private DigestSection? _digest;
     private WatchTable? _watched;
@@ -51,10 +52,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public int ExpiringCount => _expiries.Count;
 
     /// <summary>Number of hashes whose fields expire.</summary>
-    public int HashesWithExpiry => _fieldExpiries.Count;
+    public int HashesWithExpiry => _expiringHashes.Count;
 
     /// <summary>The earliest expiry of a key or hash field; long.MaxValue if there is none.</summary>
-    public long EarliestExpiry => Math.Min(_expiries.EarliestTime, _fieldExpiries.Earliest);
+    public long EarliestExpiry => Math.Min(_expiries.EarliestTime, _expiringHashes.Earliest);
 
     /// <summary>Mean remaining life of the expiring keys in milliseconds.</summary>
     public double AverageTtl(long now) => _expiries.AverageTtl(now);
@@ -62,7 +63,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>The <see cref="CountedSize"/> of all keys, values and tables.</summary>
     public long UsedMemory => _keys.DataBytes + TableBytes;
 
-    /// <inheritdoc cref="KeyTable.GarbageBytes"/>
+    /// <summary>An estimate of the memory that EndEntry would free.</summary>
     public long GarbageBytes => _keys.GarbageBytes;
 
     /// <summary>The index of keys by hash slot; null unless <see cref="IndexSlots"/> has enabled it.</summary>
@@ -122,7 +123,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public RedisValue Find(ReadOnlySpan<byte> key)
     {
         ref KeyEntry entry = ref _keys.Find(key, out int index);
-        if (Unsafe.IsNullRef(ref entry) || AppearsAbsent(in entry, index))
+        if (Unsafe.IsNullRef(ref entry) || CheckExpired(in entry, index))
         {
             RecordLookup(key, isFound: false);
             return default;
@@ -152,12 +153,12 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public RedisValue Peek(ReadOnlySpan<byte> key)
     {
         ref KeyEntry entry = ref _keys.Find(key, out int index);
-        return Unsafe.IsNullRef(ref entry) || AppearsAbsent(in entry, index) ? default : _keys.ValueAt(index);
+        return Unsafe.IsNullRef(ref entry) || CheckExpired(in entry, index) ? default : _keys.ValueAt(index);
     }
 
     /// <summary>Whether the key has expired, but has not been removed yet.</summary>
     public bool HoldsExpired(ReadOnlySpan<byte> key) =>
-        _keys.IndexOf(key) is >= 0 and int index && AppearsAbsent(in _keys.EntryAt(index), index);
+        _keys.IndexOf(key) is >= 0 and int index && CheckExpired(in _keys.EntryAt(index), index);
 
     /// <summary>Returns the key's value for modifying in place; none if absent. Removes an expired key.</summary>
     public RedisValue FindForWrite(ReadOnlySpan<byte> key) => FindForWrite(key, out _);
@@ -172,7 +173,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         if (index < 0)
             return default;
         ref KeyEntry found = ref _keys.EntryAt(index);
-        if (AppearsAbsent(in found, index))
+        if (CheckExpired(in found, index))
         {
             Expire(index);
             index = -1;
@@ -208,13 +209,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         int index = PrepareOverwrite(key, value.Type, keepExpiry, out bool isNew);
         Store(index, value);
-        if (value.Object == null)
+        if (value.Object == null) // a string
             return;
-        // As in Redis, only a new key wakes blocked clients.
-        if (isNew)
-        {
+        if (isNew) // as in Redis, only a new key wakes blocked clients
             _databases.Blocked.SignalKeyAsReady(Number, key);
-        }
 
         if (value.Object is HashValue { Expiry: not null } hash)
             ScheduleFieldExpiry(key, hash);
@@ -249,7 +247,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         int index = _keys.IndexOf(key);
         if (index < 0)
             return false;
-        if (AppearsAbsent(in _keys.EntryAt(index), index))
+        if (CheckExpired(in _keys.EntryAt(index), index))
         {
             Expire(index);
             return false;
@@ -257,7 +255,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         if (isLazy && _keys.OutOfLineValueAt(index).Object is { FreeEffort: > lazyFreeThreshold })
             _databases.CountLazilyFreed(1);
-        RemoveEntry(index);
+        RemoveAt(index);
         return true;
     }
 
@@ -295,18 +293,18 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// </summary>
     public int RemoveExpired(int budget)
     {
-        int expired = 0;
-        while (expired < budget && _expiries.EarliestTime < _databases.Now)
+        int keys = 0;
+        while (keys < budget && _expiries.EarliestTime < _databases.Now)
         {
             Expire(_expiries.EarliestKeyIndex);
-            expired++;
+            keys++;
         }
 
-        int keys = expired;
-        while (expired < budget && _fieldExpiries.Earliest < _databases.Now)
-            expired += ExpireFields(_fieldExpiries.EarliestName, budget - expired);
-        ActivelyExpired = (ActivelyExpired.Keys + keys, ActivelyExpired.Fields + expired - keys);
-        return expired;
+        int fields = 0;
+        while (keys + fields < budget && _expiringHashes.Earliest < _databases.Now)
+            fields += ExpireFields(_expiringHashes.EarliestName, budget - keys - fields);
+        ActivelyExpired = (ActivelyExpired.Keys + keys, ActivelyExpired.Fields + fields);
+        return keys + fields;
     }
 
     /// <summary>
@@ -315,9 +313,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void ScheduleFieldExpiry(ReadOnlySpan<byte> key, HashValue hash)
     {
         if (hash.Expiry is { } fields)
-            _fieldExpiries.Set(key, fields.Earliest);
-        else if (_fieldExpiries.Count > 0)
-            _fieldExpiries.Remove(key);
+            _expiringHashes.Set(key, fields.Earliest);
+        else if (_expiringHashes.Count > 0)
+            _expiringHashes.Remove(key);
     }
 
     /// <summary>Removes all keys (FLUSHDB).</summary>
@@ -378,7 +376,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         Clear();
         _keys = loaded._keys;
         _expiries = loaded._expiries;
-        _fieldExpiries = loaded._fieldExpiries;
+        _expiringHashes = loaded._expiringHashes;
         RebuildSlotIndex();
     }
 
@@ -397,7 +395,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         other.MarkModified();
         (_keys, other._keys) = (other._keys, _keys);
         (_expiries, other._expiries) = (other._expiries, _expiries);
-        (_fieldExpiries, other._fieldExpiries) = (other._fieldExpiries, _fieldExpiries);
+        (_expiringHashes, other._expiringHashes) = (other._expiringHashes, _expiringHashes);
         (_snapshot, other._snapshot) = (other._snapshot, _snapshot);
         (_digest, other._digest) = (other._digest, _digest);
         (SnapshotEpoch, other.SnapshotEpoch) = (other.SnapshotEpoch, SnapshotEpoch);
@@ -429,16 +427,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _databases.Observer?.OnFieldExpiring(Number, key, field);
     }
 
-    /// <summary>
-    /// If <paramref name="isChanged"/> is true, lists the field in the next keyspace notification about a hash. Returns
-    /// <paramref name="isChanged"/>.
-    /// </summary>
-    public bool AddChangedField(ReadOnlySpan<byte> field, bool isChanged = true)
-    {
-        if (isChanged)
-            _databases.Observer?.OnFieldChanged(field);
-        return isChanged;
-    }
+    /// <summary>Lists the field in the next keyspace notification about a hash.</summary>
+    public void AddChangedField(ReadOnlySpan<byte> field) => _databases.Observer?.OnFieldChanged(field);
 
     /// <summary>
     /// Notifies that a key's whole value was replaced. Does nothing if the key did not exist (<paramref name="before"/>
@@ -472,8 +462,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         RedisValue value = Peek(key);
         long expiry = value.IsNone ? -1 : ExpiryOf(key);
-        long earliest = Math.Min(expiry < 0 ? long.MaxValue : expiry, value.Object?.EarliestExpiry ?? long.MaxValue);
-        Watch(key, watches, !value.IsNone, earliest);
+        long keyExpiry = expiry < 0 ? long.MaxValue : expiry;
+        long fieldExpiry = value.Object?.EarliestExpiry ?? long.MaxValue;
+        Watch(key, watches, exists: !value.IsNone, Math.Min(keyExpiry, fieldExpiry));
     }
 
     /// <summary>
@@ -514,7 +505,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     /// <summary>Whether the key at an index has expired and so appears absent to readers.</summary>
-    public bool IsExpiredAt(int index) => AppearsAbsent(in _keys.EntryAt(index), index);
+    public bool IsExpiredAt(int index) => CheckExpired(in _keys.EntryAt(index), index);
 
     /// <summary>
     /// Returns the seconds since the last access to a key that the caller has found; 0 under an LFU policy.
@@ -522,8 +513,9 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public int IdleSeconds(ReadOnlySpan<byte> key, long now)
     {
         ref KeyEntry entry = ref _keys.Find(key, out _);
-        return Unsafe.IsNullRef(ref entry) || _databases.Frequencies is not null ? 0
-            : Databases.SecondsSince(entry.Usage, now);
+        if (Unsafe.IsNullRef(ref entry) || _databases.Frequencies is not null)
+            return 0;
+        return Databases.SecondsSince(entry.Usage, now);
     }
 
     /// <summary>The <see cref="KeyEntry.Usage"/> of a key that the caller has found.</summary>
@@ -539,7 +531,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>Gives all keys the usage of a new one.</summary>
     public void ResetUsage()
     {
-        for (int index = 0, usage = _databases.InitialUsage; index < Count; index++)
+        int usage = _databases.InitialUsage;
+        for (int index = 0; index < Count; index++)
             SetUsageAt(index, usage);
     }
 
@@ -552,10 +545,10 @@ internal sealed class Keyspace : IFieldExpiryObserver
     };
 
     /// <summary>Returns the index of one of the <see cref="ExpiringCount"/> keys that have an expiry.</summary>
-    public int ExpiringAt(int position) => _expiries.KeyIndexAt(position);
+    public int IndexOfExpiring(int position) => _expiries.KeyIndexAt(position);
 
-    /// <summary>The index of the key that expires first. Unlike other positions, it is the same on all nodes.</summary>
-    public int FirstExpiring => _expiries.EarliestKeyIndex;
+    /// <summary>The index of the key that expires first. All nodes agree on which key that is.</summary>
+    public int IndexOfFirstExpiring => _expiries.EarliestKeyIndex;
 
     /// <summary>The memory that the removal of the key at an index frees.</summary>
     public long CountedBytesAt(int index) => _keys.CountedBytesAt(index) + KeyTable.BytesPerEntry;
@@ -567,13 +560,13 @@ internal sealed class Keyspace : IFieldExpiryObserver
         ref KeyEntry entry = ref _keys.Find(key, out int index);
         if (Unsafe.IsNullRef(ref entry) || (needsExpiry && entry.ExpirySlot == 0))
             return false;
-        if (AppearsAbsent(in entry, index))
+        if (CheckExpired(in entry, index))
         {
             Expire(index);
             return false;
         }
 
-        RemoveEntry(index);
+        RemoveAt(index);
         _databases.EvictedKeys++;
         SignalModified(key, EventClass.Evicted, "evicted"u8);
         return true;
@@ -593,7 +586,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     /// <summary>Estimates the bytes used by an existing key, its value and its table entries (MEMORY USAGE).</summary>
-    public long MemoryOf(ReadOnlySpan<byte> key) => _keys.IndexOf(key) is >= 0 and int index ? _keys.BytesOf(index) : 0;
+    public long MemoryOf(ReadOnlySpan<byte> key) =>
+        _keys.IndexOf(key) is >= 0 and int index ? _keys.MemoryUsageAt(index) : 0;
 
     /// <summary>CONFIG RESETSTAT.</summary>
     public void ResetStatistics()
@@ -611,15 +605,13 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>One step of SCAN with the cursor values that release 0.1.0 of this server uses.</summary>
     public ulong ScanBuckets(ulong cursor, List<int> found) => _keys.ScanBuckets(cursor, found);
 
-    /// <summary>
-    /// Whether <see cref="Defragment"/> could reclaim fragmented memory. May be read from any thread.
-    /// </summary>
+    /// <summary>Whether <see cref="Defragment"/> could reclaim memory. May be read from any thread.</summary>
     public bool IsFragmented => _keys.IsFragmented;
 
-    /// <inheritdoc cref="KeyTable.IsLoose"/>
+    /// <summary>Like IsFragmented, with a lower threshold for a node that is short of memory.</summary>
     public bool IsLoose => _keys.IsLoose;
 
-    /// <inheritdoc cref="KeyTable.SpareBytes"/>
+    /// <summary>The free space between records. May be read from any thread.</summary>
     public long SpareBytes => _keys.SpareBytes;
 
     /// <summary>Defragments about <paramref name="bytes"/> of records.</summary>
@@ -709,7 +701,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _digest = null;
         _keys = new KeyTable();
         _expiries = new ExpiryHeap(_keys);
-        _fieldExpiries = new ExpiryTable();
+        _expiringHashes = new ExpiryTable();
         RebuildSlotIndex();
     }
 
@@ -719,23 +711,20 @@ internal sealed class Keyspace : IFieldExpiryObserver
             Slots = new SlotIndex(_keys);
     }
 
-    /// <summary>
-    /// Finds or adds a key that is about to be overwritten, and returns its index. <paramref name="length"/> is the
-    /// size of the new value, if known.
-    /// </summary>
+    /// <summary>Finds or adds a key that is about to be overwritten, and returns its index.</summary>
     private int PrepareOverwrite(
-        ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int length = 0)
+        ReadOnlySpan<byte> key, RedisType type, bool keepExpiry, out bool isNew, int valueSizeHint = 0)
     {
-        int index = _keys.GetOrAdd(key, out bool existed, length);
-        if (existed && AppearsAbsent(in _keys.EntryAt(index), index))
+        int index = _keys.GetOrAdd(key, out bool existed, valueSizeHint);
+        if (existed && CheckExpired(in _keys.EntryAt(index), index))
         {
             Expire(index);
-            index = _keys.GetOrAdd(key, out existed, length);
+            index = _keys.GetOrAdd(key, out existed, valueSizeHint);
         }
 
         isNew = !existed;
         ref KeyEntry found = ref _keys.EntryAt(index);
-        if (!existed)
+        if (isNew)
         {
             found.Usage = _databases.InitialUsage;
             MarkModified();
@@ -772,36 +761,31 @@ internal sealed class Keyspace : IFieldExpiryObserver
         _watched?.OnModified(key);
     }
 
-    private bool IsExpired(int expirySlot) => expirySlot != 0 && IsPast(_expiries.TimeOf(expirySlot));
-
     /// <summary>
-    /// Whether the key appears absent: it has expired, or it is a hash whose fields all have. During a read, this may
-    /// also set Databases.SawExpiredKey.
+    /// Returns whether the key has expired by cluster time, or is a hash whose fields all have. Cluster time can lag
+    /// behind the leader's clock. If an expiry lies between the two, the check sets Databases.SawExpiredKey, and the
+    /// current read is repeated after a new log entry has advanced cluster time.
     /// </summary>
-    private bool AppearsAbsent(in KeyEntry entry, int index) =>
-        IsExpired(entry.ExpirySlot) || (_fieldExpiries.Count > 0 && AreAllFieldsExpired(index));
+    private bool CheckExpired(in KeyEntry entry, int index) =>
+        CheckKeyExpired(entry.ExpirySlot) || (_expiringHashes.Count > 0 && CheckAllFieldsExpired(index));
 
-    // The field with the earliest expiry may have expired by the leader's wall clock, but not yet by cluster time. In
-    // that case this method sets SawExpiredKey, so that the read is repeated after a new entry has advanced cluster
-    // time.
-    private bool AreAllFieldsExpired(int index)
-    {
-        // A hash with expiring fields is never packed into a record.
-        if (_keys.OutOfLineValueAt(index).Object is not { } value)
-            return false;
-        _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock
-            && value.EarliestExpiry >= _databases.Now;
-        return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
-    }
+    private bool CheckKeyExpired(int expirySlot) => expirySlot != 0 && CheckPast(_expiries.TimeOf(expirySlot));
 
-    // Cluster time advances only with log entries, so it can lag behind the leader's wall clock. If the expiry lies
-    // between the two, this sets SawExpiredKey, and the read is repeated after a new entry has advanced cluster time.
-    private bool IsPast(long expiry)
+    private bool CheckPast(long expiry)
     {
         if (expiry < _databases.ExpiryCutoff)
             return true;
         _databases.SawExpiredKey |= expiry < _databases.LeaderClock;
         return false;
+    }
+
+    private bool CheckAllFieldsExpired(int index)
+    {
+        if (_keys.OutOfLineValueAt(index).Object is not { } value)
+            return false;
+        _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock
+            && value.EarliestExpiry >= _databases.Now;
+        return value.IsFullyExpiredAt(_databases.ExpiryCutoff);
     }
 
     /// <summary>Removes at most <paramref name="budget"/> expired fields of a hash, and returns their number.</summary>
@@ -810,7 +794,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
         int index = _keys.IndexOf(key);
         if (index < 0 || _keys.OutOfLineValueAt(index).Object is not HashValue { Expiry: not null })
         {
-            _fieldExpiries.Remove(key);
+            _expiringHashes.Remove(key); // stale: overwriting a hash does not remove it from this table
             return 0;
         }
 
@@ -822,7 +806,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
             SignalFieldsExpired(key);
         if (hash.Count == 0)
         {
-            RemoveEntry(index);
+            RemoveAt(index);
             SignalModified(key, EventClass.Generic, "del"u8);
         }
 
@@ -836,24 +820,24 @@ internal sealed class Keyspace : IFieldExpiryObserver
 
         // A hash also expires when all its fields have. If a write finds such a hash before ExpireFields does, the
         // "hexpired" event for those fields must be published here.
-        bool isByFields = slot == 0 || _expiries.TimeOf(slot) >= _databases.Now;
-        if (isByFields && _keys.OutOfLineValueAt(index).Object is HashValue hash)
+        bool isDueToFields = slot == 0 || _expiries.TimeOf(slot) >= _databases.Now;
+        if (isDueToFields && _keys.OutOfLineValueAt(index).Object is HashValue hash)
             _databases.Observer?.OnAllFieldsExpiring(hash);
 
-        RemoveEntry(index);
+        RemoveAt(index);
         ExpiredKeys++;
         _watched?.OnExpired(key);
         _databases.Observer?.OnExpired(key);
-        if (isByFields)
+        if (isDueToFields)
             Notify(EventClass.Hash, "hexpired"u8, key);
 
         Notify(EventClass.Expired, "expired"u8, key);
     }
 
-    private void RemoveEntry(int index)
+    private void RemoveAt(int index)
     {
-        if (_fieldExpiries.Count > 0)
-            _fieldExpiries.Remove(_keys.KeyAt(index));
+        if (_expiringHashes.Count > 0)
+            _expiringHashes.Remove(_keys.KeyAt(index));
         int last = _keys.Count - 1;
         BeforeModify(index);
         // Save the last key too: it moves to the removed key's index, which the snapshot may already have passed.

@@ -23,10 +23,12 @@ internal struct OutOfLineValue
     public int KeyIndex;
 
     /// <summary>The key's <see cref="CountedSize"/> when it was last measured.</summary>
-    public long Bytes;
+    public long CountedBytes;
 
     /// <summary>The size for MEMORY USAGE, as of the end of the last log entry.</summary>
     public long NominalBytes;
+
+    public readonly bool IsFree => KeyIndex < 0;
 }
 
 /// <summary>A slab of <see cref="OutOfLineValue"/> slots. Slots never move, and free ones are reused.</summary>

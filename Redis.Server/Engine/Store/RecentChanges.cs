@@ -35,23 +35,26 @@ internal sealed class RecentChanges : ISnapshotPart
 
     // Up to this many keys, a vectorized search for each is faster than a lookup for each change.
     private const int MaxSearches = 32;
-    private const string Field = "raft-recent-changes";
+    private const string FieldName = "raft-recent-changes";
     private const byte Format = 1;
     private const int HeaderBytes = 1 + 1 + (4 * sizeof(long)) + sizeof(int);
+    private const int BytesPerChange = 2 * sizeof(int);
 
     // For each change, the key's hash and the entry's log index. The first _count items hold all changes after the log
-    // index _forgotten, in log order. Both arrays are empty while nothing is recorded.
+    // index _forgottenThrough, in log order. Both arrays are empty until Start.
     private int[] _hashes = [];
     private long[] _indexes = [];
     private int _count;
-    private long _forgotten;
+    private long _forgottenThrough;
 
     // The log index of the current or last entry.
-    private long _entry;
+    private long _currentIndex;
+
+    // The last log index before the current period, and the time at which the period began.
     private (long Index, long Time) _periodStart;
 
     // False between entries: a command that bypasses the log runs on one node only, and must not be recorded.
-    private bool _recordsEntry;
+    private bool _isInRecordedEntry;
 
     public bool IsRecording => _hashes.Length > 0;
 
@@ -77,10 +80,10 @@ internal sealed class RecentChanges : ISnapshotPart
             return;
 
         Reset(CapacityOf(capacityBits));
-        _entry = index;
-        _forgotten = index;
+        _currentIndex = index;
+        _forgottenThrough = index;
         _periodStart = (index, time);
-        _recordsEntry = false;
+        _isInRecordedEntry = false;
     }
 
     public void BeginEntry(long index, long time)
@@ -88,14 +91,14 @@ internal sealed class RecentChanges : ISnapshotPart
         if (!IsRecording)
             return;
 
-        if (index < _entry)
+        if (index < _currentIndex)
         {
-            Reset(0); // the state was imported from a cluster with another log
+            StopRecording(); // the state was imported from a cluster with another log
             return;
         }
 
-        _entry = index;
-        _recordsEntry = true;
+        _currentIndex = index;
+        _isInRecordedEntry = true;
         if (time - _periodStart.Time >= PeriodMilliseconds || index - _periodStart.Index >= PeriodEntries)
         {
             ForgetThrough(_periodStart.Index);
@@ -103,19 +106,19 @@ internal sealed class RecentChanges : ISnapshotPart
         }
     }
 
-    public void EndEntry() => _recordsEntry = false;
+    public void EndEntry() => _isInRecordedEntry = false;
 
     public void OnModified(int database, ReadOnlySpan<byte> key)
     {
-        if (_recordsEntry)
+        if (_isInRecordedEntry)
             Add(database, key);
     }
 
     /// <summary>A database is flushed, swapped or replaced, which may change any key.</summary>
     public void OnDatabaseReplaced()
     {
-        if (_recordsEntry)
-            ForgetThrough(_entry);
+        if (_isInRecordedEntry)
+            ForgetThrough(_currentIndex);
     }
 
     /// <summary>Whether it is certain that no entry after <paramref name="index"/> has modified the keys.</summary>
@@ -123,7 +126,7 @@ internal sealed class RecentChanges : ISnapshotPart
     /// <param name="index">A log index.</param>
     public bool ProvesUnchanged(ReadOnlySpan<byte> keys, long index)
     {
-        if (!IsRecording || index < _forgotten)
+        if (!IsRecording || index < _forgottenThrough)
             return false;
 
         ReadOnlySpan<int> changed = _hashes.AsSpan(CountThrough(index).._count);
@@ -147,15 +150,15 @@ internal sealed class RecentChanges : ISnapshotPart
         if (!IsRecording)
             return;
 
-        byte[] field = new byte[HeaderBytes + (2 * sizeof(int) * _count)];
+        byte[] field = new byte[HeaderBytes + (BytesPerChange * _count)];
         ByteWriter writer = WriteHeader(field);
         for (int i = 0; i < _count; i++)
-            writer = writer.Put((int)(_indexes[i] - (i == 0 ? _forgotten : _indexes[i - 1])));
+            writer = writer.Put((int)(_indexes[i] - IndexBefore(i)));
 
         foreach (int hash in _hashes.AsSpan(0, _count))
             writer = writer.Put(hash);
 
-        extras.Add(Field, field);
+        extras.Add(FieldName, field);
     }
 
     /// <summary>Saves a sum of the changes, so that their order within an entry does not affect the digest.</summary>
@@ -170,31 +173,31 @@ internal sealed class RecentChanges : ISnapshotPart
 
         byte[] field = new byte[HeaderBytes + sizeof(long)];
         WriteHeader(field).Put(sum);
-        extras.Add(Field, field);
+        extras.Add(FieldName, field);
     }
 
     public void Restore(RdbExtras extras)
     {
-        if (extras.Find(Field) is not { } field)
+        if (extras.Find(FieldName) is not { } field)
         {
-            Reset(0);
+            StopRecording();
             return;
         }
 
         ByteReader reader = new(new ReadOnlySpan<byte>(field), 0);
         if (reader.Byte() != Format)
-            throw new FormatException($"{Field} has an unknown format");
+            throw new FormatException($"{FieldName} has an unknown format");
 
         Reset(CapacityOf(reader.Byte()));
-        _entry = reader.Long();
-        _forgotten = reader.Long();
+        _currentIndex = reader.Long();
+        _forgottenThrough = reader.Long();
         _periodStart = (Index: reader.Long(), Time: reader.Long());
-        int count = reader.Count(2 * sizeof(int));
+        int count = reader.Count(BytesPerChange);
         if (count > _hashes.Length)
-            throw new FormatException($"{Field} has more changes than its capacity");
+            throw new FormatException($"{FieldName} has more changes than its capacity");
 
         for (int i = 0; i < count; i++)
-            _indexes[i] = (i == 0 ? _forgotten : _indexes[i - 1]) + (uint)reader.Int();
+            _indexes[i] = IndexBefore(i) + (uint)reader.Int();
 
         for (; _count < count; _count++)
             _hashes[_count] = reader.Int();
@@ -215,8 +218,12 @@ internal sealed class RecentChanges : ISnapshotPart
         bits <= MaxCapacityBits ? 1 << bits : throw new FormatException($"2^{bits} recent changes are too many");
 
     private ByteWriter WriteHeader(byte[] field) => new ByteWriter(field).Put(Format)
-        .Put((byte)BitOperations.Log2((uint)_hashes.Length)).Put(_entry).Put(_forgotten).Put(_periodStart.Index)
-        .Put(_periodStart.Time).Put(_count);
+        .Put((byte)BitOperations.Log2((uint)_hashes.Length)).Put(_currentIndex).Put(_forgottenThrough)
+        .Put(_periodStart.Index).Put(_periodStart.Time).Put(_count);
+
+    private long IndexBefore(int change) => change == 0 ? _forgottenThrough : _indexes[change - 1];
+
+    private void StopRecording() => Reset(capacity: 0);
 
     private void Reset(int capacity)
     {
@@ -231,11 +238,11 @@ internal sealed class RecentChanges : ISnapshotPart
             ForgetThrough(_indexes[_count / 4]); // the oldest quarter, rounded up to whole entries
 
         // The current entry's earlier changes have been forgotten, so recording its other changes would prove nothing.
-        if (_entry <= _forgotten)
+        if (_currentIndex <= _forgottenThrough)
             return;
 
         _hashes[_count] = HashOf(database, key);
-        _indexes[_count++] = _entry;
+        _indexes[_count++] = _currentIndex;
     }
 
     private void ForgetThrough(long index)
@@ -244,7 +251,7 @@ internal sealed class RecentChanges : ISnapshotPart
         _count -= dropped;
         _hashes.AsSpan(dropped, _count).CopyTo(_hashes);
         _indexes.AsSpan(dropped, _count).CopyTo(_indexes);
-        _forgotten = Math.Max(_forgotten, index);
+        _forgottenThrough = Math.Max(_forgottenThrough, index);
     }
 
     /// <summary>The number of recorded changes by the entries up to an index.</summary>

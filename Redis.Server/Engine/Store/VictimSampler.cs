@@ -84,7 +84,8 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
             }
             Keyspace keyspace = keyspaces[0];
             int index = (int)(position - first);
-            _samples[i] = new Victim(keyspace, scope == EvictionScope.Volatile ? keyspace.ExpiringAt(index) : index);
+            int keyIndex = scope == EvictionScope.Volatile ? keyspace.IndexOfExpiring(index) : index;
+            _samples[i] = new Victim(keyspace, keyIndex);
         }
 
         for (int i = 0; i < count; i++)

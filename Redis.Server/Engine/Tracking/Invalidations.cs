@@ -11,8 +11,9 @@ namespace Redis.Server.Engine.Tracking;
 /// </summary>
 /// <remarks>
 /// The table is node-local, not replicated. It is used by a single thread, which both applies log entries and runs
-/// reads, so no change is missed. A <see cref="TrackingSession"/> is one client's CLIENT TRACKING state. See
-/// https://redis.io/docs/latest/develop/reference/client-side-caching/
+/// reads, so no change is missed. A <see cref="TrackingSession"/> is one client's CLIENT TRACKING state, and an item of
+/// the table is a (key, session) pair. A session's invalidations go to its "receiver": the client or its REDIRECT
+/// target. See https://redis.io/docs/latest/develop/reference/client-side-caching/
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
@@ -26,19 +27,20 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     private readonly List<KeyPosition> _positions = [];
 
     // Invalidations that wait for the end of the running client's reply. A null key invalidates everything.
-    private readonly List<(TrackingSession Session, byte[]? Key)> _ownChanges = [];
+    private readonly List<(TrackingSession Session, byte[]? Key)> _deferred = [];
 
     private long _maxKeys = long.MaxValue;
 
-    // The table's own share of memory, which it may always use. Beyond that, it borrows from SpareBytes.
-    private long _ownBytes = long.MaxValue;
+    // The memory that the table may always use. Beyond that, it borrows from SpareBytes.
+    private long _guaranteedBytes = long.MaxValue;
 
     /// <summary>The reusable buffer for outgoing messages.</summary>
     private RespWriter Message { get; } = new();
 
     private Action<TrackingSession, byte[]> OnChanged => field ??= (session, key) =>
     {
-        if (!(session.Has(TrackingModes.NoLoop) && session.Client == RunningClient))
+        bool isSuppressed = session.Has(TrackingModes.NoLoop) && session.Client == RunningClient;
+        if (!isSuppressed)
             SendOrDefer(session, key);
     };
 
@@ -73,20 +75,19 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// <summary>The number of tracked keys.</summary>
     public int KeyCount => _table.KeyCount;
 
-    /// <summary>The number of tracked (key, client) pairs.</summary>
     public long ItemCount => _table.ItemCount;
 
     /// <inheritdoc cref="TrackingTable.Bytes"/>
     public long Bytes => _table.Bytes;
 
-    /// <summary>Returns the bytes that the table may borrow now, beyond its own share.</summary>
+    /// <summary>Returns the bytes that the table may borrow now, beyond its guaranteed share.</summary>
     public Func<long> SpareBytes { get; set; } = static () => 0;
 
-    /// <summary>Whether the table exceeds its own share. Any thread may read it, as a hint.</summary>
-    public bool IsBorrowing => _table.Bytes > _ownBytes;
+    /// <summary>Whether the table exceeds its guaranteed share. Any thread may read it, as a hint.</summary>
+    public bool IsBorrowing => _table.Bytes > _guaranteedBytes;
 
     /// <summary>Whether the table has borrowed more than is spare now.</summary>
-    public bool IsOverLimit => IsBorrowing && _table.Bytes - _ownBytes > SpareBytes();
+    public bool IsOverLimit => IsBorrowing && _table.Bytes - _guaranteedBytes > SpareBytes();
 
     /// <summary>Whether the table has items of clients that have left. Any thread may read it, as a hint.</summary>
     public bool HasStaleItems => _table.HasStaleItems;
@@ -95,7 +96,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public int PrefixCount => _prefixes.Count;
 
     /// <summary>Whether <see cref="FlushOwnChanges"/> or <see cref="Broadcast"/> has invalidations to send.</summary>
-    public bool HasPending => _ownChanges.Count > 0 || _prefixes.HasChanged;
+    public bool HasPending => _deferred.Count > 0 || _prefixes.HasChanged;
 
     public void Enable(TrackingSession session, IReadOnlyList<byte[]> prefixes)
     {
@@ -138,14 +139,13 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
             ReadOnlySpan<byte> key = args[position.Position];
             long before = _table.Bytes;
 
-            // A key that is larger than the table's own share is invalidated instead of being tracked. On a full node,
-            // it would displace all other keys and still not fit.
-            if (TrackingTable.BytesOf(key.Length) > _ownBytes)
+            // On a full node, a key of this size would displace all others and still not fit. Invalidate it instead.
+            if (TrackingTable.BytesOf(key.Length) > _guaranteedBytes)
                 SendOrDefer(session, key.ToArray());
             else
                 _table.Add(key, session);
 
-            EvictExcess(keptBytes: before);
+            EvictExcess(downToBytes: before); // if memory is short, frees about as much as this key took
         }
 
         _positions.ClearAndTrim();
@@ -160,7 +160,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     {
         KeyFinder.TryFind(command, args, _positions);
         foreach (KeyPosition position in _positions)
-            _ownChanges.Add((session, args[position.Position].ToArray()));
+            _deferred.Add((session, args[position.Position].ToArray()));
 
         _positions.ClearAndTrim();
     }
@@ -169,18 +169,18 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// Limits the table's keys (0 means no limit), and sets the bytes that it may take even if none are spare. A key
     /// that is evicted for a limit is invalidated, because its next change could not be reported.
     /// </summary>
-    public void SetLimits(long maxKeys, long ownBytes)
+    public void SetLimits(long maxKeys, long guaranteedBytes)
     {
         _maxKeys = maxKeys > 0 ? maxKeys : long.MaxValue;
-        _ownBytes = ownBytes;
-        EvictExcess(keptBytes: _table.Bytes); // enforces only maxKeys; Trim reduces the bytes in steps
+        _guaranteedBytes = guaranteedBytes;
+        EvictExcess(downToBytes: _table.Bytes); // evicts only for maxKeys, and leaves excess bytes to Trim
     }
 
     /// <summary>Takes one short step towards a table that has no stale items, and fits into its memory.</summary>
     public void Trim()
     {
         _table.Sweep(SweptItems);
-        EvictExcess(keptBytes: _table.Bytes - TrimBytes);
+        EvictExcess(downToBytes: _table.Bytes - TrimBytes);
     }
 
     public void OnModified(ReadOnlySpan<byte> key)
@@ -205,15 +205,15 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     public void InvalidateAll()
     {
         foreach (TrackingSession session in _sessions)
-            SendOrDefer(session, null);
+            SendOrDefer(session, key: null);
 
         _table.Clear(_sessions);
     }
 
-    /// <summary>Flushes one session's cache, ahead of the reply to a command of its client that still runs.</summary>
+    /// <summary>Invalidates one session's whole cache at once, even if its client's command still runs.</summary>
     public void InvalidateAllNow(TrackingSession session) => Send(session, keys: null, beforeReply: true);
 
-    /// <summary>Tells a client to flush its cache, if a session of this node sends it invalidations.</summary>
+    /// <summary>Invalidates a client's whole cache, if it is the receiver of a session of this node.</summary>
     public void InvalidateAllOf(ISubscriber receiver)
     {
         TrackingSession? session = _sessions.FirstOrDefault(one => ReceiverOf(one) == receiver);
@@ -227,10 +227,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// </summary>
     public void FlushOwnChanges(bool beforeReply = false)
     {
-        foreach ((TrackingSession session, byte[]? key) in _ownChanges)
+        foreach ((TrackingSession session, byte[]? key) in _deferred)
             Send(session, key is null ? null : [key], beforeReply);
 
-        _ownChanges.ClearAndTrim();
+        _deferred.ClearAndTrim();
     }
 
     /// <summary>Sends the batched BCAST invalidations.</summary>
@@ -245,7 +245,7 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     /// everything, and that null is written in the tracking client's RESP version.
     /// </summary>
     public void SendRedirected(ISubscriber target, IReadOnlyList<byte[]>? keys, int versionOfNull) =>
-        Send(target, isRedirected: true, keys, versionOfNull, beforeReply: false);
+        Push(target, isRedirected: true, keys, versionOfNull, beforeReply: false);
 
     /// <summary>Notifies a client that its REDIRECT target is gone.</summary>
     public void BreakRedirect(TrackingSession session)
@@ -258,42 +258,39 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         session.Redirect == 0 ? session.Client : FindClient(session.Redirect);
 
     /// <summary>
-    /// Evicts keys while the table exceeds a limit. For the memory limit it stops at <paramref name="keptBytes"/>, so
+    /// Evicts keys while the table exceeds a limit. For the memory limit it stops at <paramref name="downToBytes"/>, so
     /// that no single request does all the work.
     /// </summary>
-    private void EvictExcess(long keptBytes)
+    private void EvictExcess(long downToBytes)
     {
-        while (_table.KeyCount > _maxKeys || (_table.Bytes > keptBytes && IsOverLimit))
+        while (_table.KeyCount > _maxKeys || (_table.Bytes > downToBytes && IsOverLimit))
             _table.Evict(OnEvicted);
     }
 
     private void SendOrDefer(TrackingSession session, byte[]? key)
     {
         if (session.Client == RunningClient)
-            _ownChanges.Add((session, key));
+            _deferred.Add((session, key));
         else
             Send(session, key is null ? null : [key]);
     }
 
-    /// <summary>
-    /// Sends an invalidation to the client, or to its REDIRECT target at this or another node. Null keys invalidate
-    /// everything.
-    /// </summary>
+    /// <summary>Sends an invalidation to the session's receiver. Null keys invalidate everything.</summary>
     private void Send(TrackingSession session, IReadOnlyList<byte[]>? keys, bool beforeReply = false)
     {
         ISubscriber? receiver = ReceiverOf(session);
         if (receiver is not null)
         {
-            Send(receiver, isRedirected: session.Redirect != 0, keys, session.Client.ProtocolVersion, beforeReply);
+            Push(receiver, isRedirected: session.Redirect != 0, keys, session.Client.ProtocolVersion, beforeReply);
             return;
         }
 
-        bool isRelayed = session.Relay?.Invoke(keys) ?? false;
+        bool isRelayed = session.Relay?.Invoke(keys) ?? false; // to a target at another node
         if (!isRelayed)
             BreakRedirect(session);
     }
 
-    private void Send(
+    private void Push(
         ISubscriber receiver, bool isRedirected, IReadOnlyList<byte[]>? keys, int versionOfNull, bool beforeReply)
     {
         Message.Clear();

@@ -26,7 +26,8 @@ internal readonly struct ElementAddress(long address)
 /// </summary>
 /// <remarks>
 /// Elements are only appended, and a freed range is never reused. A span, or a copy from <see cref="Freeze"/>, thus
-/// stays readable. The owner reclaims memory by moving the live elements out of a block.
+/// stays readable. The owner reclaims memory by "evacuating" a block: it adds the live elements again, and frees the
+/// old copies. A block whose elements are all freed is "emptied". Releasing it leaves its index "vacant", for reuse.
 /// </remarks>
 internal sealed class ElementBlocks
 {
@@ -44,25 +45,25 @@ internal sealed class ElementBlocks
     private const int None = -1;
 
     private Block[] _blocks = [];
-    private int _count;
+    private int _indexCount; // including the vacant ones
 
     // The index of the block to which short elements are appended.
     private int _current = None;
 
     // The index after which BeginEvacuation continues its search.
     private int _lastEvacuated;
-    private int _unusedCount;
 
-    // The heads of two lists: the blocks that wait for ReleaseEmptied, and the indexes that have no block.
-    private int _emptied = None;
-    private int _unused = None;
+    // The heads of two lists, which are linked through Block.Next.
+    private int _firstEmptied = None;
+    private int _firstVacant = None;
+    private int _vacantCount;
 
     private struct Block
     {
         public byte[]? Bytes;
-        public int Length;
+        public int Length; // the bytes appended so far, including freed ones
         public int FreedBytes;
-        public int Next; // the next index in the list of _emptied or _unused
+        public int Next;
     }
 
     /// <summary>The bytes of the elements that are in use.</summary>
@@ -71,8 +72,8 @@ internal sealed class ElementBlocks
     /// <summary>The bytes of freed elements whose blocks are not yet released.</summary>
     public long FreedBytes { get; private set; }
 
-    /// <summary>Whether the list of blocks is mostly unused, and large in relation to the elements.</summary>
-    public bool IsSparse => _unusedCount > 2 + (_count / 2) && _unusedCount > LiveBytes / 1024;
+    /// <summary>Whether the list of blocks is mostly vacant, and large in relation to the elements.</summary>
+    public bool IsSparse => _vacantCount > 2 + (_indexCount / 2) && _vacantCount > LiveBytes / 1024;
 
     private int GrowthBytes => (int)Math.Clamp(LiveBytes / 16, MinGrowthBytes, MaxBlockBytes);
 
@@ -113,22 +114,22 @@ internal sealed class ElementBlocks
         _blocks[index].FreedBytes += size;
         FreedBytes += size;
         LiveBytes -= size;
-        if (index != _current)
-            ListIfEmptied(index);
+        if (index != _current) // the current block may get more elements, until CloseCurrent
+            QueueIfEmptied(index);
     }
 
     /// <summary>Releases the blocks whose elements have all been freed.</summary>
     public void ReleaseEmptied()
     {
-        while (_emptied != None)
+        while (_firstEmptied != None)
         {
-            int index = _emptied;
+            int index = _firstEmptied;
             ref Block block = ref _blocks[index];
-            _emptied = block.Next;
+            _firstEmptied = block.Next;
             FreedBytes -= block.FreedBytes;
-            _unusedCount++;
-            block = new Block { Next = _unused };
-            _unused = index;
+            _vacantCount++;
+            block = new Block { Next = _firstVacant };
+            _firstVacant = index;
         }
     }
 
@@ -141,7 +142,7 @@ internal sealed class ElementBlocks
         Block block;
         do
         {
-            _lastEvacuated = (_lastEvacuated + 1) % _count;
+            _lastEvacuated = (_lastEvacuated + 1) % _indexCount;
             block = _blocks[_lastEvacuated];
         }
         while (block.FreedBytes == 0 || IsLessFreedThanAverage(block));
@@ -159,7 +160,7 @@ internal sealed class ElementBlocks
     }
 
     /// <summary>Returns a copy for reading, which shares the blocks and keeps all present addresses valid.</summary>
-    public ElementBlocks Freeze() => new() { _blocks = _blocks[.._count] };
+    public ElementBlocks Freeze() => new() { _blocks = _blocks[.._indexCount] };
 
     private static int SizeOf(ReadOnlySpan<byte> part) =>
         part.Length + (part.Length < LongLength ? 1 : 1 + sizeof(int));
@@ -221,31 +222,31 @@ internal sealed class ElementBlocks
     private void CloseCurrent()
     {
         if (_current != None)
-            ListIfEmptied(_current);
+            QueueIfEmptied(_current);
         _current = None;
     }
 
-    private void ListIfEmptied(int index)
+    private void QueueIfEmptied(int index)
     {
         ref Block block = ref _blocks[index];
         if (block.FreedBytes == block.Length)
         {
-            block.Next = _emptied;
-            _emptied = index;
+            block.Next = _firstEmptied;
+            _firstEmptied = index;
         }
     }
 
     private int AddBlock(int capacity)
     {
-        int index = _unused;
+        int index = _firstVacant;
         if (index != None)
         {
-            _unused = _blocks[index].Next;
-            _unusedCount--;
+            _firstVacant = _blocks[index].Next;
+            _vacantCount--;
         }
         else
         {
-            index = _count++;
+            index = _indexCount++;
         }
 
         if (index == _blocks.Length)

@@ -14,19 +14,23 @@ internal struct Element<TValue>
 }
 
 /// <summary>
-/// The hash table of a large hash, set or sorted set. Each key has a text and a fixed-size value, of which a type uses
-/// at most one. Unlike <see cref="Dict{TValue}"/>, it has no heap object per entry.
+/// The hash table of a large hash, set or sorted set. A key may have a text (a hash field's value) or a fixed-size
+/// value (a score). Unlike <see cref="Dict{TValue}"/>, the table has no heap object per entry.
 /// </summary>
+/// <remarks>
+/// An instance is either a live table, or a read-only view of one from Freeze. A view has no entries of
+/// its own: it reads those of the live table, which saves an entry for its views before changing it.
+/// </remarks>
 internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     where TValue : unmanaged
 {
-    private const int MinCompactedBytes = 64;
+    private const int AlwaysToleratedBytes = 64;
     private const int MaxSparseCount = 2048;
 
-    // Set if this table is a frozen view of another.
+    // Only in a view.
     private readonly FrozenEntries? _frozen;
 
-    // The views that still read this table. The references are weak, because an aborted snapshot just drops its views.
+    // Only in a live table. The references are weak, because an aborted snapshot just drops its views.
     private List<WeakReference<FrozenEntries>>? _views;
 
     public ElementTable() => Blocks = new ElementBlocks();
@@ -40,7 +44,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
 
     public ElementBlocks Blocks { get; }
 
-    /// <summary>Whether a small table has kept the list of blocks of a much larger one.</summary>
+    /// <summary>Whether a small table still has the list of blocks from when it was large. A copy would not.</summary>
     public bool IsSparse => Count <= MaxSparseCount && Blocks.IsSparse;
 
     /// <summary>The table's part of <see cref="RedisObject.MemoryBytes"/>, without the elements.</summary>
@@ -48,7 +52,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
 
     // The freed bytes that Compact tolerates. A table with scores tolerates more, because its entries have a more
     // generous counted size, and cost more to move.
-    private long MaxFreedBytes => MinCompactedBytes + (Blocks.LiveBytes / 6) + ((long)Count * Unsafe.SizeOf<TValue>());
+    private long MaxFreedBytes =>
+        AlwaysToleratedBytes + (Blocks.LiveBytes / 6) + ((long)Count * Unsafe.SizeOf<TValue>());
 
     /// <summary>Returns the key's index, or -1. Indexes change when an entry is removed.</summary>
     public int IndexOf(ReadOnlySpan<byte> key) => _frozen?.IndexOf(key) ?? IndexOf(key, HashOf(key));
@@ -84,7 +89,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         if (stored.Length == text.Length && _views == null)
             text.CopyTo(stored);
         else
-            Move(ref element, text);
+            Reappend(ref element, text);
     }
 
     public override void RemoveAt(int index)
@@ -118,7 +123,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
                 if (index < 0 || AddressAt(index) != at)
                     continue;
                 ref Element<TValue> element = ref ElementForWrite(index);
-                Move(ref element, Blocks.TextAt(at));
+                Reappend(ref element, Blocks.TextAt(at));
                 onMoved?.Invoke(element.Value, element.Address);
             }
 
@@ -126,10 +131,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         }
     }
 
-    /// <summary>
-    /// Returns a read-only view of the present entries. It reads this table, so it belongs to the same thread, and it
-    /// copies only the entries that change before they are read (see <see cref="MarkRead"/>).
-    /// </summary>
+    /// <summary>Returns a view of the present entries. It must be used on this table's thread.</summary>
     /// <param name="isSearchable">Whether the view can find keys. Otherwise it is readable by index only.</param>
     public ElementTable<TValue> Freeze(bool isSearchable = false)
     {
@@ -141,8 +143,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     }
 
     /// <summary>
-    /// Tells a frozen view that its first <paramref name="count"/> entries will not be read again. Any other table
-    /// ignores this.
+    /// Tells a frozen view that its first <paramref name="count"/> entries will not be read again, and need no
+    /// more saving. A live table ignores this.
     /// </summary>
     public void MarkRead(int count) => _frozen?.MarkRead(count);
 
@@ -170,7 +172,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
             _views = null;
     }
 
-    private void Move(ref Element<TValue> element, ReadOnlySpan<byte> text)
+    private void Reappend(ref Element<TValue> element, ReadOnlySpan<byte> text)
     {
         long former = element.Address;
         element.Address = Blocks.Add(Blocks.KeyAt(former), text);
@@ -201,16 +203,16 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         private readonly int _count = table.Count;
         private readonly Dictionary<int, Element<TValue>>?[] _saved =
             new Dictionary<int, Element<TValue>>?[(table.Count >> GroupBits) + 1];
-        private readonly Dict<int>? _savedIndexes = isSearchable ? new Dict<int>() : null;
-        private int _read;
+        private readonly Dict<int>? _indexOfSavedKey = isSearchable ? new Dict<int>() : null;
+        private int _readCount;
 
-        public bool IsFinished => _read == _count;
+        public bool IsFinished => _readCount == _count;
 
         public Element<TValue> this[int index]
         {
             get
             {
-                ArgumentOutOfRangeException.ThrowIfLessThan(index, _read);
+                ArgumentOutOfRangeException.ThrowIfLessThan(index, _readCount);
                 if (_saved[index >> GroupBits] is { } group && group.TryGetValue(index, out Element<TValue> saved))
                     return saved;
                 return table.At(index).Item;
@@ -219,9 +221,9 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
 
         public int IndexOf(ReadOnlySpan<byte> key)
         {
-            int saved = _savedIndexes!.IndexOf(key);
+            int saved = _indexOfSavedKey!.IndexOf(key);
             if (saved >= 0)
-                return _savedIndexes.ValueAt(saved);
+                return _indexOfSavedKey.ValueAt(saved);
             int index = table.IndexOf(key);
             if (index < 0 || index >= _count)
                 return -1;
@@ -233,19 +235,19 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
 
         public void Save(int index)
         {
-            if (index < _read || index >= _count)
+            if (index < _readCount || index >= _count)
                 return;
             Dictionary<int, Element<TValue>> group = _saved[index >> GroupBits] ??= [];
             bool isFirstChange = group.TryAdd(index, table.At(index).Item);
-            if (isFirstChange && _savedIndexes != null)
-                _savedIndexes.GetOrAdd(table.KeyAt(index), out _) = index;
+            if (isFirstChange && _indexOfSavedKey != null)
+                _indexOfSavedKey.GetOrAdd(table.KeyAt(index), out _) = index;
         }
 
         public void MarkRead(int count)
         {
-            for (int group = _read >> GroupBits; group < count >> GroupBits; group++)
+            for (int group = _readCount >> GroupBits; group < count >> GroupBits; group++)
                 _saved[group] = null;
-            _read = count;
+            _readCount = count;
         }
     }
 }

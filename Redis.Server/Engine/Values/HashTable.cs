@@ -11,8 +11,8 @@ namespace Redis.Server.Engine.Values;
 /// operations, not on hashes. Saving and reloading the items in order gives an equal table, so a restored replica picks
 /// the same SPOP member.
 /// <para>
-/// Buckets hold entry indexes and are rehashed incrementally, a few with each change. <see cref="Scan"/> keeps the
-/// guarantees of Redis's SCAN while the table grows or shrinks.
+/// Each bucket holds a link to the first entry of its chain. A link is an entry's index + 1, or 0 for none. Buckets are
+/// rehashed incrementally, a few with each change. <see cref="Scan"/> keeps the guarantees of Redis's SCAN meanwhile.
 /// </para>
 /// </remarks>
 internal abstract class HashTable<TItem>
@@ -21,17 +21,17 @@ internal abstract class HashTable<TItem>
     private const int ChunkBits = 10;
     private const int ChunkSize = 1 << ChunkBits;
     private const int MinBuckets = TableShape.MinBuckets;
+    private const int MinCapacity = MinBuckets; // in entries
     private const int MaxBuckets = 1 << 30;
     private const int MaxBucketsPerTrim = 16 * 1024;
 
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
 
-    // The capacity of the first chunk as MEMORY USAGE reports it. That figure assumes that the first chunk grows by
-    // doubling, and that all chunks have their full size once there are several.
+    // Chunks really grow by GrowthStep. MEMORY USAGE reports a "nominal" size instead, as if a single chunk grew by
+    // doubling, to this capacity, and as if several chunks all had their full size.
     private int _nominalCapacity;
 
-    // Each bucket holds a link to the first entry of its chain. A link is an entry's index + 1, or 0 for none.
     private int[] _buckets = new int[MinBuckets];
 
     // During a rehash, the new bucket array; otherwise null.
@@ -46,7 +46,7 @@ internal abstract class HashTable<TItem>
         public TItem Item;
         public uint Hash;
 
-        /// <summary>The index + 1 of the next entry in the bucket's chain, or 0 at the end.</summary>
+        /// <summary>The link to the next entry in the bucket's chain.</summary>
         public int Next;
     }
 
@@ -66,13 +66,15 @@ internal abstract class HashTable<TItem>
     public bool IsRehashing => _newBuckets != null;
 
     // The entries by which the last chunk grows.
-    private int GrowthStep => Count == 0 ? MinBuckets : Math.Max(2 * MinBuckets, Count / 16);
+    private int GrowthStep => Count == 0 ? MinCapacity : Math.Max(2 * MinCapacity, Count / 16);
+
+    private uint CountAsPowerOfTwo => BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets));
 
     /// <summary>
     /// Looks up several hashes with interleaved chain walks and prefetching, so that their cache misses overlap.
     /// </summary>
     /// <param name="hashes">At most 32 hashes.</param>
-    /// <param name="links">Receives, for each hash, the index + 1 of the first entry with that hash, or 0.</param>
+    /// <param name="links">Receives, for each hash, the link to the first entry with that hash.</param>
     public void FindBatch(ReadOnlySpan<uint> hashes, Span<int> links)
     {
         for (int i = 0; i < hashes.Length; i++)
@@ -87,7 +89,7 @@ internal abstract class HashTable<TItem>
             pending = 0;
             for (; left != 0; left &= left - 1)
             {
-                int i = System.Numerics.BitOperations.TrailingZeroCount(left);
+                int i = BitOperations.TrailingZeroCount(left);
                 ref Entry entry = ref At(links[i] - 1);
                 if (entry.Hash != hashes[i])
                 {
@@ -137,12 +139,19 @@ internal abstract class HashTable<TItem>
         if (_chunkCount > needed)
             RemoveLastChunk();
         if (_newBuckets == null && _buckets.Length > MinBuckets && Count < _buckets.Length / 8)
-            StartRehash(Math.Max(MinBuckets, (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, 1))));
+            StartRehash((int)CountAsPowerOfTwo);
         RehashStep();
     }
 
     /// <summary>Frees spare entries and buckets. This can change the results of <see cref="ScanBuckets"/>.</summary>
     public virtual void TrimExcess()
+    {
+        TrimChunks();
+        TrimBuckets();
+        TrimNominalCapacity();
+    }
+
+    private void TrimChunks()
     {
         // A chunk with more than one and a half growth steps to spare keeps half a step.
         for (int chunk = Count >> ChunkBits; chunk < _chunkCount; chunk++)
@@ -151,23 +160,30 @@ internal abstract class HashTable<TItem>
             if (_chunks[chunk].Length > Math.Max(0, used + (GrowthStep * 3 / 2)))
                 Array.Resize(ref _chunks[chunk], Math.Max(0, used + (GrowthStep / 2)));
         }
+    }
 
+    private void TrimBuckets()
+    {
         // Advance a rehash now, because it holds two bucket arrays, and the table may never change again.
-        if (_buckets.Length <= MaxBucketsPerTrim || _newBuckets?.Length < _buckets.Length)
+        bool canFinishAtOnce = _buckets.Length <= MaxBucketsPerTrim;
+        bool isShrinking = _newBuckets != null && _newBuckets.Length < _buckets.Length;
+        if (canFinishAtOnce || isShrinking)
             Migrate(MaxBucketsPerTrim);
 
         // Shrink a little below half full, so that a table that has just doubled does not shrink again at once.
         if (_newBuckets == null && Count < _buckets.Length / 16 * 7)
         {
-            StartRehash((int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets)));
+            StartRehash((int)CountAsPowerOfTwo);
             Migrate(MaxBucketsPerTrim);
         }
+    }
 
-        // Let the size in MEMORY USAGE shrink too. All entries are in the first chunk here, so a second one is empty.
+    private void TrimNominalCapacity()
+    {
         if (Count < _nominalCapacity / 2)
         {
-            _nominalCapacity = (int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets));
-            if (_chunkCount > 1)
+            _nominalCapacity = (int)CountAsPowerOfTwo;
+            if (_chunkCount > 1) // all entries are in the first chunk, so the second is empty
                 RemoveLastChunk();
         }
     }
@@ -187,7 +203,10 @@ internal abstract class HashTable<TItem>
         LinkAll();
     }
 
-    /// <summary>Gives a table of at most 128 entries the array sizes that a shape has recorded.</summary>
+    /// <summary>
+    /// A small hash may be stored without its table, keeping only the array sizes (its shape) for MEMORY USAGE. This
+    /// gives a rebuilt table those sizes.
+    /// </summary>
     public void Reshape(TableShape shape)
     {
         if (shape.Capacity > 0)
@@ -234,12 +253,12 @@ internal abstract class HashTable<TItem>
     /// </summary>
     public ulong Scan(ulong cursor, List<int> found)
     {
-        ulong mask = BitOperations.RoundUpToPowerOf2((uint)Math.Max(Count, MinBuckets)) - 1;
+        ulong mask = CountAsPowerOfTwo - 1;
         int first = found.Count;
-        Collect(_buckets, cursor & mask, mask, found);
+        CollectVirtualBucket(_buckets, cursor & mask, mask, found);
         if (_newBuckets != null)
-            Collect(_newBuckets, cursor & mask, mask, found);
-        found.Sort(first, found.Count - first, null);
+            CollectVirtualBucket(_newBuckets, cursor & mask, mask, found);
+        found.Sort(first, found.Count - first, comparer: null); // hides the order of the actual chains
         return NextCursor(cursor, mask);
     }
 
@@ -255,12 +274,12 @@ internal abstract class HashTable<TItem>
 
         ulong smallMask = (ulong)small.Length - 1, largeMask = (ulong)large.Length - 1;
         if (_newBuckets != null)
-            Collect(small, cursor & smallMask, found);
+            CollectBucket(small, cursor & smallMask, found);
 
         // Visit all buckets of the larger array that correspond to one bucket of the smaller.
         do
         {
-            Collect(large, cursor & largeMask, found);
+            CollectBucket(large, cursor & largeMask, found);
             cursor = NextCursor(cursor, largeMask);
         }
         while ((cursor & (smallMask ^ largeMask)) != 0);
@@ -326,7 +345,7 @@ internal abstract class HashTable<TItem>
         }
     }
 
-    private void Collect(int[] buckets, ulong bucket, List<int> found)
+    private void CollectBucket(int[] buckets, ulong bucket, List<int> found)
     {
         for (int link = buckets[bucket]; link != 0; link = At(link - 1).Next)
             found.Add(link - 1);
@@ -336,7 +355,7 @@ internal abstract class HashTable<TItem>
     /// Collects the entries of a virtual bucket under <paramref name="mask"/>. They may be spread over several actual
     /// buckets, or share one with other entries.
     /// </summary>
-    private void Collect(int[] buckets, ulong bucket, ulong mask, List<int> found)
+    private void CollectVirtualBucket(int[] buckets, ulong bucket, ulong mask, List<int> found)
     {
         for (ulong at = bucket & ((ulong)buckets.Length - 1); at < (ulong)buckets.Length; at += mask + 1)
         {
@@ -360,7 +379,7 @@ internal abstract class HashTable<TItem>
         }
 
         if (chunk == 0 && index == _nominalCapacity)
-            _nominalCapacity = Math.Max(MinBuckets, 2 * index);
+            _nominalCapacity = Math.Max(MinCapacity, 2 * index);
 
         if ((index & (ChunkSize - 1)) == _chunks[chunk].Length)
             Array.Resize(ref _chunks[chunk], Math.Min(ChunkSize, _chunks[chunk].Length + GrowthStep));

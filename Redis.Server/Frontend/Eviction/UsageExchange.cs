@@ -71,7 +71,7 @@ internal sealed class UsageExchange
         bool tracks = shares || options.Order is EvictionOrder.Lfu or EvictionOrder.Lrm;
         EvictionOrder? trackedOrder = tracks ? options.Order : null;
         if (databases.Usage?.Order != trackedOrder)
-            databases.Track(tracks ? new KeyUsage(databases, options.Order) : null);
+            databases.SetUsageTracker(tracks ? new KeyUsage(databases, options.Order) : null);
 
         if (databases.Usage is { } usage)
         {

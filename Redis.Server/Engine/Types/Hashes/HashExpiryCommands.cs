@@ -6,7 +6,8 @@ namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// HEXPIRE, HTTL and the other commands of Redis 7.4 for the expiry of individual hash fields. Fields expire by cluster
-/// time (the leader's timestamp in each log entry), so that all replicas agree.
+/// time (the leader's timestamp in each log entry), so that all replicas agree. That time is context.Now. ExpiryCutoff
+/// is the same, except that nothing expires for the commands of an upstream Redis.
 /// </summary>
 internal static class HashExpiryCommands
 {
@@ -23,6 +24,8 @@ internal static class HashExpiryCommands
     private const long ConditionNotMet = 0;
     private const long Updated = 1;
     private const long Deleted = 2;
+
+    private const int FirstFieldWithoutOptions = 4; // command key FIELDS numfields field
 
     private const CommandFlags ReadFlags = CommandFlags.ReadOnly | CommandFlags.Fast;
 
@@ -53,7 +56,7 @@ internal static class HashExpiryCommands
 
     private static Command ExpireRow(string name, CommandHandler handler) =>
         new(name, -6, CommandFlags.Write | CommandFlags.Fast, AclCategories.Hash,
-            FieldBlock.WithOptionsFirst(handler, wordsPerField: 1),
+            FieldBlock.WithOptionsFirst(handler, wordsPerField: 1), // moves a trailing option before FIELDS
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Update))
         {
             Effect = EffectForm.FieldExpiries,
@@ -89,19 +92,21 @@ internal static class HashExpiryCommands
     private static void HPersist(CommandContext context, CommandArgs args)
     {
         if (!HashAccess.TryWrite(context, args, out HashValue? hash)
-            || !TryFields(context, args, 2))
+            || !TryCheckFields(context, args, 2))
         {
             return;
         }
 
         bool isChanged = false;
-        // HPERSIST key FIELDS numfields field …: the fields begin at index 4.
-        context.Reply.ArrayHeader(args.Count - 4);
-        for (int index = 4; index < args.Count; index++)
+        context.Reply.ArrayHeader(args.Count - FirstFieldWithoutOptions);
+        for (int index = FirstFieldWithoutOptions; index < args.Count; index++)
         {
             long outcome = hash == null ? NoField : PersistField(context, hash, args[index]);
-            context.Keyspace.AddChangedField(args[index], isChanged: outcome == Updated);
-            isChanged |= outcome == Updated;
+            if (outcome == Updated)
+            {
+                context.Keyspace.AddChangedField(args[index]);
+                isChanged = true;
+            }
             context.Reply.Integer(outcome);
         }
         if (isChanged)
@@ -121,22 +126,24 @@ internal static class HashExpiryCommands
         }
 
         Condition condition = ConditionOf(args);
-        int fields = condition == Condition.None ? 3 : 4; // the position of the FIELDS keyword
-        if (!TryFields(context, args, fields, "ERR Parameter `numFields` should be greater than 0"u8))
+        int keywordAt = condition == Condition.None ? 3 : 4; // command key time [condition] FIELDS numfields field
+        if (!TryCheckFields(context, args, keywordAt, "ERR Parameter `numFields` should be greater than 0"u8))
             return;
-        bool isSet = false, isDeleted = false;
-        context.Reply.ArrayHeader(args.Count - fields - 2);
-        for (int index = fields + 2; index < args.Count; index++)
+        int firstField = keywordAt + 2;
+        bool isAnyUpdated = false, isAnyDeleted = false;
+        context.Reply.ArrayHeader(args.Count - firstField);
+        for (int index = firstField; index < args.Count; index++)
         {
             long outcome = hash == null ? NoField : ExpireField(context, hash, args[index], time, condition);
-            context.Keyspace.AddChangedField(args[index], isChanged: outcome is Updated or Deleted);
-            isSet |= outcome == Updated;
-            isDeleted |= outcome == Deleted;
+            if (outcome is Updated or Deleted)
+                context.Keyspace.AddChangedField(args[index]);
+            isAnyUpdated |= outcome == Updated;
+            isAnyDeleted |= outcome == Deleted;
             context.Reply.Integer(outcome);
         }
-        if (isSet)
+        if (isAnyUpdated)
             HashAccess.OnFieldsChanged(context, args[1], hash!, "hexpire"u8);
-        if (isDeleted)
+        if (isAnyDeleted)
             HashAccess.OnFieldsRemoved(context, args[1], hash!, "hdel"u8);
     }
 
@@ -180,13 +187,13 @@ internal static class HashExpiryCommands
     private static void ReplyTimes(CommandContext context, CommandArgs args, long from, long unit)
     {
         if (!HashAccess.TryRead(context, args[1], out HashValue? hash)
-            || !TryFields(context, args, 2))
+            || !TryCheckFields(context, args, 2))
         {
             return;
         }
 
-        context.Reply.ArrayHeader(args.Count - 4);
-        for (int index = 4; index < args.Count; index++)
+        context.Reply.ArrayHeader(args.Count - FirstFieldWithoutOptions);
+        for (int index = FirstFieldWithoutOptions; index < args.Count; index++)
         {
             if (hash == null || !hash.Contains(args[index], context.ExpiryCutoff))
             {
@@ -228,21 +235,25 @@ internal static class HashExpiryCommands
         return true;
     }
 
-    private static Condition ConditionOf(CommandArgs args) =>
-        args.Is(3, "nx"u8) ? Condition.NoExpiryYet
-        : args.Is(3, "xx"u8) ? Condition.HasExpiry
-        : args.Is(3, "gt"u8) ? Condition.Later
-        : args.Is(3, "lt"u8) ? Condition.Sooner
-        : Condition.None;
+    private static Condition ConditionOf(CommandArgs args)
+    {
+        if (args.Is(3, "nx"u8))
+            return Condition.NoExpiryYet;
+        if (args.Is(3, "xx"u8))
+            return Condition.HasExpiry;
+        if (args.Is(3, "gt"u8))
+            return Condition.Later;
+        return args.Is(3, "lt"u8) ? Condition.Sooner : Condition.None;
+    }
 
     /// <summary>
     /// Validates "FIELDS numfields field …" from argument <paramref name="at"/> on. Returns false after replying with
     /// an error.
     /// </summary>
-    public static bool TryFields(CommandContext context, CommandArgs args, int at) =>
-        TryFields(context, args, at, "ERR Number of fields must be a positive integer"u8);
+    public static bool TryCheckFields(CommandContext context, CommandArgs args, int at) =>
+        TryCheckFields(context, args, at, "ERR Number of fields must be a positive integer"u8);
 
-    private static bool TryFields(CommandContext context, CommandArgs args, int at, ReadOnlySpan<byte> countError)
+    private static bool TryCheckFields(CommandContext context, CommandArgs args, int at, ReadOnlySpan<byte> countError)
     {
         if (at + 1 >= args.Count || !args.Is(at, "fields"u8))
         {

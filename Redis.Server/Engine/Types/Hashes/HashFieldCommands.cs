@@ -24,6 +24,9 @@ internal static class HashFieldCommands
 
     private static ReadOnlySpan<byte> WrongArity => "ERR wrong number of arguments for 'hsetex' command"u8;
 
+    private static ReadOnlySpan<byte> SecondExpiryOption =>
+        "ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified"u8;
+
     private enum Condition
     {
         None,
@@ -34,7 +37,7 @@ internal static class HashFieldCommands
     private static void HGetDel(CommandContext context, CommandArgs args)
     {
         if (!HashAccess.TryWrite(context, args, out HashValue? hash)
-            || !HashExpiryCommands.TryFields(context, args, 2))
+            || !HashExpiryCommands.TryCheckFields(context, args, 2))
         {
             return;
         }
@@ -67,18 +70,19 @@ internal static class HashFieldCommands
         if (expires && !HashExpiryCommands.TryParseTime(context, args, 3, from, unit, out time))
             return;
 
-        // The index of the FIELDS keyword, which is followed by numfields and the fields.
-        int fields = 2;
+        // HGETEX key [EX seconds | PERSIST] FIELDS numfields field
+        int keywordAt = 2;
         if (expires)
-            fields += 2;
+            keywordAt += 2;
         else if (persists)
-            fields++;
+            keywordAt++;
 
-        if (!HashExpiryCommands.TryFields(context, args, fields))
+        if (!HashExpiryCommands.TryCheckFields(context, args, keywordAt))
             return;
+        int firstField = keywordAt + 2;
         bool isChanged = false;
-        context.Reply.ArrayHeader(args.Count - fields - 2);
-        for (int index = fields + 2; index < args.Count; index++)
+        context.Reply.ArrayHeader(args.Count - firstField);
+        for (int index = firstField; index < args.Count; index++)
         {
             HashCommands.ReplyField(context, hash, args[index]);
             if (hash is not { Count: > 0 } || !hash.Contains(args[index], context.ExpiryCutoff))
@@ -86,7 +90,8 @@ internal static class HashFieldCommands
             if (persists)
             {
                 bool isCleared = hash.ClearExpiry(args[index]);
-                context.Keyspace.AddChangedField(args[index], isCleared);
+                if (isCleared)
+                    context.Keyspace.AddChangedField(args[index]);
                 isChanged |= isCleared;
             }
             else if (expires)
@@ -118,11 +123,11 @@ internal static class HashFieldCommands
 
         // Create the hash only now that the condition holds. This cannot fail, because the type was checked above.
         HashAccess.TryWriteOrCreate(context, args, out HashValue hash);
-        HashCommands.SetPairs(context, hash, args, options.First, options.KeepsExpiry);
+        HashCommands.SetPairs(context, hash, args, options.FirstField, options.KeepsExpiry);
         HashAccess.OnFieldsChanged(context, args[1], hash, "hset"u8);
         if (options.Time is { } time)
         {
-            for (int index = options.First; index < args.Count; index += 2)
+            for (int index = options.FirstField; index < args.Count; index += 2)
                 Expire(context, hash, args[index], time);
             NotifyExpiry(context, args[1], hash, time);
         }
@@ -155,7 +160,7 @@ internal static class HashFieldCommands
             return true;
 
         bool mustExist = options.Condition == Condition.AllExist;
-        for (int index = options.First; index < args.Count; index += 2)
+        for (int index = options.FirstField; index < args.Count; index += 2)
         {
             bool exists = hash != null && hash.Contains(args[index], context.ExpiryCutoff);
             if (exists != mustExist)
@@ -188,11 +193,11 @@ internal static class HashFieldCommands
         {
             if (args.Is(index, "fields"u8))
             {
-                options = options with { First = index + 2 };
+                options = options with { FirstField = index + 2 };
                 return TryCheckPairCount(context, args, index + 1);
             }
 
-            bool isExpiry = IsExpiry(context, args, index, out long from, out long unit);
+            bool hasExpiryOption = options.Time != null || options.KeepsExpiry;
             if (args.Is(index, "fnx"u8) || args.Is(index, "fxx"u8))
             {
                 if (options.Condition != Condition.None)
@@ -200,27 +205,27 @@ internal static class HashFieldCommands
                 Condition condition = args.Is(index, "fnx"u8) ? Condition.NoneExists : Condition.AllExist;
                 options = options with { Condition = condition };
             }
-            else if (!isExpiry && !args.Is(index, "keepttl"u8))
+            else if (args.Is(index, "keepttl"u8))
             {
-                context.Reply.Error("ERR unknown argument: "u8, args[index], default);
-                return false;
-            }
-            else if (options.Time != null || options.KeepsExpiry)
-            {
-                return Fail(context, "ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified"u8);
-            }
-            else if (!isExpiry)
-            {
+                if (hasExpiryOption)
+                    return Fail(context, SecondExpiryOption);
                 options = options with { KeepsExpiry = true };
             }
-            else
+            else if (IsExpiry(context, args, index, out long from, out long unit))
             {
+                if (hasExpiryOption)
+                    return Fail(context, SecondExpiryOption);
                 index++;
                 if (index == args.Count)
                     return Fail(context, "ERR missing expire time"u8);
                 if (!HashExpiryCommands.TryParseTime(context, args, index, from, unit, out long time))
                     return false;
                 options = options with { Time = time };
+            }
+            else
+            {
+                context.Reply.Error("ERR unknown argument: "u8, args[index], default);
+                return false;
             }
         }
 
@@ -252,8 +257,6 @@ internal static class HashFieldCommands
         return false;
     }
 
-    /// <summary>
-    /// HSETEX's options. Time is the expiry in Unix milliseconds, and First is the argument index of the first field.
-    /// </summary>
-    private readonly record struct SetOptions(Condition Condition, bool KeepsExpiry, long? Time, int First);
+    /// <summary>HSETEX's options. Time is in Unix milliseconds, and FirstField is an argument's index.</summary>
+    private readonly record struct SetOptions(Condition Condition, bool KeepsExpiry, long? Time, int FirstField);
 }

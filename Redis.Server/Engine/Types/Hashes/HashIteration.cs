@@ -12,13 +12,7 @@ internal static class HashIteration
     {
         if (args.Count == 2)
         {
-            if (!HashAccess.TryRead(context, args[1], out HashValue? found))
-                return;
-            int firstLive = 0;
-            if (found == null)
-                context.Reply.Null();
-            else
-                context.Reply.BulkString(RandomField(context, found, context.Step.Random, ref firstLive).Name);
+            ReplyOneName(context, args[1]);
             return;
         }
         if (!TryParseCount(context, args, "withvalues"u8, out long count, out bool hasValues)
@@ -60,8 +54,7 @@ internal static class HashIteration
     /// Parses "count [WITHVALUES]", or ZRANDMEMBER's "count [WITHSCORES]". Returns false after replying with an error.
     /// </summary>
     public static bool TryParseCount(CommandContext context, CommandArgs args, ReadOnlySpan<byte> withKeyword,
-        out long count,
-        out bool hasKeyword)
+        out long count, out bool hasKeyword)
     {
         hasKeyword = args.Count == 4 && args.Is(3, withKeyword);
         if (!context.TryInteger(args[2], out count))
@@ -85,6 +78,17 @@ internal static class HashIteration
         return true;
     }
 
+    private static void ReplyOneName(CommandContext context, ReadOnlySpan<byte> key)
+    {
+        if (!HashAccess.TryRead(context, key, out HashValue? hash))
+            return;
+        int firstLive = 0;
+        if (hash == null)
+            context.Reply.Null();
+        else
+            context.Reply.BulkString(RandomField(context, hash, context.Step.Random, ref firstLive).Name);
+    }
+
     private static void ReplyWithRepeats(CommandContext context, HashValue hash, long count, bool hasValues)
     {
         ReplyHeader(context.Reply, count, hasValues);
@@ -106,25 +110,30 @@ internal static class HashIteration
                 ReplyField(context.Reply, new HashField(cursor.Field, cursor.Value), hasValues);
             return;
         }
-        // A hash table (unlike a listpack) can be sampled by index. Older releases sample by index only if no field has
-        // an expiry. If any field has an expiry, those releases use another method, which picks different fields.
-        // Replicas must agree, so the old rule applies until all members of the Raft group are upgraded.
-        bool drawsByIndex = hash.Packed == null
+
+        // A hash table, unlike a listpack, can be sampled by index. The methods below pick different fields, so an
+        // older group version keeps its rule: it never samples by index if a field has an expiry.
+        bool canDrawByIndex = hash.Packed == null
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
-        // If some fields have expired, draw at random and retry after each miss. Do this only if at least an eighth of
-        // all fields will be unexpired and not yet drawn, even at the last draw.
-        if (drawsByIndex && liveCount < hash.Count && liveCount - count >= hash.Count / 8)
-        {
-            ReplySkippingExpired(context, hash, (int)count, hasValues);
-            return;
-        }
-        IReadOnlySet<int> picked = Sample.Distinct(context, (int)count, liveCount);
-        if (drawsByIndex && liveCount == hash.Count)
-        {
-            foreach (int index in picked)
-                ReplyField(context.Reply, hash.FieldAt(index), hasValues);
-            return;
-        }
+        bool hasExpiredFields = liveCount < hash.Count;
+        bool areRetriesFew = liveCount - count >= hash.Count / 8; // even the last draw succeeds one time in eight
+        if (canDrawByIndex && !hasExpiredFields)
+            DrawByIndex(context, hash, (int)count, hasValues);
+        else if (canDrawByIndex && areRetriesFew)
+            DrawByIndexWithRetries(context, hash, (int)count, hasValues);
+        else
+            DrawByWalking(context, hash, (int)count, liveCount, hasValues);
+    }
+
+    private static void DrawByIndex(CommandContext context, HashValue hash, int count, bool hasValues)
+    {
+        foreach (int index in Sample.Distinct(context, count, hash.Count))
+            ReplyField(context.Reply, hash.FieldAt(index), hasValues);
+    }
+
+    private static void DrawByWalking(CommandContext context, HashValue hash, int count, int liveCount, bool hasValues)
+    {
+        IReadOnlySet<int> picked = Sample.Distinct(context, count, liveCount);
         HashCursor next = hash.EnumerateFields(context.ExpiryCutoff);
         for (int index = 0; next.MoveNext(); index++)
         {
@@ -133,11 +142,7 @@ internal static class HashIteration
         }
     }
 
-    /// <summary>
-    /// Samples until it has enough distinct unexpired fields. The caller ensures that at least about one draw in eight
-    /// succeeds.
-    /// </summary>
-    private static void ReplySkippingExpired(CommandContext context, HashValue hash, int count, bool hasValues)
+    private static void DrawByIndexWithRetries(CommandContext context, HashValue hash, int count, bool hasValues)
     {
         HashSet<int> picked = new(count);
         while (picked.Count < count)
