@@ -33,13 +33,13 @@ internal static class BitmapCommands
     {
         if (!TryParseOffset(context, args[2], out long bit)
             || !context.TryInteger(args[3], 0, 1, out long wanted, "ERR bit is not an integer or out of range"u8)
-            || !context.TryWriteString(args[1], out RedisValue value, out int entry))
+            || !context.TryWriteString(args[1], out RedisValue value, out int keyIndex))
         {
             return;
         }
 
         bool isGrown = value.IsNone || value.Length <= bit >> 3;
-        value = GrowToBit(context, args[1], value, entry, bit);
+        value = GrowToBit(context, args[1], value, keyIndex, bit);
         bool old = Bitmap.Get(value.Buffer, bit);
         if (isGrown || old != (wanted == 1))
         {
@@ -65,28 +65,14 @@ internal static class BitmapCommands
         if (context.Reply.UsesRedis70Format && !TryReadExisting(context, args[1], resultIfAbsent: 0, out _))
             return;
 
-        long start = 0, end = -1;
-        bool isBits = false;
-        if (args.Count is not (2 or 4 or 5))
-        {
-            context.Reply.Error(Errors.Syntax);
-            return;
-        }
-
-        // Parse "start end [BYTE|BIT]". Redis 7.0 does not validate the unit of a backwards range.
-        bool hasRange = args.Count > 2;
-        if (hasRange && !(context.TryInteger(args[2], out start) && context.TryInteger(args[3], out end)))
-            return;
-
-        bool skipsUnit = args.Count == 4 || (context.Reply.UsesRedis70Format && IsBackwards(start, end));
-        if (hasRange && !skipsUnit && !TryParseUnit(context, args[4], out isBits))
+        if (!TryParseCountRange(context, args, out long start, out long end, out bool isBits))
             return;
 
         if (!context.TryReadString(args[1], out RedisValue value))
             return;
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> bytes = value.IsNone ? default : value.AsSpan(scratch);
-        bool isEmpty = IsBackwards(start, end) || !ToBits(bytes.Length, isBits, ref start, ref end);
+        bool isEmpty = IsBackwards(start, end) || !TryToBitRange(bytes.Length, isBits, ref start, ref end);
         context.Request.Work += isEmpty ? 0 : (end - start) / BitsPerInstruction;
         context.Reply.Integer(isEmpty ? 0 : Bitmap.Count(bytes, start, end));
     }
@@ -107,7 +93,7 @@ internal static class BitmapCommands
         if (context.Reply.UsesRedis70Format && !TryReadExisting(context, args[1], resultIfAbsent, out _))
             return;
 
-        if (!TryParseRange(context, args, out long start, out long end))
+        if (!TryParsePosRange(context, args, out long start, out long end, out bool isBits))
             return;
 
         if (!TryReadExisting(context, args[1], resultIfAbsent, out RedisValue value))
@@ -115,14 +101,14 @@ internal static class BitmapCommands
 
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         ReadOnlySpan<byte> bytes = value.AsSpan(scratch);
-        bool isBits = args.Count == 6 && Ascii.EqualsIgnoreCase(args[5], "bit"u8);
+        bool hasEnd = args.Count >= 5;
         long found = -1;
-        if (ToBits(bytes.Length, isBits, ref start, ref end))
+        if (TryToBitRange(bytes.Length, isBits, ref start, ref end))
         {
             found = Bitmap.Find(bytes, wanted == 1, start, end);
             context.Request.Work += ((found < 0 ? end : found) - start) / BitsPerInstruction;
             // Without an explicit end, the string is treated as padded with zeros.
-            if (found < 0 && wanted == 0 && args.Count < 5)
+            if (found < 0 && wanted == 0 && !hasEnd)
                 found = bytes.Length * 8L;
         }
 
@@ -160,7 +146,7 @@ internal static class BitmapCommands
 
         if (length > 0)
         {
-            // A Redis replica may not know the newer operations, so it receives their result instead.
+            // A Redis replica may not know the newer operations, so it receives a copy of their result instead.
             bool isNewerOperation = !BitCombination.TryParse(args[1], GroupVersion.Oldest, out _);
             if (isNewerOperation)
                 context.Budget.ChargeEffect(length);
@@ -199,9 +185,9 @@ internal static class BitmapCommands
 
     /// <summary>
     /// Creates or extends a string so that it contains <paramref name="lastBit"/>. <paramref name="value"/> and
-    /// <paramref name="entry"/> (the key's position in the key table) come from <c>TryWriteString</c>.
+    /// <paramref name="keyIndex"/> come from <c>TryWriteString</c>.
     /// </summary>
-    public static RedisValue GrowToBit(CommandContext context, ReadOnlySpan<byte> key, RedisValue value, int entry,
+    public static RedisValue GrowToBit(CommandContext context, ReadOnlySpan<byte> key, RedisValue value, int keyIndex,
         long lastBit)
     {
         int needed = (int)(lastBit >> 3) + 1;
@@ -213,11 +199,11 @@ internal static class BitmapCommands
         }
 
         value = context.Budget.Resize(value, Math.Max(value.Length, needed));
-        context.Keyspace.Store(entry, value);
+        context.Keyspace.Store(keyIndex, value);
         return value;
     }
 
-    /// <summary>Whether both ends of a range are negative and the start is after the end.</summary>
+    /// <summary>Such a range is empty, although clamping both ends to 0 could make it the first byte.</summary>
     private static bool IsBackwards(long start, long end) => start < 0 && end < 0 && start > end;
 
     /// <summary>Reads a string. Returns false after replying, if the key is absent or has another type.</summary>
@@ -233,11 +219,36 @@ internal static class BitmapCommands
         return !value.IsNone;
     }
 
-    /// <summary>Parses BITPOS's "[start [end [BYTE|BIT]]]". Returns false after replying with an error.</summary>
-    private static bool TryParseRange(CommandContext context, CommandArgs args, out long start, out long end)
+    /// <summary>Parses BITCOUNT's "[start end [BYTE|BIT]]". Returns false after replying with an error.</summary>
+    private static bool TryParseCountRange(
+        CommandContext context, CommandArgs args, out long start, out long end, out bool isBits)
     {
         start = 0;
         end = -1;
+        isBits = false;
+        if (args.Count == 2)
+            return true;
+        if (args.Count is not (4 or 5))
+        {
+            context.Reply.Error(Errors.Syntax);
+            return false;
+        }
+
+        if (!context.TryInteger(args[2], out start) || !context.TryInteger(args[3], out end))
+            return false;
+
+        // Redis 7.0 does not validate the unit of a backwards range.
+        bool skipsUnit = args.Count == 4 || (context.Reply.UsesRedis70Format && IsBackwards(start, end));
+        return skipsUnit || TryParseUnit(context, args[4], out isBits);
+    }
+
+    /// <summary>Parses BITPOS's "[start [end [BYTE|BIT]]]". Returns false after replying with an error.</summary>
+    private static bool TryParsePosRange(
+        CommandContext context, CommandArgs args, out long start, out long end, out bool isBits)
+    {
+        start = 0;
+        end = -1;
+        isBits = false;
         if (args.Count > 6)
         {
             context.Reply.Error(Errors.Syntax);
@@ -246,7 +257,7 @@ internal static class BitmapCommands
 
         if (args.Count >= 4 && !context.TryInteger(args[3], out start))
             return false;
-        if (args.Count >= 6 && !TryParseUnit(context, args[5], out _))
+        if (args.Count >= 6 && !TryParseUnit(context, args[5], out isBits))
             return false;
         return args.Count < 5 || context.TryInteger(args[4], out end);
     }
@@ -264,7 +275,7 @@ internal static class BitmapCommands
     /// Converts an inclusive range, in which negative values count from the end, to bit offsets within the string.
     /// Returns false if it is empty.
     /// </summary>
-    private static bool ToBits(int length, bool isBits, ref long start, ref long end)
+    private static bool TryToBitRange(int length, bool isBits, ref long start, ref long end)
     {
         long total = isBits ? length * 8L : length;
         start = Math.Max(0, start < 0 ? start + total : start);

@@ -23,8 +23,10 @@ internal ref struct GeoQuery
     private readonly CommandArgs _args;
     private readonly GeoQueryKind _kind;
     private readonly SortedSetValue? _source; // the set to search; null if its key does not exist
+    private int _next; // the index of the next option among the arguments
     private GeoPoint _centre;
-    private double _width; // for a circle, the radius
+    private double _radius;
+    private double _width;
     private double _height;
     private bool _isFromMember;
     private bool _isFromPoint;
@@ -74,13 +76,13 @@ internal ref struct GeoQuery
                 return GeoShape.FromPolygon(_polygon);
             if (_isBox)
                 return GeoShape.Rectangle(_centre, _width * Unit, _height * Unit);
-            return GeoShape.Circle(_centre, _width * Unit);
+            return GeoShape.Circle(_centre, _radius * Unit);
         }
     }
 
     private readonly bool IsSearch => _kind is GeoQueryKind.Search or GeoQueryKind.SearchStore;
 
-    /// <summary>Whether the command accepts the options STORE key and STOREDIST key.</summary>
+    /// <summary>Whether STORE key and STOREDIST key are options. GEOSEARCHSTORE's STOREDIST takes no key.</summary>
     private readonly bool MayStore => _kind is GeoQueryKind.Radius or GeoQueryKind.RadiusByMember;
 
     /// <summary>Parses the arguments. Returns false after replying with an error.</summary>
@@ -88,39 +90,44 @@ internal ref struct GeoQuery
         out GeoQuery query)
     {
         query = new GeoQuery(context, args, kind, source);
-        return query.TryReadPositional(out int next) && query.TryReadOptions(next) && query.Check();
+        if (!query.TryReadPositional() || !query.TryReadOptions() || !query.TryCheckCombination())
+            return false;
+
+        // COUNT without ANY means the nearest results, so it implies ASC.
+        if (query.Count != 0 && query.Order == 0 && !query.IsAny)
+            query.Order = 1;
+        return true;
     }
 
-    /// <summary>Parses the positional arguments. <paramref name="next"/> is the index of the first option.</summary>
-    private bool TryReadPositional(out int next)
+    private bool TryReadPositional()
     {
         switch (_kind)
         {
-            case GeoQueryKind.Search:
-                next = 2;
+            case GeoQueryKind.Search: // key
+                _next = 2;
                 return true;
-            case GeoQueryKind.SearchStore:
-                next = 3;
+            case GeoQueryKind.SearchStore: // destination source
+                _next = 3;
                 StoreKeyIndex = 1;
                 return true;
-            case GeoQueryKind.Radius or GeoQueryKind.RadiusReadOnly:
-                next = 6;
+            case GeoQueryKind.Radius or GeoQueryKind.RadiusReadOnly: // key longitude latitude radius unit
+                _next = 6;
                 return GeoArguments.TryParsePoint(_context, _args, 2, out _centre) && TryReadRadius(4);
-            default:
-                next = 5;
+            default: // key member radius unit
+                _next = 5;
                 // If the key is absent, the member and radius are not validated.
                 return _source == null || (TryFindMember(2) && TryReadRadius(3));
         }
     }
 
-    private bool TryReadOptions(int next)
+    private bool TryReadOptions()
     {
-        while (next < _args.Count)
+        while (_next < _args.Count)
         {
-            int taken = TryReadFlag(_args[next]) ? 1 : ReadOption(next, _args.Count - next - 1);
-            if (taken == 0)
+            if (TryReadFlag(_args[_next]))
+                _next++;
+            else if (!TryReadOptionWithOperands())
                 return false;
-            next += taken;
         }
 
         return true;
@@ -150,67 +157,72 @@ internal ref struct GeoQuery
         return true;
     }
 
-    /// <summary>
-    /// Parses an option with operands. Returns the number of arguments consumed, or 0 after replying with an error.
-    /// </summary>
-    private int ReadOption(int at, int following)
+    /// <summary>Moves past the next option and its operands, if it has this name and enough arguments follow.</summary>
+    private bool TakeOption(ReadOnlySpan<byte> name, int operands)
     {
-        ReadOnlySpan<byte> word = _args[at];
-        if (Ascii.EqualsIgnoreCase(word, "count"u8) && following >= 1)
-            return TryReadCount(at + 1) ? 2 : 0;
-        if (MayStore && following >= 1
-            && (Ascii.EqualsIgnoreCase(word, "store"u8) || Ascii.EqualsIgnoreCase(word, "storedist"u8)))
-        {
-            StoreKeyIndex = at + 1;
-            StoresDistance = Ascii.EqualsIgnoreCase(word, "storedist"u8);
-            return 2;
-        }
-
-        return ReadCentreOrShape(at, following);
+        if (_next + operands >= _args.Count || !Ascii.EqualsIgnoreCase(_args[_next], name))
+            return false;
+        _next += 1 + operands;
+        return true;
     }
 
-    /// <summary>Parses a FROM… or BY… option of GEOSEARCH. The result is as for ReadOption.</summary>
-    private int ReadCentreOrShape(int at, int following)
+    private bool TryReadOptionWithOperands()
     {
-        ReadOnlySpan<byte> word = _args[at];
-        if (_polygon is not null)
+        int firstOperand = _next + 1;
+        if (TakeOption("count"u8, operands: 1))
+            return TryReadCount(firstOperand);
+
+        if (MayStore && TakeOption("store"u8, operands: 1))
         {
-            _context.Reply.Error(Errors.Syntax); // a polygon excludes any other centre or shape
-            return 0;
+            StoreKeyIndex = firstOperand;
+            StoresDistance = false;
+            return true;
         }
 
-        bool hasCentreOrShape = _isFromMember || _isFromPoint || _isCircle || _isBox;
-        bool allowsPolygon = IsSearch && !hasCentreOrShape && _context.Version >= GroupVersion.Redis88Details;
-        if (allowsPolygon && following >= 1 && Ascii.EqualsIgnoreCase(word, "bypolygon"u8))
-            return ReadPolygon(at + 1);
+        if (MayStore && TakeOption("storedist"u8, operands: 1))
+        {
+            StoreKeyIndex = firstOperand;
+            StoresDistance = true;
+            return true;
+        }
 
-        if (IsSearch && !_isFromPoint && following >= 1 && Ascii.EqualsIgnoreCase(word, "frommember"u8))
+        // A polygon excludes any other centre or shape.
+        return IsSearch && _polygon is null ? TryReadCentreOrShape() : Fail(Errors.Syntax);
+    }
+
+    private bool TryReadCentreOrShape()
+    {
+        int firstOperand = _next + 1;
+        bool hasCentreOrShape = _isFromMember || _isFromPoint || _isCircle || _isBox;
+        bool allowsPolygon = !hasCentreOrShape && _context.Version >= GroupVersion.Redis88Details;
+        if (allowsPolygon && TakeOption("bypolygon"u8, operands: 1))
+            return TryReadPolygon(firstOperand);
+
+        if (!_isFromPoint && TakeOption("frommember"u8, operands: 1))
         {
             _isFromMember = true;
-            bool isValid = _source == null || TryFindMember(at + 1);
-            return isValid ? 2 : 0;
+            return _source == null || TryFindMember(firstOperand);
         }
 
-        if (IsSearch && !_isFromMember && following >= 2 && Ascii.EqualsIgnoreCase(word, "fromlonlat"u8))
+        if (!_isFromMember && TakeOption("fromlonlat"u8, operands: 2))
         {
             _isFromPoint = true;
-            return GeoArguments.TryParsePoint(_context, _args, at + 1, out _centre) ? 3 : 0;
+            return GeoArguments.TryParsePoint(_context, _args, firstOperand, out _centre);
         }
 
-        if (IsSearch && !_isBox && following >= 2 && Ascii.EqualsIgnoreCase(word, "byradius"u8))
+        if (!_isBox && TakeOption("byradius"u8, operands: 2))
         {
             _isCircle = true;
-            return TryReadRadius(at + 1) ? 3 : 0;
+            return TryReadRadius(firstOperand);
         }
 
-        if (IsSearch && !_isCircle && following >= 3 && Ascii.EqualsIgnoreCase(word, "bybox"u8))
+        if (!_isCircle && TakeOption("bybox"u8, operands: 3))
         {
             _isBox = true;
-            return TryReadBox(at + 1) ? 4 : 0;
+            return TryReadBox(firstOperand);
         }
 
-        _context.Reply.Error(Errors.Syntax);
-        return 0;
+        return Fail(Errors.Syntax);
     }
 
     private readonly bool Fail(ReadOnlySpan<byte> error)
@@ -229,7 +241,7 @@ internal ref struct GeoQuery
 
     private bool TryReadRadius(int at)
     {
-        bool isRead = GeoArguments.TryParseRadius(_context, _args, at, out _width, out double unit);
+        bool isRead = GeoArguments.TryParseRadius(_context, _args, at, out _radius, out double unit);
         Unit = unit;
         return isRead;
     }
@@ -241,32 +253,30 @@ internal ref struct GeoQuery
         return isRead;
     }
 
-    /// <summary>Parses the vertex count and coordinates. The result is as for <see cref="ReadOption"/>.</summary>
-    private int ReadPolygon(int at)
+    /// <summary>Parses the number of vertices, and then takes their coordinates.</summary>
+    private bool TryReadPolygon(int at)
     {
         const int FewestVertices = 3;
         if (!_context.TryInteger(_args[at], long.MinValue, long.MaxValue, out long count,
             "ERR invalid number of vertices"u8))
         {
-            return 0;
+            return false;
         }
 
-        if (count < FewestVertices || count > (_args.Count - at - 1) / 2)
-        {
-            _context.Reply.Error("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"u8);
-            return 0;
-        }
+        if (count < FewestVertices || count > (_args.Count - _next) / 2)
+            return Fail("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"u8);
 
         GeoPoint[] vertices = new GeoPoint[count];
         for (int i = 0; i < vertices.Length; i++)
         {
-            if (!GeoArguments.TryParsePoint(_context, _args, at + 1 + (2 * i), out vertices[i]))
-                return 0;
+            if (!GeoArguments.TryParsePoint(_context, _args, _next, out vertices[i]))
+                return false;
+            _next += 2;
         }
 
         _polygon = new GeoPolygon(vertices);
         Unit = 1;
-        return 2 + (2 * vertices.Length);
+        return true;
     }
 
     private bool TryFindMember(int at)
@@ -277,11 +287,7 @@ internal ref struct GeoQuery
         return true;
     }
 
-    /// <summary>
-    /// Validates the combination of options, and sets the order that they imply. Returns false after replying with an
-    /// error.
-    /// </summary>
-    private bool Check()
+    private readonly bool TryCheckCombination()
     {
         if (StoreKeyIndex != 0 && (WithDistance || WithHash || WithPoint))
         {
@@ -296,9 +302,6 @@ internal ref struct GeoQuery
             return FailWithCommandName("ERR exactly one of BYRADIUS and BYBOX can be specified for "u8);
         if (IsAny && Count == 0)
             return Fail("ERR the ANY argument requires COUNT argument"u8);
-        // COUNT without ANY means the nearest results, so it implies ASC.
-        if (Count != 0 && Order == 0 && !IsAny)
-            Order = 1;
         return true;
     }
 

@@ -94,6 +94,8 @@ internal static class GeoSearchCommands
         GeoShape shape = query.Shape with { Trigonometry = new GeoTrigonometry(context.Version) };
         List<GeoMatch> matches = [];
         GeoHash last = default;
+
+        // A member's score is its geohash, so each grid cell that the shape touches is one range of scores.
         foreach (GeoHash cell in shape.Cells())
         {
             // For a huge shape, neighbouring cells wrap around the world and coincide.
@@ -198,7 +200,7 @@ internal static class GeoSearchCommands
                     context.Options);
             }
 
-            context.Budget.ChargeEffect(set.CountedBytes);
+            context.Budget.ChargeEffect(set.CountedBytes); // for the copy that Redis replicas receive
             context.Keyspace.Set(key, new RedisValue(set));
             context.Keyspace.SignalModified(
                 key, EventClass.SortedSet, kind == GeoQueryKind.SearchStore ? "geosearchstore"u8 : "georadiusstore"u8);

@@ -39,7 +39,7 @@ internal static class HyperLogLogCommands
 
     public static void PfAdd(CommandContext context, CommandArgs args)
     {
-        if (!TryWrite(context, args[1], out RedisValue value, out int entry))
+        if (!TryWrite(context, args[1], out RedisValue value, out int keyIndex))
             return;
         bool isNew = value.IsNone;
         HyperLogLogEditor editor = new(
@@ -55,19 +55,21 @@ internal static class HyperLogLogCommands
             isCorrupt = change == HllChange.Corrupt;
         }
 
-        // Registers that were raised before corrupt data was found stay raised.
-        if (isChanged && !isCorrupt)
-            HyperLogLog.Invalidate(editor.Value);
-        if (isChanged)
-            Store(context, args[1], entry, editor);
         if (isCorrupt)
         {
+            if (isChanged) // the registers that were raised before stay raised
+                StoreEdits(context, args[1], keyIndex, editor);
             context.Reply.Error(Corrupted);
             return;
         }
 
         if (isChanged)
+        {
+            HyperLogLog.Invalidate(editor.Value); // the cached estimate
+            StoreEdits(context, args[1], keyIndex, editor);
             context.Keyspace.SignalModified(args[1], EventClass.String, "pfadd"u8);
+        }
+
         context.Reply.Integer(isChanged);
     }
 
@@ -99,8 +101,7 @@ internal static class HyperLogLogCommands
                 return;
             }
 
-            // A read must not store the estimate. So if this PFCOUNT runs as a read on the leader, ask for it to be
-            // proposed as a log entry. The estimate is stored when that entry is applied.
+            // A read on the leader (MayWriteBack) runs again as a log entry, which then stores the estimate.
             context.Request = context.Request with { NeedsWriteBack = context.Step.MayWriteBack };
             if (context.Step.IsApplying)
                 StoreEstimate(context, args[1], cardinality);
@@ -111,11 +112,11 @@ internal static class HyperLogLogCommands
 
     private static void StoreEstimate(CommandContext context, ReadOnlySpan<byte> key, ulong cardinality)
     {
-        if (!TryWrite(context, key, out RedisValue value, out int entry))
+        if (!TryWrite(context, key, out RedisValue value, out int keyIndex))
             return;
         byte[] bytes = value.Buffer[..value.Length].ToArray();
         HyperLogLog.Cache(bytes, cardinality);
-        context.Keyspace.Store(entry, RedisValue.FromBuffer(bytes, bytes.Length));
+        context.Keyspace.Store(keyIndex, RedisValue.FromBuffer(bytes, bytes.Length));
         context.Keyspace.SignalModified(key);
     }
 
@@ -124,7 +125,7 @@ internal static class HyperLogLogCommands
         Span<byte> maxima = stackalloc byte[HyperLogLog.Registers];
         maxima.Clear();
         if (!TryMerge(context, args, maxima, out bool anyDense)
-            || !TryWrite(context, args[1], out RedisValue value, out int entry))
+            || !TryWrite(context, args[1], out RedisValue value, out int keyIndex))
         {
             return;
         }
@@ -146,14 +147,14 @@ internal static class HyperLogLogCommands
         }
 
         HyperLogLog.Invalidate(editor.Value);
-        Store(context, args[1], entry, editor);
+        StoreEdits(context, args[1], keyIndex, editor);
         context.Keyspace.SignalModified(args[1], EventClass.String, "pfadd"u8);
         context.Reply.Ok();
     }
 
     public static void PfDebug(CommandContext context, CommandArgs args)
     {
-        if (!TryWrite(context, args[2], out RedisValue value, out int entry))
+        if (!TryWrite(context, args[2], out RedisValue value, out int keyIndex))
             return;
         if (value.IsNone)
         {
@@ -165,7 +166,7 @@ internal static class HyperLogLogCommands
         Span<byte> bytes = value.Buffer[..value.Length];
         if (Ascii.EqualsIgnoreCase(subcommand, "getreg"u8))
         {
-            if (TryStoreDense(context, args[2], entry, ref bytes, out _))
+            if (TryStoreDense(context, keyIndex, ref bytes, out _))
                 ReplyRegisters(context.Reply, bytes[HyperLogLog.HeaderLength..]);
         }
         else if (Ascii.EqualsIgnoreCase(subcommand, "decode"u8))
@@ -181,7 +182,7 @@ internal static class HyperLogLogCommands
         }
         else if (Ascii.EqualsIgnoreCase(subcommand, "todense"u8))
         {
-            if (TryStoreDense(context, args[2], entry, ref bytes, out bool isConverted))
+            if (TryStoreDense(context, keyIndex, ref bytes, out bool isConverted))
                 context.Reply.Integer(isConverted);
         }
         else
@@ -193,8 +194,7 @@ internal static class HyperLogLogCommands
     /// <summary>PFSELFTEST always replies OK; the test suite covers the implementation instead.</summary>
     public static void PfSelfTest(CommandContext context, CommandArgs args) => context.Reply.Ok();
 
-    private static bool TryStoreDense(CommandContext context, ReadOnlySpan<byte> key, int entry, ref Span<byte> bytes,
-        out bool isConverted)
+    private static bool TryStoreDense(CommandContext context, int keyIndex, ref Span<byte> bytes, out bool isConverted)
     {
         isConverted = HyperLogLog.IsSparse(bytes);
         if (!isConverted)
@@ -206,7 +206,7 @@ internal static class HyperLogLogCommands
             return false;
         }
 
-        context.Keyspace.Store(entry, RedisValue.FromBuffer(dense, dense.Length));
+        context.Keyspace.Store(keyIndex, RedisValue.FromBuffer(dense, dense.Length));
         bytes = dense;
         return true;
     }
@@ -236,13 +236,13 @@ internal static class HyperLogLogCommands
     }
 
     /// <summary>
-    /// Merges the registers of all named keys into <paramref name="maxima"/>. Returns false after replying with an
-    /// error.
+    /// Merges the registers of all named keys, including PFMERGE's destination, into <paramref name="maxima"/>. Returns
+    /// false after replying with an error.
     /// </summary>
     private static bool TryMerge(CommandContext context, CommandArgs args, Span<byte> maxima, out bool anyDense)
     {
         anyDense = false;
-        context.Request.Work += WorkCost.Registers; // the caller reads the maxima
+        context.Request.Work += WorkCost.Registers; // a script also pays for the caller's pass over the maxima
         for (int i = 1; i < args.Count; i++)
         {
             if (!TryRead(context, args[i], out ReadOnlySpan<byte> value))
@@ -272,31 +272,31 @@ internal static class HyperLogLogCommands
             return true;
         // An integer-encoded string has no buffer and cannot be a HyperLogLog.
         bytes = value.IsInteger ? default : value.Buffer[..value.Length];
-        return IsValid(context, bytes);
+        return TryCheckFormat(context, bytes);
     }
 
     /// <summary>
-    /// Finds a HyperLogLog for writing, and its position in the key table (<paramref name="entry"/>, negative if
+    /// Finds a HyperLogLog for writing, and its position in the key table (<paramref name="keyIndex"/>, negative if
     /// absent). Returns false after replying with an error if the key holds something else.
     /// </summary>
-    private static bool TryWrite(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int entry)
+    private static bool TryWrite(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value, out int keyIndex)
     {
-        if (!context.TryWriteString(key, out value, out entry))
+        if (!context.TryWriteString(key, out value, out keyIndex))
             return false;
         if (value.IsNone)
             return true;
 
-        if (!IsValid(context, value.IsInteger ? default : value.Buffer[..value.Length]))
+        if (!TryCheckFormat(context, value.IsInteger ? default : value.Buffer[..value.Length]))
             return false;
 
         // As in Redis, convert the string to the raw encoding, in which it can be modified in place.
         value = value.Resize(value.Length);
-        context.Keyspace.Store(entry, value);
+        context.Keyspace.Store(keyIndex, value);
         return true;
     }
 
-    /// <summary>Checks the format. Returns false after replying with an error.</summary>
-    private static bool IsValid(CommandContext context, ReadOnlySpan<byte> bytes)
+    /// <summary>Returns false after replying with an error.</summary>
+    private static bool TryCheckFormat(CommandContext context, ReadOnlySpan<byte> bytes)
     {
         if (HyperLogLog.IsValid(bytes))
             return true;
@@ -308,12 +308,13 @@ internal static class HyperLogLogCommands
     /// Stores a new key, or the buffer that the editor has switched to. Otherwise the editor has changed the stored
     /// value in place.
     /// </summary>
-    private static void Store(CommandContext context, ReadOnlySpan<byte> key, int entry, in HyperLogLogEditor editor)
+    private static void StoreEdits(
+        CommandContext context, ReadOnlySpan<byte> key, int keyIndex, in HyperLogLogEditor editor)
     {
         byte[]? replaced = editor.Replacement;
-        if (entry < 0)
+        if (keyIndex < 0)
             context.Keyspace.Set(key, RedisValue.FromBuffer(replaced ?? editor.Value.ToArray(), editor.Value.Length));
         else if (replaced != null)
-            context.Keyspace.Store(entry, RedisValue.FromBuffer(replaced, editor.Value.Length));
+            context.Keyspace.Store(keyIndex, RedisValue.FromBuffer(replaced, editor.Value.Length));
     }
 }

@@ -146,7 +146,7 @@ internal static class ListCommands
         while (cursor.IsValid && !cursor.Element.Equals(pivot))
         {
             cursor = cursor.Next();
-            context.Request.Work += ListSearch.StepCost;
+            context.Request.Work += ListSearch.StepCost; // charged to a calling script
         }
         if (!cursor.IsValid)
         {
@@ -162,10 +162,9 @@ internal static class ListCommands
     {
         if (!context.TryInteger(args[2], out long maxCount))
             return;
-        // long.MinValue cannot be negated, so it is rejected. It is still accepted if the command was replicated from
-        // an upstream Redis. It is also accepted while the Raft group has members of an older release, because those
-        // members accept this count.
-        if (maxCount == long.MinValue && context.Version >= GroupVersion.LremMinCount && !context.Request.IsFromSource)
+        // long.MinValue cannot be negated. But older releases accept it, and an upstream Redis has already run it.
+        bool rejectsMinValue = context.Version >= GroupVersion.LremMinCount && !context.Request.IsFromSource;
+        if (maxCount == long.MinValue && rejectsMinValue)
         {
             context.Reply.Error(Errors.NotNegatable);
             return;
@@ -178,15 +177,23 @@ internal static class ListCommands
             context.Reply.Integer(0);
             return;
         }
+        long removed = RemoveMatches(context, list, args[3], maxCount);
+        if (removed > 0)
+            ListPops.OnElementsRemoved(context, args[1], list, "lrem"u8);
+        context.Reply.Integer(removed);
+    }
+
+    /// <summary>A negative count removes from the tail, and 0 removes all matches.</summary>
+    private static long RemoveMatches(CommandContext context, QuickList list, ReadOnlySpan<byte> text, long maxCount)
+    {
         bool isForward = maxCount >= 0;
-        // The number of matches still to remove: the absolute value of the count, or all for a count of 0.
         ulong left = maxCount switch
         {
             0 => ulong.MaxValue,
             > 0 => (ulong)maxCount,
             < 0 => 0 - (ulong)maxCount,
         };
-        PackedElement element = PackedElement.FromText(args[3]);
+        PackedElement element = PackedElement.FromText(text);
         QuickListCursor cursor = list.At(isForward ? ListEnd.Head : ListEnd.Tail);
         long removed = 0;
         while (cursor.IsValid && left > 0)
@@ -198,15 +205,13 @@ internal static class ListCommands
                 continue;
             }
 
-            // A removal adds no data, but may need memory: it copies a list node that a snapshot still shares.
+            // Let the server free memory: a removal adds no data, but copies a list node that a snapshot shares.
             context.Budget.Announce(0);
             cursor = list.Remove(cursor, isForward);
             removed++;
             left--;
         }
-        if (removed > 0)
-            ListPops.OnElementsRemoved(context, args[1], list, "lrem"u8);
-        context.Reply.Integer(removed);
+        return removed;
     }
 
     private static void LTrim(CommandContext context, CommandArgs args)
@@ -249,11 +254,11 @@ internal static class ListCommands
 
     private static void LMPop(CommandContext context, CommandArgs args)
     {
-        if (ListPops.TryParseMultiple(context, args, 1, out ListPops.MultiPopArguments pop)
-            && !ListPops.TryPopFirst(context, args, pop))
-        {
+        if (!ListPops.TryParseMultiple(context, args, 1, out ListPops.MultiPopArguments pop))
+            return;
+        bool hasReplied = ListPops.TryPopFirst(context, args, pop);
+        if (!hasReplied)
             context.Reply.NullArray();
-        }
     }
 
     /// <summary>Parses LEFT or RIGHT. Returns false after replying with an error.</summary>
@@ -322,7 +327,8 @@ internal static class ListCommands
 
     private static void Move(CommandContext context, CommandArgs args, ListEnd from, ListEnd to)
     {
-        if (!ListPops.TryMove(context, args[1], args[2], from, to))
+        bool hasReplied = ListPops.TryMove(context, args[1], args[2], from, to);
+        if (!hasReplied)
             context.Reply.Null();
     }
 }

@@ -103,7 +103,7 @@ internal static class SetAlgebra
 
     private static bool TryReadForStore(CommandContext context, CommandArgs args, out SetValue?[] sets)
     {
-        context.Budget.OnReplacing(context.Keyspace, args[1]);
+        context.Budget.OnReplacing(context.Keyspace, args[1]); // credits the memory of the destination's old value
         return TryReadAll(context, args, 2, args.Count - 2, out sets);
     }
 
@@ -132,6 +132,7 @@ internal static class SetAlgebra
         reply.EndDeferred(headerOffset, '~', count); // '~' marks a set in RESP3
     }
 
+    // A result begins as an intset, and changes its encoding as members are added.
     private static SetValue Intersect(CommandContext context, SetValue?[] sets)
     {
         SetValue result = SetValue.CreateIntegers();
@@ -157,18 +158,18 @@ internal static class SetAlgebra
     {
         SetValue result = SetValue.CreateIntegers();
         // The difference is empty if the first set is missing, or is also one of the subtracted sets.
-        if (sets[0] is not { } first || Array.IndexOf(sets, first, 1) > 0)
+        if (sets[0] is not { } first || Array.IndexOf(sets, first, startIndex: 1) > 0)
             return result;
-        long total = 0;
-        int present = 0;
+        long totalMembers = 0;
+        int existingSets = 0;
         foreach (SetValue? set in sets)
         {
-            total += set?.Count ?? 0;
-            present += set == null ? 0 : 1;
+            totalMembers += set?.Count ?? 0;
+            existingSets += set == null ? 0 : 1;
         }
         // As in Redis, choose the cheaper algorithm: look up each member in every other set, or copy the first set and
         // remove the others' members.
-        if ((long)first.Count * present / 2 <= total)
+        if ((long)first.Count * existingSets / 2 <= totalMembers)
             SubtractByLookup(context, sets, first, result);
         else
             SubtractByRemoval(context, sets, first, result);

@@ -26,7 +26,7 @@ internal static class SetCommands
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)) { Effect = EffectForm.PoppedMembers },
         new("srandmember", -2, CommandFlags.ReadOnly, AclCategories.Set, SetRandom.SRandMember,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
-        // SMOVE deletes from a key, but is not a pop (PopsIf), because a lost reply does not lose the member.
+        // Despite its key flags, SMOVE is not a pop (PopsIf): its reply is not the only copy of what it removes.
         new("smove", 4, CommandFlags.Write | CommandFlags.Fast, AclCategories.Set, SMove,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
             Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, PopsIf = null },
@@ -78,11 +78,14 @@ internal static class SetCommands
         // The number of new members affects the encoding. Older releases ignore that number, and all nodes must choose
         // the same encoding, so pass 0 until all nodes are upgraded.
         int members = context.Version >= GroupVersion.PresizedSets ? args.Count - 2 : 0;
-        set?.PrepareForInsert(members, context.Options);
         if (set == null)
         {
             set = SetValue.CreateFor(args[2], context.Options, members);
             context.Keyspace.Set(args[1], new RedisValue(set));
+        }
+        else
+        {
+            set.PrepareForInsert(members, context.Options);
         }
         int added = 0;
         for (int index = 2; index < args.Count; index++)
@@ -106,6 +109,7 @@ internal static class SetCommands
 
     private static void SMove(CommandContext context, CommandArgs args)
     {
+        // TryWrite would report the destination's wrong type even if the source is missing.
         RedisValue from = context.Keyspace.FindForWrite(args[1]);
         RedisValue to = context.Keyspace.FindForWrite(args[2]);
         if (from.IsNone)

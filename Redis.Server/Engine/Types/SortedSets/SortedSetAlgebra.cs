@@ -18,13 +18,13 @@ internal static class SortedSetAlgebra
     public static void ZDiff(CommandContext context, CommandArgs args) => Reply(context, args, Subtract);
 
     public static void ZUnionStore(CommandContext context, CommandArgs args) =>
-        Store(context, args, Union, "zunionstore"u8);
+        ComputeAndStore(context, args, Union, "zunionstore"u8);
 
     public static void ZInterStore(CommandContext context, CommandArgs args) =>
-        Store(context, args, Intersect, "zinterstore"u8);
+        ComputeAndStore(context, args, Intersect, "zinterstore"u8);
 
     public static void ZDiffStore(CommandContext context, CommandArgs args) =>
-        Store(context, args, Subtract, "zdiffstore"u8);
+        ComputeAndStore(context, args, Subtract, "zdiffstore"u8);
 
     public static void ZInterCard(CommandContext context, CommandArgs args)
     {
@@ -60,7 +60,8 @@ internal static class SortedSetAlgebra
         context.Reply.Integer(result?.Count ?? 0);
     }
 
-    private static void Store(CommandContext context, CommandArgs args, Operation operation, ReadOnlySpan<byte> name)
+    private static void ComputeAndStore(
+        CommandContext context, CommandArgs args, Operation operation, ReadOnlySpan<byte> name)
     {
         bool isDifference = operation == Subtract;
         if (SortedSetAlgebraQuery.Parse(context, args, at: 2, AlgebraForm.Store, isDifference) is not { } query)
@@ -118,7 +119,7 @@ internal static class SortedSetAlgebra
             if (!sources[index].TryGetScore(member, out double other))
                 return false;
 
-            // Unlike ApplyWeight, this product may be NaN, as in Redis. Combine never returns that NaN.
+            // As in Redis, a NaN (0 times infinity) is left to Combine here, whereas ApplyWeight turns it into 0.
             score = Combine(score, other * sources[index].Weight, query.Aggregate);
         }
         return true;
@@ -163,27 +164,39 @@ internal static class SortedSetAlgebra
     private static SortedSetTable Subtract(SortedSetAlgebraQuery query, CommandContext context)
     {
         SortedSetSource[] sources = query.Sources;
-        SortedSetTable result = new();
-        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         long total = 0;
         for (int index = 0; index < sources.Length; index++)
         {
             // Subtracting a set from itself leaves nothing.
             if (index > 0 && ReferenceEquals(sources[index].Value, sources[0].Value))
-                return result;
+                return new SortedSetTable();
             total += sources[index].Count;
         }
         // As in Redis, choose the cheaper algorithm: look up each member in every other input, or copy the first input
         // and remove the others' members.
-        bool isLookup = (long)sources[0].Count * sources.Length / 2 <= total;
+        bool isLookupCheaper = (long)sources[0].Count * sources.Length / 2 <= total;
+        return isLookupCheaper ? SubtractByLookup(sources, context) : SubtractByRemoval(sources, context);
+    }
+
+    private static SortedSetTable SubtractByLookup(SortedSetSource[] sources, CommandContext context)
+    {
+        SortedSetTable result = new();
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
         for (SortedSetSourceCursor cursor = sources[0].Walk(); cursor.MoveNext();)
         {
             ReadOnlySpan<byte> member = cursor.Member.AsText(scratch);
-            if (!isLookup || !IsInLaterInput(context, sources, member))
+            if (!IsInLaterInput(context, sources, member))
                 Add(result, member, cursor.Score, context);
         }
-        if (isLookup)
-            return result;
+        return result;
+    }
+
+    private static SortedSetTable SubtractByRemoval(SortedSetSource[] sources, CommandContext context)
+    {
+        SortedSetTable result = new();
+        Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
+        for (SortedSetSourceCursor cursor = sources[0].Walk(); cursor.MoveNext();)
+            Add(result, cursor.Member.AsText(scratch), cursor.Score, context);
         for (int other = 1; other < sources.Length && result.Count > 0; other++)
         {
             for (SortedSetSourceCursor cursor = sources[other].Walk(); cursor.MoveNext();)

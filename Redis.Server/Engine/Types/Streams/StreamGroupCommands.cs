@@ -6,6 +6,7 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>XGROUP, which manages consumer groups and their consumers, and XACK.</summary>
+/// <remarks>A change to a consumer group only calls Notify, so it does not abort a WATCH.</remarks>
 internal static class StreamGroupCommands
 {
     public static IReadOnlyList<Command> Rows { get; } =
@@ -36,7 +37,7 @@ internal static class StreamGroupCommands
 
     private static void Create(CommandContext context, CommandArgs args)
     {
-        if (!TryOptions(context, args, mayMakeStream: true, out bool makesStream, out long entriesRead))
+        if (!TryParseOptions(context, args, mayMakeStream: true, out bool makesStream, out long entriesRead))
             return;
         if (!context.TryWrite(args[2], out StreamValue? stream))
             return;
@@ -75,8 +76,8 @@ internal static class StreamGroupCommands
 
     private static void SetId(CommandContext context, CommandArgs args)
     {
-        if (!TryOptions(context, args, mayMakeStream: false, out _, out long entriesRead)
-            || !TryGroup(context, args, out StreamValue stream, out StreamGroup group))
+        if (!TryParseOptions(context, args, mayMakeStream: false, out _, out long entriesRead)
+            || !TryRequireGroup(context, args, out StreamValue stream, out StreamGroup group))
         {
             return;
         }
@@ -118,7 +119,7 @@ internal static class StreamGroupCommands
 
     private static void CreateConsumer(CommandContext context, CommandArgs args)
     {
-        if (!TryGroup(context, args, out _, out StreamGroup group))
+        if (!TryRequireGroup(context, args, out _, out StreamGroup group))
             return;
         bool isNew = group.AddConsumer(args[4], context.Now) is not null;
         context.Reply.Integer(isNew);
@@ -128,7 +129,7 @@ internal static class StreamGroupCommands
 
     private static void DelConsumer(CommandContext context, CommandArgs args)
     {
-        if (!TryGroup(context, args, out _, out StreamGroup group))
+        if (!TryRequireGroup(context, args, out _, out StreamGroup group))
             return;
         StreamConsumer? consumer = group.FindConsumer(args[4]);
         if (consumer is null)
@@ -145,16 +146,21 @@ internal static class StreamGroupCommands
 
     private static void XAck(CommandContext context, CommandArgs args)
     {
-        const int first = 3;
-        int count = args.Count - first;
+        const int firstId = 3;
+        int count = args.Count - firstId;
         Span<StreamId> ids = count <= 16 ? stackalloc StreamId[16] : new StreamId[count];
         if (!TryFindGroup(context, args, out _, out StreamGroup? group))
             return;
-        if (group is not null && !StreamArguments.TryIds(context, args, first, ids[..count]))
+        if (group is null)
+        {
+            context.Reply.Integer(0);
             return;
+        }
 
+        if (!StreamArguments.TryIds(context, args, firstId, ids[..count]))
+            return;
         int acknowledged = 0;
-        for (int i = 0; i < count && group is not null; i++)
+        for (int i = 0; i < count; i++)
             acknowledged += group.Acknowledge(ids[i]) ? 1 : 0;
         context.Reply.Integer(acknowledged);
     }
@@ -175,7 +181,7 @@ internal static class StreamGroupCommands
     }
 
     /// <summary>Finds the existing group that XGROUP names. Returns false after replying with an error.</summary>
-    private static bool TryGroup(CommandContext context, CommandArgs args, out StreamValue stream,
+    private static bool TryRequireGroup(CommandContext context, CommandArgs args, out StreamValue stream,
         out StreamGroup group)
     {
         stream = null!;
@@ -196,8 +202,8 @@ internal static class StreamGroupCommands
         return false;
     }
 
-    private static bool TryOptions(CommandContext context, CommandArgs args, bool mayMakeStream, out bool makesStream,
-        out long entriesRead)
+    private static bool TryParseOptions(CommandContext context, CommandArgs args, bool mayMakeStream,
+        out bool makesStream, out long entriesRead)
     {
         makesStream = false;
         entriesRead = StreamGroup.UnknownCount;
@@ -211,10 +217,11 @@ internal static class StreamGroupCommands
             {
                 if (!context.TryInteger(args[++i], out entriesRead))
                     return false;
-                if (entriesRead >= StreamGroup.UnknownCount)
-                    continue;
-                context.Reply.Error("ERR value for ENTRIESREAD must be positive or -1"u8);
-                return false;
+                if (entriesRead < StreamGroup.UnknownCount)
+                {
+                    context.Reply.Error("ERR value for ENTRIESREAD must be positive or -1"u8);
+                    return false;
+                }
             }
             else
             {

@@ -39,10 +39,10 @@ internal static class StreamInfoCommands
         foreach (StreamConsumer consumer in group.Consumers)
         {
             context.Reply.MapHeader(4);
-            context.Reply.Text("name"u8, consumer.Name);
-            context.Reply.Number("pending"u8, consumer.PendingCount);
-            context.Reply.Number("idle"u8, Math.Max(context.Step.LeaderClockNow - consumer.SeenTime, 0));
-            context.Reply.Number("inactive"u8,
+            context.Reply.NamedText("name"u8, consumer.Name);
+            context.Reply.NamedNumber("pending"u8, consumer.PendingCount);
+            context.Reply.NamedNumber("idle"u8, Math.Max(context.Step.LeaderClockNow - consumer.SeenTime, 0));
+            context.Reply.NamedNumber("inactive"u8,
                 consumer.ActiveTime == -1 ? -1 : Math.Max(context.Step.LeaderClockNow - consumer.ActiveTime, 0));
         }
     }
@@ -55,9 +55,9 @@ internal static class StreamInfoCommands
         foreach (StreamGroup group in stream.Groups)
         {
             context.Reply.MapHeader(6);
-            context.Reply.Text("name"u8, group.Name);
-            context.Reply.Number("consumers"u8, group.Consumers.Count);
-            context.Reply.Number("pending"u8, group.PendingCount);
+            context.Reply.NamedText("name"u8, group.Name);
+            context.Reply.NamedNumber("consumers"u8, group.Consumers.Count);
+            context.Reply.NamedNumber("pending"u8, group.PendingCount);
             WriteProgress(context, stream, group);
         }
     }
@@ -79,20 +79,25 @@ internal static class StreamInfoCommands
 
         if (args.Count == 6 && !context.TryInteger(args[5], out count))
             return;
+        WriteStream(context, stream, isFull, count);
+    }
+
+    private static void WriteStream(CommandContext context, StreamValue stream, bool isFull, long count)
+    {
         RespWriter reply = context.Reply;
         // Redis 8.8 added the fields about idempotent producers and released (XNACK) entries.
-        bool includesNewFields = context.UsesRedis88Replies;
+        bool hasRedis88Fields = context.UsesRedis88Replies;
         int streamFields = isFull ? 9 : 10;
-        int producerFields = includesNewFields ? 6 : 0;
+        int producerFields = hasRedis88Fields ? 6 : 0;
         reply.MapHeader(streamFields + producerFields);
-        reply.Number("length"u8, stream.Count);
-        reply.Number("radix-tree-keys"u8, stream.NodeCount);
-        reply.Number("radix-tree-nodes"u8, stream.NodeCount + 1);
-        reply.Id("last-generated-id"u8, stream.LastId);
-        reply.Id("max-deleted-entry-id"u8, stream.MaxDeletedId);
-        reply.Number("entries-added"u8, stream.EntriesAdded);
-        reply.Id("recorded-first-entry-id"u8, stream.FirstId);
-        if (includesNewFields)
+        reply.NamedNumber("length"u8, stream.Count);
+        reply.NamedNumber("radix-tree-keys"u8, stream.NodeCount);
+        reply.NamedNumber("radix-tree-nodes"u8, stream.NodeCount + 1);
+        reply.NamedId("last-generated-id"u8, stream.LastId);
+        reply.NamedId("max-deleted-entry-id"u8, stream.MaxDeletedId);
+        reply.NamedNumber("entries-added"u8, stream.EntriesAdded);
+        reply.NamedId("recorded-first-entry-id"u8, stream.FirstId);
+        if (hasRedis88Fields)
         {
             // A stream without producers reports the default settings.
             WriteProducers(reply, stream.Producers ?? new StreamProducers(new MemoryCounter()),
@@ -107,32 +112,32 @@ internal static class StreamInfoCommands
                 0 => long.MaxValue,
                 _ => count,
             };
-            WriteContents(context, stream, limit, includesNewFields);
+            WriteContents(context, stream, limit, hasRedis88Fields);
             return;
         }
 
-        reply.Number("groups"u8, stream.Groups.Count);
-        WriteFirstEntry(reply, "first-entry"u8, stream.Range(StreamId.Min, StreamId.Max));
-        WriteFirstEntry(reply, "last-entry"u8, stream.ReverseRange(StreamId.Min, StreamId.Max));
+        reply.NamedNumber("groups"u8, stream.Groups.Count);
+        WriteNextEntry(reply, "first-entry"u8, stream.Range(StreamId.Min, StreamId.Max));
+        WriteNextEntry(reply, "last-entry"u8, stream.ReverseRange(StreamId.Min, StreamId.Max));
     }
 
     /// <summary>Writes the settings and counters of idempotent producers.</summary>
     private static void WriteProducers(RespWriter reply, StreamProducers producers, long now)
     {
         (int producerCount, int ids) = producers.CountAt(now);
-        reply.Number("idmp-duration"u8, producers.Duration);
-        reply.Number("idmp-maxsize"u8, producers.MaxSize);
-        reply.Number("pids-tracked"u8, producerCount);
-        reply.Number("iids-tracked"u8, ids);
-        reply.Number("iids-added"u8, producers.Added);
-        reply.Number("iids-duplicates"u8, producers.Duplicates);
+        reply.NamedNumber("idmp-duration"u8, producers.Duration);
+        reply.NamedNumber("idmp-maxsize"u8, producers.MaxSize);
+        reply.NamedNumber("pids-tracked"u8, producerCount);
+        reply.NamedNumber("iids-tracked"u8, ids);
+        reply.NamedNumber("iids-added"u8, producers.Added);
+        reply.NamedNumber("iids-duplicates"u8, producers.Duplicates);
     }
 
     /// <summary>
     /// Writes the entries, groups and consumers of XINFO STREAM FULL, with at most <paramref name="maxCount"/> items in
     /// each list of entries.
     /// </summary>
-    private static void WriteContents(CommandContext context, StreamValue stream, long maxCount, bool includesNewFields)
+    private static void WriteContents(CommandContext context, StreamValue stream, long maxCount, bool hasRedis88Fields)
     {
         RespWriter reply = context.Reply;
         reply.BulkString("entries"u8);
@@ -141,22 +146,22 @@ internal static class StreamInfoCommands
         reply.ArrayHeader(stream.Groups.Count);
         foreach (StreamGroup group in stream.Groups)
         {
-            reply.MapHeader(includesNewFields ? 8 : 7);
-            reply.Text("name"u8, group.Name);
+            reply.MapHeader(hasRedis88Fields ? 8 : 7);
+            reply.NamedText("name"u8, group.Name);
             WriteProgress(context, stream, group);
-            reply.Number("pel-count"u8, group.PendingCount);
-            if (includesNewFields)
-                reply.Number("nacked-count"u8, group.ReleasedCount);
+            reply.NamedNumber("pel-count"u8, group.PendingCount);
+            if (hasRedis88Fields)
+                reply.NamedNumber("nacked-count"u8, group.ReleasedCount);
             WritePending(reply, group.Pending(StreamId.Min, StreamId.Max), maxCount, showsConsumer: true);
             reply.BulkString("consumers"u8);
             reply.ArrayHeader(group.Consumers.Count);
             foreach (StreamConsumer consumer in group.Consumers)
             {
                 reply.MapHeader(5);
-                reply.Text("name"u8, consumer.Name);
-                reply.Number("seen-time"u8, consumer.SeenTime);
-                reply.Number("active-time"u8, consumer.ActiveTime);
-                reply.Number("pel-count"u8, consumer.PendingCount);
+                reply.NamedText("name"u8, consumer.Name);
+                reply.NamedNumber("seen-time"u8, consumer.SeenTime);
+                reply.NamedNumber("active-time"u8, consumer.ActiveTime);
+                reply.NamedNumber("pel-count"u8, consumer.PendingCount);
                 WritePending(reply, group.PendingOf(consumer, StreamId.Min, StreamId.Max), maxCount,
                     showsConsumer: false);
             }
@@ -167,9 +172,9 @@ internal static class StreamInfoCommands
     private static void WriteProgress(CommandContext context, StreamValue stream, StreamGroup group)
     {
         RespWriter reply = context.Reply;
-        reply.Id("last-delivered-id"u8, group.LastDeliveredId);
-        reply.Count("entries-read"u8, group.EntriesRead);
-        reply.Count("lag"u8, stream.LagOf(group, context.Version));
+        reply.NamedId("last-delivered-id"u8, group.LastDeliveredId);
+        reply.NamedCount("entries-read"u8, group.EntriesRead);
+        reply.NamedCount("lag"u8, stream.LagOf(group, context.Version));
     }
 
     private static void WritePending(RespWriter reply, StreamGroup.PendingCursor at, long maxCount, bool showsConsumer)
@@ -201,7 +206,7 @@ internal static class StreamInfoCommands
         return found is not null;
     }
 
-    private static void WriteFirstEntry(RespWriter reply, ReadOnlySpan<byte> name, StreamCursor at)
+    private static void WriteNextEntry(RespWriter reply, ReadOnlySpan<byte> name, StreamCursor at)
     {
         reply.BulkString(name);
         if (at.MoveNext())
@@ -210,26 +215,26 @@ internal static class StreamInfoCommands
             reply.Null();
     }
 
-    private static void Text(this RespWriter reply, ReadOnlySpan<byte> name, ReadOnlySpan<byte> text)
+    private static void NamedText(this RespWriter reply, ReadOnlySpan<byte> name, ReadOnlySpan<byte> text)
     {
         reply.BulkString(name);
         reply.BulkString(text);
     }
 
-    private static void Number(this RespWriter reply, ReadOnlySpan<byte> name, long number)
+    private static void NamedNumber(this RespWriter reply, ReadOnlySpan<byte> name, long number)
     {
         reply.BulkString(name);
         reply.Integer(number);
     }
 
-    private static void Id(this RespWriter reply, ReadOnlySpan<byte> name, StreamId id)
+    private static void NamedId(this RespWriter reply, ReadOnlySpan<byte> name, StreamId id)
     {
         reply.BulkString(name);
         reply.StreamId(id);
     }
 
     /// <summary>Writes a named count, or null as its value if the count is unknown.</summary>
-    private static void Count(this RespWriter reply, ReadOnlySpan<byte> name, long count)
+    private static void NamedCount(this RespWriter reply, ReadOnlySpan<byte> name, long count)
     {
         reply.BulkString(name);
         if (count == StreamGroup.UnknownCount)

@@ -6,6 +6,7 @@ namespace Redis.Server.Engine.Types;
 
 /// <summary>
 /// The commands for pending entries: XPENDING lists them, and XCLAIM and XAUTOCLAIM transfer them to another consumer.
+/// These two report each change to Step.Effects themselves, for Redis replicas, so their rows have EffectForm.None.
 /// </summary>
 internal static class StreamPendingCommands
 {
@@ -66,9 +67,9 @@ internal static class StreamPendingCommands
         else if (!hasRange)
             Summarize(context.Reply, group);
         else if (args.Count <= at + 3)
-            List(context, group.Pending(from, to), idle, count);
+            ReplyPending(context, group.Pending(from, to), idle, count);
         else if (group.FindConsumer(args[at + 3]) is { } consumer)
-            List(context, group.PendingOf(consumer, from, to), idle, count);
+            ReplyPending(context, group.PendingOf(consumer, from, to), idle, count);
         else
             context.Reply.EmptyArray();
     }
@@ -99,7 +100,7 @@ internal static class StreamPendingCommands
         }
     }
 
-    private static void List(CommandContext context, StreamGroup.PendingCursor at, long idle, long maxCount)
+    private static void ReplyPending(CommandContext context, StreamGroup.PendingCursor at, long idle, long maxCount)
     {
         int headerOffset = context.Reply.BeginDeferred();
         int count = 0;
@@ -112,9 +113,9 @@ internal static class StreamPendingCommands
             context.Reply.ArrayHeader(4);
             context.Reply.StreamId(entry.Id);
             context.Reply.BulkString(entry.ConsumerName);
-            context.Reply.Integer(
-                // The idle time; -1 for an entry that was released (XNACK) and so has no consumer.
-                entry.Consumer is null ? -1 : Math.Max(context.Step.LeaderClockNow - entry.DeliveryTime, 0));
+            bool isReleased = entry.Consumer is null; // by XNACK
+            long idleTime = isReleased ? -1 : Math.Max(context.Step.LeaderClockNow - entry.DeliveryTime, 0);
+            context.Reply.Integer(idleTime);
             context.Reply.Integer(entry.DeliveryCount);
             count++;
         }
@@ -150,8 +151,7 @@ internal static class StreamPendingCommands
             StreamCursor entry = stream!.Range(id, id);
             if (!entry.MoveNext())
             {
-                group.Acknowledge(id); // the entry was deleted, so drop it from the pending list
-                context.Step.Effects?.OnPendingEntryDropped(args[1], group, id);
+                DropDeletedEntry(context, args[1], group, id);
                 continue;
             }
 
@@ -194,19 +194,17 @@ internal static class StreamPendingCommands
                 break;
             context.Request.Work += EntryLookupCost;
             StreamId id = cursor.Current.Id;
-            if (stream!.Contains(id))
+            if (!stream!.Contains(id))
             {
-                if (!claim.TryClaim(context, group, consumer, id))
-                    continue;
+                DropDeletedEntry(context, args[1], group, id);
+                deleted.Add(id);
+                cursor = group.Pending(id, StreamId.Max); // the pending list has changed, so seek again
+            }
+            else if (claim.TryClaim(context, group, consumer, id))
+            {
                 claimed.Add(id);
                 context.Step.Effects?.OnDelivered(args[1], group, id);
-                continue;
             }
-
-            group.Acknowledge(id); // the entry was deleted, so drop it from the pending list
-            context.Step.Effects?.OnPendingEntryDropped(args[1], group, id);
-            deleted.Add(id);
-            cursor = group.Pending(id, StreamId.Max); // the pending list has changed, so seek again
         }
 
         context.Reply.ArrayHeader(3);
@@ -224,5 +222,12 @@ internal static class StreamPendingCommands
         context.Reply.ArrayHeader(deleted.Count);
         foreach (StreamId id in deleted)
             context.Reply.StreamId(id);
+    }
+
+    /// <summary>Removes an id from the pending list, because the stream no longer has its entry.</summary>
+    private static void DropDeletedEntry(CommandContext context, ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
+    {
+        group.Acknowledge(id);
+        context.Step.Effects?.OnPendingEntryDropped(key, group, id);
     }
 }

@@ -7,6 +7,7 @@ namespace Redis.Server.Engine.Types;
 /// <summary>XREAD and XREADGROUP: read the entries after an id, optionally blocking until there are some.</summary>
 internal static class StreamReadCommands
 {
+    // "limit: 2" means that only the first half of the arguments after STREAMS are keys. The others are their ids.
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("xread", -4, CommandFlags.ReadOnly | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.Stream,
@@ -46,8 +47,8 @@ internal static class StreamReadCommands
         }
 
         RespWriter reply = context.Reply;
-        int headerOffset = reply.BeginDeferred(); // writes nothing, so Wait can still reply instead
-        int count = 0;
+        int headerOffset = reply.BeginDeferred(); // writes nothing, so it needs no end if the client blocks
+        int repliedKeys = 0;
         for (int i = 0; i < read.KeyCount; i++)
         {
             context.TryRead(args[read.FirstKey + i], out StreamValue? stream);
@@ -59,13 +60,13 @@ internal static class StreamReadCommands
                 continue;
             BeginKey(reply, args[read.FirstKey + i]);
             reply.EntriesFrom(ref cursor, read.MaxCount);
-            count++;
+            repliedKeys++;
         }
 
-        if (count > 0)
-            EndKeys(reply, headerOffset, count);
+        if (repliedKeys > 0)
+            EndKeys(reply, headerOffset, repliedKeys);
         else
-            Wait(context, args, read, after);
+            BlockOrReplyNull(context, args, read, after);
     }
 
     /// <summary>Resolves the id after which XREAD starts. Returns false after replying with an error.</summary>
@@ -134,8 +135,8 @@ internal static class StreamReadCommands
         // the rest later.
         long fitting = Math.Max(1, context.Budget.Available / CountedSize.PendingEntry / read.KeyCount);
         StreamReadArguments limited = read.IsNoAck ? read : read with { MaxCount = Math.Min(read.MaxCount, fitting) };
-        int headerOffset = context.Reply.BeginDeferred(); // writes nothing, so Wait can still reply instead
-        int count = 0;
+        int headerOffset = context.Reply.BeginDeferred(); // writes nothing, so it needs no end if the client blocks
+        int repliedKeys = 0;
         for (int i = 0; i < read.KeyCount; i++)
         {
             ReadOnlySpan<byte> key = args[read.FirstKey + i];
@@ -149,16 +150,20 @@ internal static class StreamReadCommands
             TryParseGroupReadId(context, args[read.FirstId + i], out StreamId after, out bool isHistory);
             StreamConsumer consumer = StreamDelivery.GetOrAddConsumer(context, key, group!, consumerName);
             if (isHistory)
+            {
                 StreamDelivery.ReplyHistory(context, key, stream!, group!, consumer, after, read.MaxCount);
-            else if (!StreamDelivery.TryDeliver(context, key, stream!, group!, consumer, limited))
-                continue;
-            count++;
+                repliedKeys++; // a history is listed even if it is empty
+            }
+            else if (StreamDelivery.TryDeliver(context, key, stream!, group!, consumer, limited))
+            {
+                repliedKeys++;
+            }
         }
 
-        if (count > 0)
-            EndKeys(context.Reply, headerOffset, count);
+        if (repliedKeys > 0)
+            EndKeys(context.Reply, headerOffset, repliedKeys);
         else
-            Wait(context, args, read, []);
+            BlockOrReplyNull(context, args, read, after: []);
     }
 
     /// <summary>
@@ -190,15 +195,15 @@ internal static class StreamReadCommands
         reply.BulkString(key);
     }
 
-    private static void EndKeys(RespWriter reply, int offset, int count) =>
-        reply.EndDeferred(offset, reply.Version == 3 ? '%' : '*', count);
+    private static void EndKeys(RespWriter reply, int offset, int repliedKeys) =>
+        reply.EndDeferred(offset, reply.Version == 3 ? '%' : '*', repliedKeys); // a map, or an array of pairs
 
     /// <summary>
     /// Blocks the client until entries arrive, or replies with null if the command must not block. A blocked command is
     /// stored so that it can run again. In the stored copy, each "$" is replaced by the corresponding id in
     /// <paramref name="after"/>.
     /// </summary>
-    private static void Wait(CommandContext context, CommandArgs args, in StreamReadArguments read,
+    private static void BlockOrReplyNull(CommandContext context, CommandArgs args, in StreamReadArguments read,
         ReadOnlySpan<StreamId> after)
     {
         if (read.Blocks)

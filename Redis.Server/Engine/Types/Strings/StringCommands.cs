@@ -70,8 +70,8 @@ internal static class StringCommands
             return;
         }
 
-        // With no other option, the old value does not matter.
-        if (args.Count == 5 && options.Expiry.IsSpecified)
+        bool hasOnlyExpiry = args.Count == 5 && options.Expiry.IsSpecified;
+        if (hasOnlyExpiry)
         {
             SetWithExpiry(context, key, args[2], "set", options.Expiry);
             return;
@@ -83,8 +83,8 @@ internal static class StringCommands
         RedisValue old = context.Keyspace.FindForWrite(key);
         if (options.ReturnOld)
             context.Keyspace.RecordLookup(key, !old.IsNone);
-        // Check NX or XX, then a comparison such as IFEQ, and then reply with the old value for the GET option. A Try
-        // method that returns false has already replied with an error.
+
+        // NX or XX comes first, and then a comparison such as IFEQ, which may instead reply with an error.
         bool isMet = options.Allows(!old.IsNone);
         if (isMet && !options.Condition.TryCompare(context, old, out isMet))
             return;
@@ -100,7 +100,7 @@ internal static class StringCommands
 
         SetAndNotify(context, key, args[2], options.KeepExpiry);
         if (options.Expiry.IsSpecified)
-            Expire(context, key, expiresAt);
+            SetExpiryAndNotify(context, key, expiresAt);
         if (!options.ReturnOld)
             context.Reply.Ok();
     }
@@ -130,12 +130,16 @@ internal static class StringCommands
 
         if (!TryFindForGetAndSet(context, key, out RedisValue value))
             return;
+        if (value.IsNone)
+        {
+            context.Reply.Null();
+            return;
+        }
+
         long expiresAt = 0;
-        if (!value.IsNone && options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "getex", out expiresAt))
+        if (options.Expiry.IsSpecified && !options.Expiry.TryGetTime(context, "getex", out expiresAt))
             return;
         Reply(context, value);
-        if (value.IsNone)
-            return;
         if (options.Expiry.IsSpecified && options.Expiry.IsAbsolute && expiresAt <= context.ExpiryCutoff)
         {
             context.Keyspace.Remove(key);
@@ -143,7 +147,7 @@ internal static class StringCommands
         }
         else if (options.Expiry.IsSpecified)
         {
-            Expire(context, key, expiresAt);
+            SetExpiryAndNotify(context, key, expiresAt);
             context.Keyspace.SignalModified(key);
         }
         else if (options.Persist && context.Keyspace.ClearExpiry(key))
@@ -258,7 +262,7 @@ internal static class StringCommands
         context.Reply.Ok();
     }
 
-    private static void Expire(CommandContext context, ReadOnlySpan<byte> key, long at)
+    private static void SetExpiryAndNotify(CommandContext context, ReadOnlySpan<byte> key, long at)
     {
         context.Keyspace.SetExpiry(key, at);
         context.Keyspace.Notify(EventClass.Generic, "expire"u8, key);
