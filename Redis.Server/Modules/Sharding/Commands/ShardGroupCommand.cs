@@ -6,7 +6,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// RAFT.SHARDGROUP: describes this group, and changes its table of groups. GET, ADD, REPLACE and LINK are compatible
-/// with RedisRaft.
+/// with RedisRaft. Two kinds of number occur: the revision rises with each change of this group's table, whereas a slot
+/// version orders the changes of one slot's owner across all groups.
 /// </summary>
 internal sealed class ShardGroupCommand(ServerOptions options, CommandContext context, IGroupView group,
     IReadBarrier readBarrier, ServerApplyLoop applyLoop, NodeClient nodeClient, ModuleHooks hooks,
@@ -85,6 +86,8 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
                 client, _coordinator.SupersedeAsync(group.Self.ClusterId, words[2])),
             ("RESUME", 2) => Resume(client, reply),
             ("LINK" or "MIGRATE" or "COORDINATOR" or "HANDOVER" or "TAKEOVER" or "RESUME", _) => reply.Fail(WrongArity),
+
+            // The protocol between groups.
             ("HEARD", _) => _peers.Heard(words, reply),
             ("KNOWN", _) => _peers.Known(client, reply),
             ("ITEMS", _) => _peers.Items(client, reply),
@@ -136,34 +139,42 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
 
     /// <summary>
     /// HOLD: pauses key migration for a backup, and returns a token and the reply of GET. If two calls return the same
-    /// token, the slots have not changed and no MIGRATE has begun in between. The token is the revision of the slots.
-    /// While slots are migrating, the token also contains the Raft term and the number of MIGRATE calls that this node
-    /// has begun. One node's count is enough, because only the term's leader migrates keys.
+    /// token, the slots have not changed and no MIGRATE has begun in between.
     /// </summary>
     private LocalResult Hold(ClientConnection client, RespWriter reply)
     {
-        KeyMigration migration = sharding.Migration;
-        ShardState state = sharding.State;
         RaftChange atStart = group.State;
-        migration.Hold();
+        sharding.Migration.Hold();
         return ShardCommands.Read(readBarrier, client, reply, answer =>
         {
-            bool isStillLeader = atStart.Role == RaftRole.Leader && group.State.Term == atStart.Term;
-            string? error = isStillLeader ? state.MigrationRefusal : Refusal.NoLeader.Text;
-            if (error is null && migration.IsBusy)
-                error = KeyMigration.BusyError;
-            if (error is not null)
+            if (RefusalOfHold(atStart) is { } error)
             {
                 answer.Error(error);
                 return;
             }
 
-            bool isMigrating = ShardView.RangesOf(state.Table).Any(range => range.Role == SlotRole.Migrating);
             answer.ArrayHeader(2);
-            string migrations = isMigrating ? $"/{atStart.Term}/{migration.Started}" : "";
-            answer.BulkString($"{state.Revision}{migrations}");
+            answer.BulkString(HoldToken(atStart.Term));
             WriteGroup(answer);
         });
+    }
+
+    private string? RefusalOfHold(RaftChange atStart)
+    {
+        bool isStillLeader = atStart.Role == RaftRole.Leader && group.State.Term == atStart.Term;
+        if (!isStillLeader)
+            return Refusal.NoLeader.Text;
+        if (sharding.State.MigrationRefusal is { } refusal)
+            return refusal;
+        return sharding.Migration.IsBusy ? KeyMigration.BusyError : null;
+    }
+
+    private string HoldToken(long term)
+    {
+        // This node's count of migrations is enough, because only the term's leader migrates keys.
+        ShardState state = sharding.State;
+        bool isMigrating = ShardView.RangesOf(state.Table).Any(range => range.Role == SlotRole.Migrating);
+        return isMigrating ? $"{state.Revision}/{term}/{sharding.Migration.Started}" : $"{state.Revision}";
     }
 
     private LocalResult Resume(ClientConnection client, RespWriter reply)
@@ -181,10 +192,8 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             : reply.Fail(error);
 
     /// <summary>
-    /// REPLACEIF revision[/version] …: a compare-and-set form of REPLACE. The revision counts the changes of this
-    /// group's table. The caller reads it with STATE, and the command fails if it has changed since. A version is a
-    /// different kind of number: it orders the changes of a slot's owner across all groups. Each changed slot gets a
-    /// version that is higher than the given one. Replies with the new revision.
+    /// REPLACEIF revision[/version] …: a compare-and-set form of REPLACE, which fails if the revision has changed since
+    /// the caller read it with STATE. Changed slots get a version above the given one. Replies with the new revision.
     /// </summary>
     private LocalResult ReplaceIf(ClientConnection client, List<string> words, RespWriter reply)
     {
@@ -194,7 +203,9 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
             return reply.Fail(BadCount);
         if (numbers.Length == 2 && !ShardGroupParser.TryParseDigits(numbers[1], out versionToExceed))
             return reply.Fail(BadCount);
-        return Replace(client, [.. words[..2], .. words[3..]], revision, versionToExceed, reply);
+
+        List<string> withoutRevision = [.. words[..2], .. words[3..]];
+        return Replace(client, withoutRevision, revision, versionToExceed, reply);
     }
 
     private LocalResult Replace(

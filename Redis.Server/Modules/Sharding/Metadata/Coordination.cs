@@ -8,7 +8,8 @@ namespace Redis.Server.Modules.Sharding;
 /// <para>
 /// One group is the coordinator, and its log orders every change. Other groups forward commands that change metadata to
 /// the coordinator. A group that is ahead sends a lagging group the missing changes as one entry, so each group holds a
-/// prefix of the coordinator's history. A client is answered only when every group with slots has committed its change.
+/// prefix of the coordinator's history, up to its position. Clusters that were formed independently have unrelated
+/// histories (lineages). A client is answered only when every group with slots has committed its change.
 /// </para>
 /// <para>
 /// Therefore a group with stable slots can take over from a lost coordinator without undoing an acknowledged change,
@@ -41,7 +42,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
 
     // This group's position, except that its Version is not kept current. Position supplies the version.
     // Its Owner is the coordinator, or the group that is about to become it.
-    private MetadataPosition _epoch = MetadataPosition.None;
+    private MetadataPosition _position = MetadataPosition.None;
 
     private Split _split;
 
@@ -60,9 +61,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         WhileStale = 2,
     }
 
-    public MetadataPosition Position => _epoch with { Version = state.SharedItems.Latest };
+    public MetadataPosition Position => _position with { Version = state.SharedItems.Latest };
 
-    public bool IsOrdered => _epoch.IsOrdered;
+    /// <summary>Whether the first epoch has begun. That ends any gossip.</summary>
+    public bool IsOrdered => _position.IsOrdered;
 
     /// <summary>Whether this group still uses the protocol of release 0.2.0.</summary>
     public bool IsGossiping { get => field || context.Version < GroupVersion.OrderedMetadata; private set; }
@@ -77,10 +79,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// <summary>Whether this group must begin a branch before it acknowledges a change of users or functions.</summary>
     public bool NeedsBranch => _split != Split.None;
 
-    public bool IsCoordinator => _epoch.Coordinator == state.Table?.Own.Id;
+    public bool IsCoordinator => _position.Coordinator == state.Table?.Own.Id;
 
     /// <summary>The coordinator; null while the role is vacant.</summary>
-    public ShardGroup? Coordinator => state.Table?.Find(_epoch.Coordinator);
+    public ShardGroup? Coordinator => state.Table?.Find(_position.Coordinator);
 
     /// <summary>Whether commands that change metadata run in this group, instead of being forwarded.</summary>
     public bool AcceptsChanges => !state.HasOthers || IsGossiping || IsCoordinator;
@@ -88,8 +90,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// <summary>Applies an entry of this protocol. Returns an error reply, or an empty string.</summary>
     public string Apply(ShardAction action, ref ShardReader reader)
     {
-        // Every entry begins with a group's id. For Supersede, TakeOver and HandOver, it names the new coordinator. An
-        // entry whose precondition no longer holds matches no case, and is refused as outdated.
+        // Every entry begins with a group's id. For Supersede (an operator's choice between two branches), TakeOver and
+        // HandOver, it names the new coordinator. An entry whose precondition no longer holds is refused as outdated.
         string group = reader.Text();
         switch (action)
         {
@@ -100,7 +102,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return "";
             case ShardAction.Gossip when IsGossiping:
                 _ = reader.Number(); // the sender's version
-                return state.SharedItems.Merge(reader.Items(), isOrdered: false);
+                return state.SharedItems.Merge(reader.Items());
             case ShardAction.Gossip:
                 return IsOrdered ? "ERR a coordinator orders such changes: upgrade the sending group" : Outdated;
             case ShardAction.BeginGossip when !IsOrdered:
@@ -110,21 +112,16 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return ApplySync(
                     basis: reader.Position(), next: reader.Position(), items: reader.Items(), isAwaited: reader.Flag(),
                     listsTombstones: !reader.IsAtEnd && reader.Flag());
-            case ShardAction.Merge when _epoch.Owner == state.Table!.Own.Id:
-                return state.SharedItems.Merge(reader.Items(), isOrdered: true);
+            case ShardAction.Merge when _position.Owner == state.Table!.Own.Id:
+                return state.SharedItems.MergeAndOrder(reader.Items());
             case ShardAction.CaughtUp:
                 MayBeStale = false;
                 return "";
-            case ShardAction.TakeOver when MayBeStale:
-                return StaleError;
-            case ShardAction.TakeOver when _epoch.IsSameEpoch(reader.Position()):
-                BeginEpoch(group, after: reader.Number());
-                if (_split == Split.WhileStale)
-                    BranchIfSplit(); // otherwise the higher epoch would overwrite the removed groups' changes
-
-                return "";
-            case ShardAction.HandOver when _epoch.Owner == state.Table!.Own.Id && state.Table.Find(group) is not null:
-                _epoch = _epoch with { Coordinator = group };
+            case ShardAction.TakeOver:
+                return ApplyTakeOver(group, ref reader);
+            case ShardAction.HandOver
+                when _position.Owner == state.Table!.Own.Id && state.Table.Find(group) is not null:
+                _position = _position with { Coordinator = group };
                 state.SharedItems.Advance();
                 return "";
             default:
@@ -133,20 +130,20 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     }
 
     /// <summary>
-    /// Builds the entry that brings another group from the position in its digest to this group's position.
+    /// Builds the entry that brings another group from the position that it reports (the basis) to this group's.
     /// </summary>
     public ShardWriter SyncFor(GroupDigest theirs)
     {
         // If the lagging group is the coordinator, its disks must have been rolled back. It may have reused version
         // numbers since then, so send it all items instead of a delta. The same holds for a group that is far behind.
         MetadataPosition basis = theirs.Position!;
-        bool needsAllItems = basis.IsSameEpoch(_epoch)
+        bool needsAllItems = basis.IsSameEpoch(_position)
             && (basis.Coordinator == theirs.Group || basis.Version < state.SharedItems.OldestBasis);
         if (needsAllItems)
             basis = basis with { Version = 0 };
 
         return new ShardWriter(ShardAction.Sync).Text(state.Table!.Own.Id).Position(basis).Position(Position)
-            .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_epoch) ? basis.Version : 0))
+            .Items(state.SharedItems.ChangesAfter(basis.IsSameEpoch(_position) ? basis.Version : 0))
             .Flag(state.Table.Find(theirs.Group) is { Ranges.Count: > 0 }) // isAwaited: changes wait for that group
             .Flag(state.SharedItems.ListsTombstonesAfter(basis.Version)); // releases up to 0.6.0 ignore it
     }
@@ -165,26 +162,13 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         {
             // The group is alone, and has no slots or never had a coordinator. It discards its history, so that the
             // metadata of any cluster that it joins wins.
-            _epoch = MetadataPosition.None;
+            _position = MetadataPosition.None;
             _split = Split.None;
             state.SharedItems.Clear();
         }
 
         if (before is { Groups.Count: > 1 } && IsOrdered)
-        {
-            bool isStale = MayBeStale || (!isRemote && MayHaveMissedChanges(before));
-            bool splits = before.Groups.Any(group => group != before.Own && IsSplitOff(group, isStale));
-            if (splits)
-                _split = isStale || _split == Split.WhileStale ? Split.WhileStale : Split.WhileCurrent;
-
-            // A coordinator branches at once, because it now acknowledges the changes that were waiting for the removed
-            // group. Any other group branches only at its first change, so that it can rejoin without a conflict if it
-            // makes none.
-            if (splits && _epoch.Owner == _ownId && !isStale)
-                BranchIfSplit();
-            else if (!state.HasOthers && _split != Split.WhileStale && _epoch.Owner != _ownId)
-                BeginEpoch(_ownId, after: 0); // the only remaining group becomes its own coordinator
-        }
+            HandleRemovedGroups(before, next, isRemote);
 
         if (!state.HasOthers)
         {
@@ -197,21 +181,12 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
             IsGossiping = context.Version < GroupVersion.OrderedMetadata;
             state.SharedItems.RecordAll(next.Own.ServesSlots ? context.Now : 0);
         }
-
-        // Whether the change removes a group or takes all its slots by force. A group whose slots were all migrating
-        // has just finished giving them away. It counts only if it was removed while this group may be stale.
-        bool IsSplitOff(ShardGroup group, bool isStale)
-        {
-            ShardGroup? now = next.Find(next.Successors.GetValueOrDefault(group.Id, group.Id));
-            return now is not { Ranges.Count: > 0 }
-                && (group.Ranges.Any(range => range.Role != SlotRole.Migrating) || (isStale && now is null));
-        }
     }
 
     /// <summary>Called before this group acknowledges a change of users or functions.</summary>
     public void BranchIfSplit()
     {
-        if (NeedsBranch && (!state.HasOthers || _epoch.Owner == _ownId))
+        if (NeedsBranch && (!state.HasOthers || _position.Owner == _ownId))
             BeginBranch([]);
     }
 
@@ -219,20 +194,20 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     {
         if (context.Version >= GroupVersion.OrderedMetadata && (state.HasOthers || IsOrdered))
         {
-            extras.Add(Field, new ShardWriter().Position(_epoch).Flag(IsGossiping).Flag(MayBeStale)
+            extras.Add(Field, new ShardWriter().Position(_position).Flag(IsGossiping).Flag(MayBeStale)
                 .Byte((byte)_split).Text(state.Table?.Own.Id ?? _ownId).ToArray());
         }
     }
 
     public void Restore(RdbExtras extras)
     {
-        _epoch = MetadataPosition.None;
+        _position = MetadataPosition.None;
         IsGossiping = state.HasOthers;
         MayBeStale = false;
         _split = Split.None;
         ShardReader.Restore(extras, Field, (ref ShardReader reader) =>
         {
-            _epoch = reader.Position();
+            _position = reader.Position();
             IsGossiping = reader.Flag();
             MayBeStale = reader.Flag();
             _split = (Split)reader.Byte();
@@ -240,8 +215,58 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         });
     }
 
+    private void HandleRemovedGroups(ShardTable before, ShardTable next, bool isRemote)
+    {
+        bool mayLackChanges = MayBeStale || (!isRemote && MayHaveMissedChanges(before));
+        bool splits = before.Groups.Any(group => group != before.Own && IsSplitOff(group, next, mayLackChanges));
+        if (splits && _split != Split.WhileStale)
+            _split = mayLackChanges ? Split.WhileStale : Split.WhileCurrent;
+
+        // A coordinator branches at once, because it now acknowledges the changes that were waiting for the removed
+        // group. Any other group branches only at its first change, so that it can rejoin without a conflict if it
+        // makes none.
+        if (_position.Owner == _ownId)
+        {
+            if (splits && !mayLackChanges)
+                BranchIfSplit();
+        }
+        else if (!state.HasOthers && _split != Split.WhileStale)
+        {
+            BeginEpoch(_ownId, highestKnownEpoch: 0); // the only remaining group becomes its own coordinator
+        }
+    }
+
+    /// <summary>Whether the next table removes another group, or takes all its slots, by force.</summary>
+    private static bool IsSplitOff(ShardGroup group, ShardTable next, bool mayLackChanges)
+    {
+        string currentId = next.Successors.GetValueOrDefault(group.Id, group.Id); // a restored group has a new id
+        ShardGroup? remaining = next.Find(currentId);
+        if (remaining is { Ranges.Count: > 0 })
+            return false;
+
+        // A group that gave its slots away counts only if it is removed while it may have changes that this one lacks.
+        bool gaveSlotsAway = group.Ranges.All(range => range.Role == SlotRole.Migrating);
+        return !gaveSlotsAway || (mayLackChanges && remaining is null);
+    }
+
     /// <summary>Only a group that has caught up and has stable slots is sure to be awaited for every change.</summary>
     private bool MayHaveMissedChanges(ShardTable table) => state.IsCatchingUp || !table.Own.HasStableSlots;
+
+    private string ApplyTakeOver(string ownId, ref ShardReader reader)
+    {
+        if (MayBeStale)
+            return StaleError;
+
+        MetadataPosition proposedAt = reader.Position();
+        if (!_position.IsSameEpoch(proposedAt))
+            return Outdated;
+
+        BeginEpoch(ownId, highestKnownEpoch: reader.Number());
+        if (_split == Split.WhileStale)
+            BranchIfSplit(); // otherwise the higher epoch would overwrite the removed groups' changes
+
+        return "";
+    }
 
     private string ApplySync(
         MetadataPosition basis, MetadataPosition next, List<SharedItem> items, bool isAwaited, bool listsTombstones)
@@ -262,11 +287,12 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         // table. The coordinator then acknowledges changes without waiting for this group, so this group must not take
         // over as coordinator.
         MayBeStale |= !isAwaited && own.Branch != next.Branch && state.Table!.Own.ServesSlots;
-        _epoch = next;
+        _position = next;
         IsGossiping = false;
         return state.SharedItems.Sync(items, next.Version, isComplete: !isDelta, listsTombstones);
     }
 
+    /// <summary>Begins a branch, and lists the positions of other branches that it may overwrite (supersede).</summary>
     private void BeginBranch(IEnumerable<MetadataPosition> alsoSuperseded)
     {
         // If this group has stable slots, a coordinator on the old branch must wait for this group, and so cannot
@@ -274,22 +300,24 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         // A group without a table is alone, and all its slots are stable.
         bool blocksOldBranch = _split != Split.WhileStale && !MayBeStale && state.Table?.Own.HasStableSlots != false;
         MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];
-        BeginEpoch(_ownId, after: 0);
-        _epoch = _epoch with { Branch = EntryName(_ownId), Superseded = superseded };
+        BeginEpoch(_ownId, highestKnownEpoch: 0);
+        _position = _position with { Branch = EntryName(_ownId), Superseded = superseded };
         _split = Split.None;
     }
 
     /// <summary>Names a lineage or branch after the entry that is being applied.</summary>
     private string EntryName(string ownId) => $"{ownId}:{context.Step.Entry.Index}";
 
-    /// <summary>Begins an epoch whose number exceeds both the current one and the given one.</summary>
-    private void BeginEpoch(string ownId, long after)
+    private void BeginEpoch(string ownId, long highestKnownEpoch)
     {
         // The first epoch has no coordinator until every group's items are merged. Otherwise a gossiped change and a
         // change that the coordinator has ordered could overwrite each other.
-        _epoch = IsOrdered ? _epoch with { Coordinator = ownId }
-            : MetadataPosition.None with { Lineage = EntryName(ownId), Branch = EntryName(ownId) };
-        _epoch = _epoch with { Epoch = Math.Max(_epoch.Epoch, after) + 1, Author = ownId };
+        if (IsOrdered)
+            _position = _position with { Coordinator = ownId };
+        else
+            _position = MetadataPosition.None with { Lineage = EntryName(ownId), Branch = EntryName(ownId) };
+
+        _position = _position with { Epoch = Math.Max(_position.Epoch, highestKnownEpoch) + 1, Author = ownId };
         IsGossiping = false;
         state.SharedItems.Advance();
     }

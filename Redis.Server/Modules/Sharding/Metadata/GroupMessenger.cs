@@ -10,8 +10,13 @@ namespace Redis.Server.Modules.Sharding;
 /// send is idempotent, so nothing is lost or duplicated when either leader changes. The I/O runs on the thread pool;
 /// all state belongs to the apply thread.
 /// </summary>
+/// <remarks>
+/// One group, the coordinator, orders the changes of metadata. A position is a point in that history, and names the
+/// coordinator (Owner) and its term (epoch). Independently formed clusters have different histories (lineages), and the
+/// sides of a split cluster have different branches of one history.
+/// </remarks>
 internal sealed class GroupMessenger(string group, ModuleContext node, ShardProposals proposals, GroupFinder finder,
-    MetadataService owner, ILogger logger)
+    MetadataService service, ILogger logger)
     : IDisposable
 {
     private const long MaxBatchBytes = 256 * 1024;
@@ -24,7 +29,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
     private readonly ShardState _state = ShardState.Of(node.Engine);
     private readonly CancellationTokenSource _stop = new();
-    private Completion? _idle;
+    private Completion? _wakeSignal;
     private string _loggedFailure = "";
     private long _refreshesRequested;
     private long _refreshesDone;
@@ -34,7 +39,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private long _sentChanges = -1;
 
     // The number of the last pub/sub message that the group has acknowledged.
-    private long _sentMessages;
+    private long _lastDeliveredMessage;
 
     // The metadata version up to which the group has all gossiped changes; -1 while that is unknown.
     private long _gossipedVersion = -1;
@@ -54,17 +59,17 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     public string Failure { get; private set; } = "";
 
     /// <summary>
-    /// Whether a metadata change may be acknowledged without this group, because it is unreachable and has no slots.
+    /// Whether a metadata change may be acknowledged without that group, because it is unreachable and has no slots.
     /// Such a group catches up before it serves a slot.
     /// </summary>
     public bool IsExempt => Failure.Length > 0 && _state.Table?.Find(group) is not { Ranges.Count: > 0 };
 
-    private TimeSpan Interval => owner.IsUrgent ? UrgentInterval : node.Options.Sharding.UpdateInterval;
+    private TimeSpan Interval => service.IsUrgent ? UrgentInterval : node.Options.Sharding.UpdateInterval;
 
     public void Start() => _ = RunAsync();
 
     /// <summary>Signals that there may be something to send.</summary>
-    public void Wake() => _idle?.TrySetResult();
+    public void Wake() => _wakeSignal?.TrySetResult();
 
     /// <summary>Requests a new digest.</summary>
     public void Refresh()
@@ -123,22 +128,22 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
 
     private Task OnConnected(RespReply deliveredReply)
     {
-        if (deliveredReply.Items is not [var count, _]
-            || !long.TryParse(count.Text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long known))
+        if (deliveredReply.Items is not [var first, _] || !long.TryParse(
+            first.Text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long delivered))
         {
             throw new IOException($"unexpected reply: {deliveredReply}");
         }
 
-        _sentMessages = Math.Max(0, known);
+        _lastDeliveredMessage = Math.Max(0, delivered); // -1 means none
         Refresh();
 
         // If the other group has delivered more messages than this group has published, this group's disks were rolled
-        // back. Skip the message numbers that the other group would take for duplicates.
-        if (known <= _state.Messages.Latest)
+        // back. An empty batch in this group's log skips the numbers that the other group would take for duplicates.
+        if (delivered <= _state.Messages.Latest)
             return Task.CompletedTask;
 
         return proposals.RunAsync(
-            new ShardWriter(ShardAction.Published).Text(node.Group.Self.ClusterId).Number(known).Count(0));
+            new ShardWriter(ShardAction.Published).Text(node.Group.Self.ClusterId).Number(delivered).Count(0));
     }
 
     private void OnFailed(string reason, bool isRepeated)
@@ -150,7 +155,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
             logger.LogWarning("Cannot send messages and metadata to shard group {Group}: {Reason}", group, reason);
         }
 
-        owner.Reconcile();
+        service.Reconcile();
     }
 
     /// <summary>Starts the next request, or waits until there may be one.</summary>
@@ -165,16 +170,24 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
             return sending;
 
         _sentChanges = _state.Changes;
-        long after = _sentMessages; // After advances it past messages that are no longer buffered
-        if (_state.Messages.After(ref after, MaxBatchBytes) is not { Count: > 0 } batch)
-        {
-            _idle = new Completion();
-            return WaitAsync(_idle.Task, untilNextDigest);
-        }
+        if (SendMessages(client) is { } publishing)
+            return publishing;
 
-        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(node.Group.Self.ClusterId).Number(after);
+        _wakeSignal = new Completion();
+        return WaitAsync(_wakeSignal.Task, untilNextDigest);
+    }
+
+    /// <summary>Sends the next batch of pub/sub messages; returns null if there is none.</summary>
+    private Task? SendMessages(RespClient client)
+    {
+        long previous = _lastDeliveredMessage; // Messages.After advances it past messages that are no longer buffered
+        IReadOnlyList<PublishedMessage> batch = _state.Messages.After(ref previous, MaxBatchBytes);
+        if (batch.Count == 0)
+            return null;
+
+        ShardWriter entry = new ShardWriter(ShardAction.Published).Text(node.Group.Self.ClusterId).Number(previous);
         entry.List(batch, message => entry.Bytes(message.Channel).Bytes(message.Message));
-        return SendEntryAsync(client, entry, () => _sentMessages = after + batch.Count);
+        return SendEntryAsync(client, entry, () => _lastDeliveredMessage = previous + batch.Count);
     }
 
     /// <summary>Sends the table or the other metadata; returns null if there is nothing to send.</summary>
@@ -194,7 +207,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         if (reply.IsFromNonLeader)
             throw new IOException(reply.Text);
 
-        // A group that knows no other group yet replies with an error instead of a digest.
+        // A group that knows no other group yet replies with an error. It keeps its last digest, or gets an empty one.
         GroupDigest digest = reply.IsError ? Digest ?? new GroupDigest(group) : GroupDigest.Read(reply.Text);
         if (digest.Group != group)
             return AdoptSuccessorAsync(digest);
@@ -203,7 +216,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
             throw new IOException("it has nodes of release 0.2.0: stop them all, and start them with this release");
 
         MetadataPosition own = _state.Coordination.Position;
-        if (own.HasDivergedFrom(digest.Position) && !own.HasDivergedFrom(Digest?.Position))
+        bool hasJustDiverged = own.HasDivergedFrom(digest.Position) && !own.HasDivergedFrom(Digest?.Position);
+        if (hasJustDiverged)
         {
             logger.LogWarning(
                 "Cannot send metadata to shard group {Group}: {Reason}", group, Coordination.DivergedReason);
@@ -238,6 +252,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     /// <summary>The table is sent before metadata, so that a new coordinator knows which groups have slots.</summary>
     private Task? SendTable(RespClient client, ShardTable table)
     {
+        // Groups exchange no tables with raft.external-sharding. A digest without nodes is the empty one of OnDigest.
         if (node.Options.Sharding.IsExternal || Digest!.Nodes.Count == 0 || !TableMerge.IsAhead(table, Digest))
             return null;
 
@@ -256,13 +271,13 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         if (items.Count == 0)
         {
             _gossipedVersion = latest;
-            owner.Reconcile();
+            service.Reconcile();
             return null;
         }
 
         ShardWriter entry = new ShardWriter(ShardAction.Gossip).Text(_state.Table!.Own.Id).Number(latest).Items(items);
         return SendEntryAsync(client, entry,
-            () => items.ForEach(item => Digest.Stamps[SharedItems.KeyOf(item)] = item.Version));
+            () => items.ForEach(item => Digest.Stamps[SharedItems.KeyOf(item)] = item.VersionOrStamp));
     }
 
     /// <summary>Sends the metadata changes that the group lacks. Returns null if nothing is sent now.</summary>
@@ -338,7 +353,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         Task handled = await node.ApplyLoop.RunAsync(() =>
         {
             Task next = onReply(reply);
-            owner.Reconcile();
+            service.Reconcile();
             return next;
         }).ConfigureAwait(false);
         await handled.ConfigureAwait(false);

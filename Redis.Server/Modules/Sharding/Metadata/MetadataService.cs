@@ -20,6 +20,10 @@ namespace Redis.Server.Modules.Sharding;
 /// independently have different lineages. A new branch begins when a group with slots is removed, which
 /// splits the cluster.
 /// </para>
+/// <para>
+/// A group that was restored, or is joining, is fenced: it serves no slots until it has caught up and applied a Resume
+/// entry. If an operator makes it serve earlier, it is marked MayBeStale instead, until a CaughtUp entry.
+/// </para>
 /// </remarks>
 internal sealed class MetadataService : IDisposable
 {
@@ -96,7 +100,11 @@ internal sealed class MetadataService : IDisposable
     {
         Affinity.Require(ThreadRole.Apply);
 
-        if (!_state.Guard.HasChangedMetadata || !_state.HasOthers || reply.Written is [(byte)'-', ..])
+        if (!_state.Guard.HasChangedMetadata || !_state.HasOthers)
+            return false;
+
+        bool isError = reply.Written is [(byte)'-', ..];
+        if (isError)
             return false;
 
         queue.Head!.MarkDeferred();
@@ -136,8 +144,8 @@ internal sealed class MetadataService : IDisposable
             if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
                 position = Coordination.Position;
 
-            return Describe(messenger => !messenger.HasReached(position) && !messenger.IsExempt)
-                ?? DescribeNewOwners(position);
+            return DescribeGroups(messenger => !messenger.HasReached(position) && !messenger.IsExempt)
+                ?? DescribeUnexpectedSlotOwners(position);
         });
     }
 
@@ -150,7 +158,7 @@ internal sealed class MetadataService : IDisposable
             UpdateMessengers();
             Array.ForEach(_messengers, messenger => messenger.Refresh());
             return WaitAsync(_node.Options.Raft.ResponseTimeout,
-                () => Describe(messenger => !messenger.IsFresh && messenger.Failure.Length == 0));
+                () => DescribeGroups(messenger => !messenger.IsFresh && messenger.Failure.Length == 0));
         }).ConfigureAwait(false);
         await waiting.ConfigureAwait(false);
         return await apply.RunAsync(
@@ -183,21 +191,36 @@ internal sealed class MetadataService : IDisposable
         if (_node.Engine.Version < GroupVersion.OrderedMetadata)
             return null; // this leader is about to raise the version
 
+        if (MayLiftFence(table))
+            return new ShardWriter(ShardAction.Resume).Flag(false); // not forced by an operator
+        if (MayClearStaleMark(table))
+            return new ShardWriter(ShardAction.CaughtUp).Text(table.Own.Id);
+        if (_state.IsRestored)
+            return null;
+
+        MetadataPosition position = Coordination.Position;
+        return position.Owner == table.Own.Id ? HandOverIfDue(table, position) : TakeOverIfDue(table, position);
+    }
+
+    private bool MayLiftFence(ShardTable table)
+    {
         // With raft.external-sharding, groups do not exchange tables, and this group cannot check that its table is
         // current: the operator must resume a restored group.
         bool isExternal = _node.Options.Sharding.IsExternal;
-        bool hasRecovered = _state.IsRestored && !isExternal && HasCaughtUpWithAllGroups(table);
-        if (hasRecovered || (_state.Fence == Fence.Joining && (isExternal || HasJoined(table))))
-            return new ShardWriter(ShardAction.Resume).Flag(false); // not forced by an operator
-
-        bool hasCaughtUp = Coordination.MayBeStale && !_state.IsCatchingUp && HasCaughtUpWithAllGroups(table);
-        if (hasCaughtUp
-            && _messengers.All(peer => peer.Digest is null || (peer.IsFresh && WaitsForThisGroup(peer.Digest, table))))
+        return _state.Fence switch
         {
-            return new ShardWriter(ShardAction.CaughtUp).Text(table.Own.Id);
-        }
+            Fence.Restored => !isExternal && HasCaughtUpWithAllGroups(table),
+            Fence.Joining => isExternal || HasJoined(table),
+            _ => false,
+        };
+    }
 
-        return _state.IsRestored ? null : NextRoleChange(table, Coordination.Position);
+    private bool MayClearStaleMark(ShardTable table)
+    {
+        if (!Coordination.MayBeStale || _state.IsCatchingUp || !HasCaughtUpWithAllGroups(table))
+            return false;
+
+        return _messengers.All(peer => peer.Digest is null || (peer.IsFresh && WaitsForThisGroup(peer.Digest, table)));
     }
 
     // Changes wait for the groups with slots. So if this group has slots, the other group must know that.
@@ -205,42 +228,46 @@ internal sealed class MetadataService : IDisposable
         table.Own.Ranges.Count == 0 || theirs.GroupsWithSlots.Contains(table.Own.Id);
 
     /// <summary>
-    /// The entry that changes the coordinator, if one is due. The group that began the first epoch becomes the
-    /// coordinator once all groups have joined that epoch. A coordinator without slots hands the role to a group with
-    /// slots. A vacant role is taken by the group with the lowest slot, once no other group is ahead of that group.
+    /// The group that began the first epoch hands the role of coordinator to itself once all groups have joined that
+    /// epoch. A coordinator without slots hands it to a group with slots.
     /// </summary>
-    private ShardWriter? NextRoleChange(ShardTable table, MetadataPosition own)
+    private ShardWriter? HandOverIfDue(ShardTable table, MetadataPosition own)
     {
-        if (own.Owner == table.Own.Id && own.Coordinator.Length == 0)
+        if (own.Coordinator.Length == 0)
             return _messengers.All(peer => peer.HasReached(own) || peer.IsExempt) ? HandOverTo(table.Own.Id) : null;
+        if (table.Own.ServesSlots)
+            return null;
 
-        if (own.Owner == table.Own.Id)
-        {
-            if (table.Own.ServesSlots)
-                return null;
+        GroupMessenger? next = Array.Find(_messengers,
+            peer => peer.Failure.Length == 0 && peer.HasReached(own) && table.Find(peer.Group)!.ServesSlots);
+        return next is null ? null : HandOverTo(next.Group);
 
-            GroupMessenger? next = Array.Find(_messengers,
-                peer => peer.Failure.Length == 0 && peer.HasReached(own) && table.Find(peer.Group)!.ServesSlots);
-            return next is null ? null : HandOverTo(next.Group);
-        }
+        static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
+    }
 
+    /// <summary>The group with the lowest slot takes a vacant role, once no other group is ahead of it.</summary>
+    private ShardWriter? TakeOverIfDue(ShardTable table, MetadataPosition own)
+    {
         bool isVacant = table.Find(own.Owner) is null;
         bool isCandidate = isVacant && !Coordination.MayBeStale && Candidate()?.Id == table.Own.Id;
         if (!isCandidate || !_messengers.All(AllowsTakeOver))
             return null;
-        return new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own)
-            .Number(_messengers.Max(peer => peer.Digest?.Position?.Epoch ?? 0));
 
-        static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
+        long highestEpoch = _messengers.Max(peer => peer.Digest?.Position?.Epoch ?? 0);
+        return new ShardWriter(ShardAction.TakeOver).Text(table.Own.Id).Position(own).Number(highestEpoch);
 
         // A group on another branch is no candidate, because it lacks this group's metadata history.
         ShardGroup? Candidate() => table.Groups
-            .Where(group => !own.IsOrdered || !_messengers.Any(
-                peer => peer.Group == group.Id && peer.Digest?.Position?.Branch != own.Branch))
-            .OrderBy(group => !group.HasStableSlots)
-            .ThenBy(group => group.Ranges.Where(range => range.Role != SlotRole.Importing)
-                .Min(range => (int?)range.First) ?? KeySlot.Count)
+            .Where(group => !IsOnOtherBranch(group))
+            .OrderByDescending(group => group.HasStableSlots)
+            .ThenBy(group => LowestServedSlot(group) ?? KeySlot.Count)
             .ThenBy(group => group.Id, StringComparer.Ordinal).FirstOrDefault();
+
+        bool IsOnOtherBranch(ShardGroup group) => own.IsOrdered
+            && _messengers.Any(peer => peer.Group == group.Id && peer.Digest?.Position?.Branch != own.Branch);
+
+        static int? LowestServedSlot(ShardGroup group) =>
+            group.Ranges.Where(range => range.Role != SlotRole.Importing).Min(range => (int?)range.First);
 
         bool AllowsTakeOver(GroupMessenger peer)
         {
@@ -253,9 +280,8 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>
-    /// Whether this restored group has caught up with every other group. Catching up with only some groups is not
-    /// enough: a slot may have moved to any group since the snapshot, and the groups that answer may have been restored
-    /// too.
+    /// Catching up with only some groups is not enough after a restore: a slot may have moved to any group since the
+    /// snapshot, and the groups that answer may have been restored too.
     /// </summary>
     private bool HasCaughtUpWithAllGroups(ShardTable table)
     {
@@ -265,7 +291,9 @@ internal sealed class MetadataService : IDisposable
         {
             if (peer.Digest is not { } theirs)
                 return peer.IsExempt && _messengers.Any(other => HasRemoved(other.Digest, peer.Group));
-            if (!theirs.Nodes.ContainsKey(table.Own.Id))
+
+            bool knowsThisGroup = theirs.Nodes.ContainsKey(table.Own.Id);
+            if (!knowsThisGroup)
                 return false;
 
             bool lacksChanges = theirs.Position?.IsAfter(Coordination.Position) == true
@@ -290,7 +318,7 @@ internal sealed class MetadataService : IDisposable
     /// if there is none. This group's own table may not show that such a group has slots. That group may have received
     /// its first slots under the previous coordinator, or an operator may have removed it from this table only.
     /// </summary>
-    private string? DescribeNewOwners(MetadataPosition position)
+    private string? DescribeUnexpectedSlotOwners(MetadataPosition position)
     {
         if (_state.Table is not { } table)
             return null;
@@ -368,7 +396,7 @@ internal sealed class MetadataService : IDisposable
     /// <summary>
     /// Lists the groups that match the predicate, each with the reason why it lags; null if none matches.
     /// </summary>
-    private string? Describe(Func<GroupMessenger, bool> isMissing)
+    private string? DescribeGroups(Func<GroupMessenger, bool> isMissing)
     {
         string[] groups = [.. _messengers.Where(isMissing).Select(peer => $"{peer.Group} ({ReasonOf(peer)})")];
         return groups.Length == 0 ? null : string.Join(", ", groups);

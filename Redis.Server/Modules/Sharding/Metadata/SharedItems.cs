@@ -3,20 +3,23 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>A user, library or script as it is sent between groups.</summary>
 /// <param name="Kind">Whether the item is a user, a library or a script.</param>
 /// <param name="Name">The name of the user or library, or the SHA-1 of the script.</param>
-/// <param name="Version">The version of its last change; in gossip or a merge, that change's timestamp.</param>
+/// <param name="VersionOrStamp">Of its last change: the version in a sync, the stamp in a merge.</param>
 /// <param name="Value">Its rules or code; null if it was deleted.</param>
-internal readonly record struct SharedItem(SharedItemKind Kind, string Name, long Version, byte[]? Value);
+internal readonly record struct SharedItem(SharedItemKind Kind, string Name, long VersionOrStamp, byte[]? Value);
 
 /// <summary>
-/// Records the last change of each user, library and script, and copies their values between groups. Normally one
-/// group, the coordinator, orders all changes and numbers them with versions. With the data of 0.2.0, groups first
-/// gossip instead: each change has a timestamp (stamp), and the later one wins. The record of a deleted user or library
-/// remains as a tombstone. Replicated state; apply thread only.
+/// Records the last change of each user, library and script, and copies their values between groups. The record of a
+/// deleted user or library remains as a tombstone. Replicated state; apply thread only.
 /// </summary>
 /// <remarks>
-/// After every Period versions, the coordinator drops old tombstones, except those that keep a user from its
-/// configuration file deleted. Its next delta (list of changes) to each group includes all remaining tombstones, and
-/// that group drops the others. A group that lags by more than KeptVersions gets all items instead of a delta.
+/// Normally a group is ordered: one group, the coordinator, numbers all changes with versions, and the others get them
+/// in a sync, either as a delta (the changes after a version) or as all items. Before a coordinator is chosen, a group
+/// that has others accepts no changes, unless it has the data of 0.2.0. Then it gossips: each change has a timestamp
+/// (stamp), and a merge keeps the later one. The coordinator also uses a merge to take the items of a joining group.
+/// <para>
+/// If an operator splits the cluster, each side continues on its own branch of the history of changes. A group must
+/// begin its branch (BranchIfSplit) before it acknowledges a change of a user or library.
+/// </para>
 /// </remarks>
 internal sealed class SharedItems(CommandContext context, ShardState state) : ISharedItemObserver, ISnapshotPart
 {
@@ -34,13 +37,16 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     // The stamp of a change that the coordinator has ordered. It is the maximum, so no gossiped or merged change wins.
     private const long OrderedStamp = long.MaxValue;
 
+    // The version of a merged change that no coordinator has ordered.
+    private const long NoVersion = 0;
+
     // The key is the kind's digit followed by the name.
     private readonly SortedDictionary<string, Change> _changes = new(StringComparer.Ordinal);
 
     /// <summary>The version of this group's metadata, which increases with every change.</summary>
     public long Latest { get; private set; }
 
-    /// <summary>The stamp of each record, for the digest of a gossiping group.</summary>
+    /// <summary>The stamp of each record. A gossiping group reports them to the others in its digest.</summary>
     public Dictionary<string, long> Stamps => _changes.ToDictionary(pair => pair.Key, pair => pair.Value.Stamp);
 
     /// <summary>The oldest version from which a delta can be built. Earlier tombstones may have been dropped.</summary>
@@ -65,27 +71,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         if (kind != SharedItemKind.Script)
             Coordination.BranchIfSplit();
 
-        if (ShouldRecord(kind, key))
-        {
-            int repeats = 0;
-            if (Coordination.IsOrdered)
-                repeats = (state.Table?.Groups.Count ?? 1) - 1; // one for each other group
-
-            Record(key, context.Now, repeats);
-            if (Coordination.IsOrdered && ForgetsTombstones && Latest % Period == 0)
-                ForgetOldTombstones();
-        }
-    }
-
-    private bool ShouldRecord(SharedItemKind kind, string key)
-    {
-        // A group that an operator has split off records nothing until it has its own branch of the metadata history.
-        // Only a change of a user or library begins that branch.
         if (Coordination.IsOrdered)
-            return Coordination.AcceptsChanges && (state.HasOthers || !Coordination.NeedsBranch);
-
-        bool isKnownScript = kind == SharedItemKind.Script && _changes.ContainsKey(key);
-        return state.HasOthers && Coordination.IsGossiping && !isKnownScript;
+            RecordOrderedChange(key);
+        else if (state.HasOthers && Coordination.IsGossiping)
+            RecordChangeForGossip(key);
     }
 
     /// <summary>
@@ -157,7 +146,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     }
 
     /// <summary>
-    /// Whether a delta from this version must list all tombstones, because some may have been dropped since.
+    /// Whether a delta from this version must list all tombstones, because some may have been dropped since. The
+    /// receiver then drops those that are not listed.
     /// </summary>
     public bool ListsTombstonesAfter(long version) => ForgetsTombstones && version / Period < Latest / Period;
 
@@ -189,23 +179,27 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         theirs.Stamps.Any(pair => !IsScript(pair.Key) && IsLater(pair.Key, pair.Value));
 
     /// <summary>Takes the items that are unknown here or have a later stamp. Returns the last error, if any.</summary>
-    public string Merge(List<SharedItem> items, bool isOrdered)
+    public string Merge(List<SharedItem> items)
     {
         string error = "";
-        foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item), item.Version)))
+        foreach (SharedItem item in items.Where(item => IsLater(KeyOf(item), item.VersionOrStamp)))
         {
             // One repeat is expected, because the client's own copy of the command may still reach this group.
-            _changes[KeyOf(item)] = new Change(Stamp: item.Version, Version: 0, Repeats: 1);
+            _changes[KeyOf(item)] = new Change(Stamp: item.VersionOrStamp, NoVersion, Repeats: 1);
             if (Store(item) is { Length: > 0 } failure)
                 error = failure;
         }
 
-        if (!isOrdered)
-            return error;
+        return error;
+    }
 
-        // Give each merged change a version; so far its record has version 0. Search all records, because resolving a
-        // conflict between libraries also changes records that are not among the items.
-        foreach (string key in _changes.Keys.Where(key => _changes[key].Version == 0).ToArray())
+    /// <summary>Merges a joining group's items at the coordinator, and gives each resulting change a version.</summary>
+    public string MergeAndOrder(List<SharedItem> items)
+    {
+        string error = Merge(items);
+
+        // Search all records, because a conflict between libraries also changes records that are not among the items.
+        foreach (string key in _changes.Keys.Where(key => _changes[key].Version == NoVersion).ToArray())
         {
             Advance();
             _changes[key] = _changes[key] with { Version = Latest, Repeats = 0 };
@@ -222,27 +216,13 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public string Sync(List<SharedItem> items, long version, bool isComplete, bool listsTombstones)
     {
         Latest = version;
-
-        // Select the records that are removed here unless the sender has listed them.
-        IEnumerable<string> known;
         if (isComplete)
-            known = AllKeys.Where(key => !IsScript(key));
+            RemoveUnlisted(AllKeys.Where(key => !IsScript(key)), items);
         else if (listsTombstones && ForgetsTombstones)
-            known = _changes.Keys.Where(IsTombstone);
-        else
-            known = [];
-
-        foreach (string key in known.Except(items.Select(item => KeyOf(item))).ToArray())
-        {
-            _changes.Remove(key);
-            if (KindOf(key) == SharedItemKind.User)
-                ReplicatedUsers.Of(context).Forget(NameOf(key));
-            else
-                Scripts.Libraries.Delete(NameOf(key));
-        }
+            RemoveUnlisted(_changes.Keys.Where(IsTombstone), items);
 
         foreach (SharedItem item in items)
-            _changes[KeyOf(item)] = new Change(OrderedStamp, item.Version, Repeats: 0);
+            _changes[KeyOf(item)] = new Change(OrderedStamp, item.VersionOrStamp, Repeats: 0);
 
         // Skip the unchanged items. Delete old libraries first, because a function may have moved from one to another.
         items.RemoveAll(item => item.Value is { } value && ValueOf(item.Kind, item.Name)?.SequenceEqual(value) == true);
@@ -322,7 +302,38 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         }
     }
 
+    private void RemoveUnlisted(IEnumerable<string> keys, List<SharedItem> listed)
+    {
+        foreach (string key in keys.Except(listed.Select(item => KeyOf(item))).ToArray())
+        {
+            _changes.Remove(key);
+            if (KindOf(key) == SharedItemKind.User)
+                ReplicatedUsers.Of(context).Forget(NameOf(key));
+            else
+                Scripts.Libraries.Delete(NameOf(key));
+        }
+    }
+
     private bool IsLater(string key, long stamp) => !_changes.TryGetValue(key, out Change known) || stamp > known.Stamp;
+
+    private void RecordOrderedChange(string key)
+    {
+        // A group that was split off alone records no scripts until a change of a user or library begins its branch.
+        if (!Coordination.AcceptsChanges || (!state.HasOthers && Coordination.NeedsBranch))
+            return;
+
+        int otherGroups = (state.Table?.Groups.Count ?? 1) - 1;
+        Record(key, context.Now, repeats: otherGroups);
+        if (ForgetsTombstones && Latest % Period == 0)
+            ForgetOldTombstones();
+    }
+
+    private void RecordChangeForGossip(string key)
+    {
+        bool isKnownScript = IsScript(key) && _changes.ContainsKey(key);
+        if (!isKnownScript)
+            Record(key, context.Now, repeats: 0);
+    }
 
     private void Record(string key, long time, int repeats)
     {
@@ -334,22 +345,30 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     }
 
     /// <summary>Deletions come first, because a deleted library's functions may now be in another one.</summary>
-    private List<SharedItem> Export(IEnumerable<string> keys, Func<Change, long> versionOf) =>
+    private List<SharedItem> Export(IEnumerable<string> keys, Func<Change, long> versionOrStampOf) =>
     [
         .. from key in keys
            let value = ValueOf(KindOf(key), NameOf(key))
            where value is not null || !IsScript(key)
            orderby value is not null
-           select new SharedItem(KindOf(key), NameOf(key), versionOf(_changes.GetValueOrDefault(key)), value),
+           select new SharedItem(KindOf(key), NameOf(key), versionOrStampOf(_changes.GetValueOrDefault(key)), value),
     ];
 
     private byte[]? ValueOf(SharedItemKind kind, string name) => kind switch
     {
-        SharedItemKind.User => ReplicatedUsers.Of(context).TryFind(name, out AclRights? rights) && rights is not null
-            ? AclText.Bytes(Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights)) : null,
+        SharedItemKind.User => RulesOf(name),
         SharedItemKind.Library => Scripts.Libraries.All.FirstOrDefault(library => library.Name == name)?.Code,
         _ => Scripts.Cache.Find(name)?.Body,
     };
+
+    private byte[]? RulesOf(string user)
+    {
+        if (!ReplicatedUsers.Of(context).TryFind(user, out AclRights? rights) || rights is null)
+            return null;
+
+        // Portable rules are those that release 0.2.0 can parse.
+        return AclText.Bytes(Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights));
+    }
 
     private string Store(SharedItem item)
     {
@@ -358,7 +377,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         {
             case SharedItemKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
                 && Coordination.IsOrdered:
-                // The restored backup lacks this user, but it cannot be deleted.
+                // A restored backup may lack the default user, who cannot be deleted.
                 ReplicatedUsers.Of(context).Forget(item.Name);
                 break;
             case SharedItemKind.User:
@@ -391,11 +410,11 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
             if (rival is null || context.Version < GroupVersion.ShardAgreement)
                 return error;
 
-            long stamp = _changes.GetValueOrDefault(KeyOf(SharedItemKind.Library, rival)).Stamp;
-            string loser = stamp < item.Version ? rival : item.Name;
+            long rivalStamp = _changes.GetValueOrDefault(KeyOf(SharedItemKind.Library, rival)).Stamp;
+            string loser = rivalStamp < item.VersionOrStamp ? rival : item.Name;
             Scripts.Libraries.Delete(loser);
             _changes[KeyOf(SharedItemKind.Library, loser)] =
-                new Change(Stamp: Math.Min(stamp, item.Version) + 1, Version: 0, Repeats: 1);
+                new Change(Stamp: Math.Min(rivalStamp, item.VersionOrStamp) + 1, NoVersion, Repeats: 1);
             if (loser == item.Name)
                 break;
         }
@@ -404,7 +423,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     }
 
     /// <param name="Stamp">Decides conflicts in gossip, and when a group joins.</param>
-    /// <param name="Version">The value of <see cref="Latest"/> after the change; 0 for a gossiped one.</param>
+    /// <param name="Version">The value of <see cref="Latest"/> after the change, or NoVersion.</param>
     /// <param name="Repeats">
     /// How many identical commands may still succeed (<see cref="TryConsumeExpectedRepeat"/>).
     /// </param>

@@ -17,9 +17,10 @@ internal readonly record struct KeyBatch(List<byte[]> Keys, bool IsLarge);
 /// </para>
 /// <para>
 /// If the import fails or times out, a Release entry unlocks the keys. A change of the source's leader also unlocks
-/// them. The import may still reach the target afterwards, so the source remembers the keys (<see cref="MovingKeys"/>),
-/// and the target refuses imports older than the latest it has applied (<see cref="Imports"/>). A large value is copied
-/// before it is locked (<see cref="LiveCopy"/>).
+/// them. If the import may still reach the target, it is in doubt. Then the source remembers the keys
+/// (<see cref="MovingKeys"/>), and the target refuses imports older than the latest it has applied
+/// (<see cref="Imports"/>). A large value is copied before it is locked (<see cref="LiveCopy"/>). Expiry times are
+/// adjusted for the difference between the groups' clocks (TimeShift).
 /// </para>
 /// </remarks>
 internal sealed class KeyMigration(
@@ -34,10 +35,9 @@ internal sealed class KeyMigration(
     private const long BatchBytes = 256 * 1024;
     private const int BatchKeys = 1000;
 
-    // An import times out, and its keys are unlocked, after LockMilliseconds plus the transfer time at
-    // MinBytesPerMillisecond. On a slow network, LockMilliseconds is replaced by the last import's duration multiplied
-    // by TimeoutFactor. A migration fails after MaxTimeouts consecutive timeouts.
-    private const int LockMilliseconds = 60;
+    // An import times out, and its keys are unlocked, after _importTimeout plus the transfer time at
+    // MinBytesPerMillisecond. SendAsync adapts _importTimeout. A migration fails after MaxTimeouts timeouts in a row.
+    private const int MinTimeoutMilliseconds = 60;
     private const int MinBytesPerMillisecond = 10_000;
     private const int TimeoutFactor = 3;
     private const int MaxTimeouts = 10;
@@ -49,7 +49,7 @@ internal sealed class KeyMigration(
 
     private int _busy;
     private long _heldUntil;
-    private TimeSpan _importTimeout = TimeSpan.FromMilliseconds(LockMilliseconds);
+    private TimeSpan _importTimeout = TimeSpan.FromMilliseconds(MinTimeoutMilliseconds);
     private long _moved;
     private long _longestLock;
 
@@ -97,7 +97,7 @@ internal sealed class KeyMigration(
         return true;
     }
 
-    /// <summary>Refuses new migrations for <see cref="HoldTime"/>. Apply thread only.</summary>
+    /// <summary>Refuses new migrations for <see cref="HoldTime"/>, during a backup. Apply thread only.</summary>
     public void Hold() => _heldUntil = Platform.TickCount + (long)HoldTime.TotalMilliseconds;
 
     public void End() => Volatile.Write(ref _busy, 0);
@@ -164,12 +164,12 @@ internal sealed class KeyMigration(
                     : $"ERR failed to connect to cluster for migrate, please check logs: {failure}";
             }
 
-            // Try to copy a large value while it is unlocked. Without an outcome, move it like any other batch.
+            // Try to copy a large value while it is unlocked. If no attempt has an outcome, lock it like any batch.
             ImportOutcome? outcome = null;
             for (int i = 0; batch.IsLarge && i < MaxCopies && outcome is null; i++)
-                outcome = await CopyAsync(link, target, batch.Keys[0]).ConfigureAwait(false);
+                outcome = await TryMoveInChunksAsync(link, target, batch.Keys[0]).ConfigureAwait(false);
 
-            outcome ??= await MoveAsync(link, target, batch.Keys).ConfigureAwait(false);
+            outcome ??= await MoveWithRetriesAsync(link, target, batch.Keys).ConfigureAwait(false);
             if (!outcome.Value.IsImported)
             {
                 logger.LogWarning("Keys of slot {Slot} could not be moved to shard group {Group}: {Reason}", slot,
@@ -186,7 +186,7 @@ internal sealed class KeyMigration(
     /// fails and the caller should try again. That happens, for example, if the value cannot be split, if it was
     /// replaced in this group, or if the target group deleted the partial copy.
     /// </summary>
-    private async Task<ImportOutcome?> CopyAsync(ImportLink link, ShardGroup target, byte[] key)
+    private async Task<ImportOutcome?> TryMoveInChunksAsync(ImportLink link, ShardGroup target, byte[] key)
     {
         EntryId entryId = default;
         LiveCopy? copy = null;
@@ -225,7 +225,7 @@ internal sealed class KeyMigration(
 
             // Even an empty last chunk is sent, because its reply confirms that the target still has the earlier
             // chunks.
-            ImportOutcome last = await TryMoveAsync(link, target, [key], BuildLastChunk).ConfigureAwait(false);
+            ImportOutcome last = await LockAndMoveAsync(link, target, [key], BuildLastChunk).ConfigureAwait(false);
             return last.IsImported ? last : null;
 
             // Chunks are numbered within an entry, and this is the only chunk of the Lock entry.
@@ -246,7 +246,7 @@ internal sealed class KeyMigration(
     }
 
     /// <summary>Migrates a batch, and halves it whenever its import times out.</summary>
-    private async Task<ImportOutcome> MoveAsync(ImportLink link, ShardGroup target, List<byte[]> all)
+    private async Task<ImportOutcome> MoveWithRetriesAsync(ImportLink link, ShardGroup target, List<byte[]> all)
     {
         (TimeShift shift, string? failure) = await clocks.CompareAsync(link, target).ConfigureAwait(false);
         if (failure is not null)
@@ -256,7 +256,7 @@ internal sealed class KeyMigration(
         int timeouts = 0;
         while (pending.TryPop(out List<byte[]>? keys))
         {
-            ImportOutcome outcome = await TryMoveAsync(link, target, keys,
+            ImportOutcome outcome = await LockAndMoveAsync(link, target, keys,
                 entry => ImportRequest.Build(state, keyspace, entry, keys, shift)).ConfigureAwait(false);
             if (outcome.IsImported)
             {
@@ -275,12 +275,16 @@ internal sealed class KeyMigration(
             await Platform.Delay(RetryDelay).ConfigureAwait(false);
             target = state.Table?.Find(target.Id) ?? target; // its leader may have changed
             await link.ConnectAsync(target).ConfigureAwait(false); // a failure is retried by the next import
-            // Retry the first half next, and then the second. A single key is retried as it is.
-            int half = keys.Count / 2;
-            if (half > 0)
+            if (keys.Count > 1)
+            {
+                int half = keys.Count / 2;
                 pending.Push(keys[half..]);
-
-            pending.Push(half > 0 ? keys[..half] : keys);
+                pending.Push(keys[..half]);
+            }
+            else
+            {
+                pending.Push(keys);
+            }
         }
 
         return ImportOutcome.Imported;
@@ -294,7 +298,7 @@ internal sealed class KeyMigration(
     /// Serializes the keys, or returns null to cancel the move. It runs right after the Lock entry is applied, so it
     /// sees exactly what was locked.
     /// </param>
-    private async Task<ImportOutcome> TryMoveAsync(ImportLink link, ShardGroup target, List<byte[]> keys,
+    private async Task<ImportOutcome> LockAndMoveAsync(ImportLink link, ShardGroup target, List<byte[]> keys,
         Func<EntryId, byte[]?> build)
     {
         EntryId entryId = default;
@@ -363,8 +367,9 @@ internal sealed class KeyMigration(
         ImportOutcome outcome = await link.SendAsync(target, request, _importTimeout + transfer).ConfigureAwait(false);
         TimeSpan needed = outcome.HasTimedOut
             ? 2 * _importTimeout : TimeoutFactor * (Platform.ElapsedSince(start) - transfer);
-        double longest = Math.Max(LockMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds);
-        _importTimeout = TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, LockMilliseconds, longest));
+        double longest = Math.Max(MinTimeoutMilliseconds, options.Raft.ConnectionTimeout.TotalMilliseconds);
+        _importTimeout =
+            TimeSpan.FromMilliseconds(Math.Clamp(needed.TotalMilliseconds, MinTimeoutMilliseconds, longest));
         return outcome;
     }
 }

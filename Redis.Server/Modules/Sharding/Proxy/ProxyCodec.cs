@@ -72,6 +72,8 @@ internal static class ProxyCodec
     private const int RequestHeaderSize = 1 + 4;
     private const int SessionSize = sizeof(long);
     private const int NoteSize = HeaderSize + SessionSize + sizeof(ProxyNote);
+    private const long NoSession = 0;
+    private const byte AbandonmentMark = 1;
 
     public static ProxyFrame KindOf(ReadOnlyMemory<byte> frame) => (ProxyFrame)frame.Span[HeaderSize - 1];
 
@@ -112,12 +114,13 @@ internal static class ProxyCodec
         for (int left = reader.Count(RequestHeaderSize); left > 0; left--)
         {
             ProxyTraits traits = (ProxyTraits)reader.Byte();
-            int length = reader.Take(reader.Int()).Length;
+            int length = reader.Int();
+            int start = frame.Length - reader.Remaining;
+            _ = reader.Take(length);
             if (length == 0)
                 throw new FormatException("A proxied request without content.");
 
-            int end = frame.Length - reader.Remaining;
-            requests.Add(new ProxiedRequest(traits, frame.Slice(end - length, length)));
+            requests.Add(new ProxiedRequest(traits, frame.Slice(start, length)));
         }
 
         return (session, version, user);
@@ -129,8 +132,8 @@ internal static class ProxyCodec
     /// </summary>
     public static void WriteReply(SendQueue queue, long session, long number, RespWriter reply)
     {
-        const int headSize = HeaderSize + SessionSize + sizeof(long);
-        queue.Append(headSize, (session, number, Length: checked(headSize + reply.Length)), static (span, in r) =>
+        const int prefixSize = HeaderSize + SessionSize + sizeof(long);
+        queue.Append(prefixSize, (session, number, Length: checked(prefixSize + reply.Length)), static (span, in r) =>
             Begin(span, ProxyFrame.Reply, r.Length).Put(r.session).Put(r.number).End());
         reply.MoveTo(new ReplyQueue(queue));
     }
@@ -154,10 +157,10 @@ internal static class ProxyCodec
         NoteSize + 1,
         session,
         static (span, in id) =>
-            Begin(span, ProxyFrame.Note, span.Length).Put(id).Put((byte)ProxyNote.End).Put((byte)1).End());
+            Begin(span, ProxyFrame.Note, span.Length).Put(id).Put((byte)ProxyNote.End).Put(AbandonmentMark).End());
 
     public static bool IsAbandonment(ReadOnlyMemory<byte> note) =>
-        note.Span[(NoteSize - 1)..] is [(byte)ProxyNote.End, 1, ..];
+        note.Span[(HeaderSize + SessionSize)..] is [(byte)ProxyNote.End, AbandonmentMark, ..];
 
     public static void WriteProbe(SendQueue queue, long session) => queue.Append(
         HeaderSize + SessionSize,
@@ -173,7 +176,7 @@ internal static class ProxyCodec
         queue.Append(NoteSize + SessionSize + texts.Sum(text => sizeof(int) + text.Length), (session, texts),
             static (span, in n) =>
         {
-            ByteWriter writer = Begin(span, ProxyFrame.Note, span.Length).Put(0L).Put((byte)ProxyNote.Login)
+            ByteWriter writer = Begin(span, ProxyFrame.Note, span.Length).Put(NoSession).Put((byte)ProxyNote.Login)
                 .Put(n.session);
             foreach (byte[] text in n.texts)
                 writer = writer.Put(text.Length).Put(text);
@@ -189,7 +192,8 @@ internal static class ProxyCodec
         long session = reader.Long();
         string user = Encoding.UTF8.GetString(reader.Take(reader.Int()));
         string password = Encoding.UTF8.GetString(reader.Take(reader.Int()));
-        return (session, new RemoteLogin(user, password, Encoding.UTF8.GetString(reader.Take(reader.Int()))));
+        string permissions = Encoding.UTF8.GetString(reader.Take(reader.Int()));
+        return (session, new RemoteLogin(user, password, permissions));
     }
 
     public static (long Session, ProxyNote Note) ReadNote(ReadOnlyMemory<byte> frame)
@@ -199,5 +203,5 @@ internal static class ProxyCodec
     }
 
     private static ByteWriter Begin(Span<byte> span, ProxyFrame kind, int frameLength) =>
-        new ByteWriter(span).Put(frameLength - 4).Put((byte)kind);
+        new ByteWriter(span).Put(frameLength - sizeof(int)).Put((byte)kind);
 }

@@ -20,11 +20,13 @@ internal sealed class ProxyLink : IPeerReceiver
     private readonly PendingConnection _transport;
     private readonly SendQueue _output;
     private readonly List<ProxiedRequest> _sending = [];
+
+    // When a client leaves, its session is removed from _byClient at once, and from _byId after its last reply.
     private readonly Dictionary<RequestQueue, ProxySession> _byClient = [];
     private readonly Dictionary<long, ProxySession> _byId = [];
     private bool _isBroken;
     private long _closeAt = long.MaxValue; // until Retire sets the tick count at which the grace period ends
-    private long _receivedAt = long.MinValue; // the tick count of the last reply
+    private long _lastReplyAt = long.MinValue; // a tick count
 
     public ProxyLink(string address, Task<Transport> dialing, ServerApplyLoop applyLoop, ProxyCounters counters,
         GroupProxy owner, ILogger logger)
@@ -70,23 +72,21 @@ internal sealed class ProxyLink : IPeerReceiver
             _sending.Clear();
             foreach (ref readonly ProxyCandidate candidate in candidates)
             {
-                // Watched is set for an EXEC that depends on watched keys. A null reply aborts it.
-                if (candidate.Watched is { } watched && !EndWatchAndVerify(session, watched))
+                if (candidate.WatchesOfExec is { } watched && !EndWatchAndVerify(session, watched))
                 {
                     _counters.OnReplied();
-                    _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, queue.NullReply));
+                    _applyLoop.Add(Work.Resolve(queue, candidate.QueueNumber, queue.NullReply)); // aborts the EXEC
                     continue;
                 }
 
                 ProxyTraits traits = candidate.Traits;
-                if (candidate.MayWait)
+                if (candidate.MayBlock)
                     traits |= ProxyTraits.MayBlock;
 
-                // Watching is set for a WATCH command.
-                if (candidate.Watching is { } watching)
+                if (candidate.WatchesToExtend is { } watching)
                     traits |= session.Watch(watching);
 
-                session.AddCall(candidate.QueueNumber, candidate.MayWait);
+                session.AddCall(candidate.QueueNumber, candidate.MayBlock);
                 _sending.Add(new ProxiedRequest(traits, candidate.Bytes));
             }
 
@@ -106,7 +106,7 @@ internal sealed class ProxyLink : IPeerReceiver
     /// </summary>
     public bool Notify(RequestQueue queue, ProxyNote note)
     {
-        bool isWaiting;
+        bool isBlocked;
         lock (_lock)
         {
             if (!_byClient.TryGetValue(queue, out ProxySession? session))
@@ -115,25 +115,25 @@ internal sealed class ProxyLink : IPeerReceiver
             // A client that has only closed its sending side keeps its session, and with it its watched keys and the
             // order of its requests, until a request may block or the connection ends.
             if (note == ProxyNote.End && queue.Lifecycle.MayBeginRequest
-                && !session.Calls.Any(static one => one.MayWait))
+                && !session.Calls.Any(static one => one.MayBlock))
             {
                 return false;
             }
 
-            isWaiting = session.Calls.TryPeek(out ProxiedCall call) && call.MayWait;
+            isBlocked = session.Calls.TryPeek(out ProxiedCall call) && call.MayBlock;
             ProxyCodec.WriteNote(_output, session.Id, note);
             if (note == ProxyNote.End)
             {
-                _byClient.Remove(queue); // outstanding replies are found by session id
+                _byClient.Remove(queue);
                 ForgetIfDone(session);
             }
         }
 
         _output.Flush();
-        return isWaiting;
+        return isBlocked;
     }
 
-    /// <summary>Closes the link once it is idle, or after the grace period.</summary>
+    /// <summary>Makes a later Tick close the link once it is idle, or after the grace period.</summary>
     public void Retire(TimeSpan grace)
     {
         lock (_lock)
@@ -149,10 +149,10 @@ internal sealed class ProxyLink : IPeerReceiver
         lock (_lock)
         {
             ProxySession[] overdue = [.. _byId.Values.Where(session => IsOverdue(session, now, limit))];
-            isSilent = overdue.Length > 0 && _receivedAt < now - limit.TotalMilliseconds;
+            isSilent = overdue.Length > 0 && _lastReplyAt < now - limit.TotalMilliseconds;
 
-            // The outage rules let some requests wait beyond the limit. Those also keep a retired link open.
-            timedOut = Array.FindAll(overdue, session => !session.Waits(limit, _receivedAt));
+            // The outage rules let some requests wait beyond the limit.
+            timedOut = Array.FindAll(overdue, session => !session.WaitsPastTimeout(limit, _lastReplyAt));
             foreach (ProxySession session in timedOut)
             {
                 ProxyCodec.WriteAbandonment(_output, session.Id);
@@ -160,10 +160,7 @@ internal sealed class ProxyLink : IPeerReceiver
                 Forget(session);
             }
 
-            bool isRetired = _closeAt != long.MaxValue;
-            shouldClose = _isBroken
-                || (now > _closeAt && !_byId.Values.Any(session => session.Waits(limit, _receivedAt)))
-                || (isRetired && _byId.Values.All(session => session.Calls.Count == 0));
+            shouldClose = _isBroken || HasFinishedRetiring(now, limit);
         }
 
         // Try another node if this one has stopped replying. A frozen node keeps its connections open, even while its
@@ -183,7 +180,7 @@ internal sealed class ProxyLink : IPeerReceiver
     /// <summary>Closes the connection, and fails the outstanding requests.</summary>
     public void Close()
     {
-        Break();
+        MarkBrokenAndFailAll();
         _output.Close();
         _transport.Close();
     }
@@ -205,7 +202,7 @@ internal sealed class ProxyLink : IPeerReceiver
         _owner.OnReply(this, refusal);
         lock (_lock)
         {
-            _receivedAt = Platform.TickCount;
+            _lastReplyAt = Platform.TickCount;
             if (!_byId.TryGetValue(id, out ProxySession? session))
                 return; // the session has timed out
 
@@ -229,7 +226,7 @@ internal sealed class ProxyLink : IPeerReceiver
 
     void IPeerReceiver.Disconnected(int from)
     {
-        Break();
+        MarkBrokenAndFailAll();
         _owner.OnEnded(this);
         _output.Close();
         _applyLoop.Signal();
@@ -260,9 +257,21 @@ internal sealed class ProxyLink : IPeerReceiver
         return watched == watchedByOtherGroup && !watched.HasUnconfirmedWatch;
     }
 
-    /// <summary>Whether the oldest request has exceeded the limit. A blocking command (MayWait) has no limit.</summary>
+    /// <summary>Whether the oldest request has exceeded the limit. A blocking command has no limit.</summary>
     private static bool IsOverdue(ProxySession session, long now, TimeSpan limit) =>
-        session.Calls.TryPeek(out ProxiedCall call) && !call.MayWait && now - call.SentAt > limit.TotalMilliseconds;
+        session.Calls.TryPeek(out ProxiedCall call) && !call.MayBlock && now - call.SentAt > limit.TotalMilliseconds;
+
+    private bool HasFinishedRetiring(long now, TimeSpan limit)
+    {
+        bool isRetired = _closeAt != long.MaxValue;
+        if (!isRetired)
+            return false;
+
+        bool isGraceOver = now > _closeAt;
+        return isGraceOver
+            ? !_byId.Values.Any(session => session.WaitsPastTimeout(limit, _lastReplyAt))
+            : _byId.Values.All(session => session.Calls.Count == 0);
+    }
 
     private ProxySession SessionOf(RequestQueue queue)
     {
@@ -276,17 +285,16 @@ internal sealed class ProxyLink : IPeerReceiver
         return session;
     }
 
-    /// <summary>Marks the link as broken, and fails all outstanding requests.</summary>
-    private void Break()
+    private void MarkBrokenAndFailAll()
     {
         lock (_lock)
         {
             _isBroken = true;
 
-            // No request can have run if nothing was ever sent (TryAbandon succeeds), or if the other node has refused
-            // the handshake (WasRefused).
-            Refusal refusal = _transport.TryAbandon() ? Refusal.NotRelayed : Refusal.NoReply;
-            bool isInDoubt = !_transport.WasRefused && refusal == Refusal.NoReply;
+            // No request can have run if nothing was ever sent, or if the other node has refused the handshake.
+            bool hasSentNothing = _transport.TryAbandon();
+            bool isInDoubt = !_transport.WasRefused && !hasSentNothing;
+            Refusal refusal = hasSentNothing ? Refusal.NotRelayed : Refusal.NoReply;
             foreach (ProxySession session in _byId.Values)
             {
                 // If its requests may have run, the client is disconnected, unless it has subscriptions.
@@ -314,7 +322,10 @@ internal sealed class ProxyLink : IPeerReceiver
         }
     }
 
-    /// <summary>Removes a session with no requests in flight, if it was refused or its client has left.</summary>
+    /// <summary>
+    /// Removes a session with no requests in flight, if its client has left or it was refused. The leader would refuse
+    /// all later requests of a refused session, so retries need a new one.
+    /// </summary>
     private void ForgetIfDone(ProxySession session)
     {
         if (session.Calls.Count > 0)

@@ -4,12 +4,12 @@ namespace Redis.Server.Modules.Sharding;
 /// <param name="Traits">How the leader must treat it.</param>
 /// <param name="Bytes">A command's frame, or a transaction's payload.</param>
 /// <param name="QueueNumber">Its sequence number among all requests of its client.</param>
-/// <param name="MayWait">Whether it may block, so that its reply has no timeout.</param>
-/// <param name="Watching">For WATCH, the set of watched keys to which the command adds.</param>
-/// <param name="Watched">For EXEC, the set of watched keys on which the transaction depends.</param>
+/// <param name="MayBlock">Whether it may block, so that its reply has no timeout.</param>
+/// <param name="WatchesToExtend">For WATCH, the set of watched keys to which the command adds.</param>
+/// <param name="WatchesOfExec">For EXEC, the set of watched keys on which the transaction depends.</param>
 internal readonly record struct ProxyCandidate(
-    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long QueueNumber, bool MayWait, WatchSet? Watching,
-    WatchSet? Watched)
+    ProxyTraits Traits, ReadOnlyMemory<byte> Bytes, long QueueNumber, bool MayBlock, WatchSet? WatchesToExtend,
+    WatchSet? WatchesOfExec)
 {
     public static ProxyCandidate Create(RequestQueue queue, ClientRequest request)
     {
@@ -26,10 +26,10 @@ internal readonly record struct ProxyCandidate(
 
 /// <summary>
 /// A relayed request in flight. It has one sequence number in the session, and another among all requests of its
-/// client. <c>SentAt</c> is a tick count, and <c>MayWait</c> marks a blocking command.
+/// client. <c>SentAt</c> is a tick count, and <c>MayBlock</c> marks a blocking command.
 /// </summary>
 internal readonly record struct ProxiedCall(
-    long SessionNumber, long QueueNumber, long SentAt, bool MayWait, OutagePolicy Policy);
+    long SessionNumber, long QueueNumber, long SentAt, bool MayBlock, OutagePolicy Policy);
 
 /// <summary>
 /// One client's requests on one link. A session ends with its link and its id is never reused, so a late reply cannot
@@ -89,8 +89,8 @@ internal sealed class ProxySession(long id, RequestQueue queue)
         return watched;
     }
 
-    public void AddCall(long queueNumber, bool mayWait) =>
-        Calls.Enqueue(new ProxiedCall(++_sent, queueNumber, Platform.TickCount, mayWait, Queue[queueNumber].Policy));
+    public void AddCall(long queueNumber, bool mayBlock) =>
+        Calls.Enqueue(new ProxiedCall(++_sent, queueNumber, Platform.TickCount, mayBlock, Queue[queueNumber].Policy));
 
     /// <summary>
     /// Disconnects the client, because the outcome of its requests is unknown. A client with subscriptions stays
@@ -108,7 +108,7 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     /// other group ends them itself. As long as the remote node replies to any client, it enforces
     /// <see cref="OutageRules"/> itself, so only the time since the link's last reply counts.
     /// </summary>
-    public bool Waits(TimeSpan timeout, long lastReplyAt) => !Queue.Lifecycle.IsGone && Calls.Any(call =>
-        !call.MayWait && OutageRules.Waits(
+    public bool WaitsPastTimeout(TimeSpan timeout, long lastReplyAt) => !Queue.Lifecycle.IsGone && Calls.Any(call =>
+        !call.MayBlock && OutageRules.Waits(
             OutageRules.EventAfter(Platform.TickCount - Math.Max(call.SentAt, lastReplyAt), timeout), call.Policy));
 }

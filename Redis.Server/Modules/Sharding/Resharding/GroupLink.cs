@@ -20,31 +20,28 @@ internal sealed class GroupLink : IDisposable
     private long _revision;
 
     /// <summary>
-    /// Connects through one of the nodes in <paramref name="known"/>. If <paramref name="mayBeGone"/> is set and the
-    /// group does not answer, the link keeps <paramref name="known"/> as the group's state, and sets
-    /// <see cref="IsGone"/>.
+    /// Connects through one of the nodes in <paramref name="known"/>, which remains the state of an unreachable group.
     /// </summary>
-    private GroupLink(NodeAccess access, ShardGroup known, bool mayBeGone)
+    private GroupLink(NodeAccess access, ShardGroup known, bool mayBeUnreachable)
     {
         Group = known;
         _leader = new LeaderLink(access, [.. known.Nodes.Select(node => node.Address)])
         {
-            RetryTimeout = mayBeGone ? UnreachableTimeout : LeaderTimeout
+            RetryTimeout = mayBeUnreachable ? UnreachableTimeout : LeaderTimeout
         };
         try
         {
             Refresh();
         }
-        catch (IOException) when (mayBeGone)
+        catch (IOException) when (mayBeUnreachable)
         {
-            IsGone = true;
+            IsUnreachable = true;
         }
 
         _leader.RetryTimeout = LeaderTimeout;
     }
 
-    /// <summary>Whether the group is unreachable.</summary>
-    public bool IsGone { get; }
+    public bool IsUnreachable { get; }
 
     /// <summary>Whether the group was restored from a backup, and does not know its current slots yet.</summary>
     public bool IsRestored { get; private set; }
@@ -73,17 +70,20 @@ internal sealed class GroupLink : IDisposable
     {
         foreach (string address in addresses)
         {
-            if (!found.Exists(one => one.Matches(address)))
-                Add(new GroupLink(access, new ShardGroup("", [], [new ShardNode("", address)]), mayBeGone: false));
+            if (found.Exists(one => one.Matches(address)))
+                continue;
+
+            ShardGroup addressOnly = new("", [], [new ShardNode("", address)]);
+            Add(new GroupLink(access, addressOnly, mayBeUnreachable: false));
         }
 
         // The list grows during this loop, so the groups that it finds are searched too.
         for (int i = 0; i < found.Count; i++)
         {
-            if (found[i].IsGone)
+            if (found[i].IsUnreachable)
                 continue;
 
-            foreach (ShardGroup other in found[i].Others())
+            foreach (ShardGroup other in found[i].FetchOtherGroups())
             {
                 if (found.Exists(one => one.Group.Id == other.Id))
                     continue;
@@ -92,17 +92,11 @@ internal sealed class GroupLink : IDisposable
                 if (found.Find(one => one.IsSuccessorOf(other.Id, found[i])) is { } successor)
                     found[i].LinkTo(successor);
                 else
-                    Add(new GroupLink(access, other, mayBeGone: allowsUnreachable || other.Ranges.Count == 0));
+                    Add(new GroupLink(access, other, mayBeUnreachable: allowsUnreachable || other.Ranges.Count == 0));
             }
         }
 
-        foreach (GroupLink group in found)
-        {
-            GroupLink? split =
-                found.Find(one => group.Digest().Position?.HasDivergedFrom(one.Digest().Position) == true);
-            if (split is not null)
-                throw new IOException($"{group.Name} cannot be linked to {split.Name}: {Coordination.DivergedReason}");
-        }
+        ThrowIfMetadataHasDiverged(found);
 
         void Add(GroupLink group)
         {
@@ -140,28 +134,28 @@ internal sealed class GroupLink : IDisposable
 
     /// <summary>Fetches the node list, whose first node is the leader to which clients are redirected.</summary>
     /// <exception cref="IOException">The group does not answer, or another tool has changed its slots.</exception>
-    public void RefreshNodes() => WaitFor(before: Group.Ranges, wanted: Group.Ranges); // the slots must not change
+    public void RefreshNodes() => RefreshUntilSlotsAreEither(Group.Ranges, Group.Ranges); // they must not change
 
     /// <summary>Sends the group a new slot table. Returns null on success, or the group's error reply.</summary>
     /// <param name="groups">The arguments of RAFT.SHARDGROUP REPLACE.</param>
     /// <param name="own">The slots that this group has in that table.</param>
-    /// <param name="after">The highest slot version in any group, which this change must exceed.</param>
+    /// <param name="versionToExceed">The highest slot version in any group.</param>
     /// <exception cref="IOException">The group does not answer, or another tool has changed its slots.</exception>
-    public string? Assign(IReadOnlyList<string> groups, IReadOnlyList<SlotRange> own, long after)
+    public string? Assign(IReadOnlyList<string> groups, IReadOnlyList<SlotRange> own, long versionToExceed)
     {
         IReadOnlyList<SlotRange> before = Group.Ranges;
         long start = Platform.Timestamp;
         while (true)
         {
             // Send no slot version to a group of release 0.1.0, which has none.
-            string revision = HighestSlotVersion == 0 ? $"{_revision}" : $"{_revision}/{after}";
+            string revision = HighestSlotVersion == 0 ? $"{_revision}" : $"{_revision}/{versionToExceed}";
             RespReply reply = Call(["RAFT.SHARDGROUP", "REPLACEIF", revision, .. groups]);
             if (reply.IsError && reply.Text != ShardState.OutdatedError)
                 return reply.Text;
 
             // Check the result even after an "outdated" refusal. The table may be in place already, because an earlier
             // attempt succeeded and its reply was lost, or because another group has sent the same table.
-            WaitFor(before, own);
+            RefreshUntilSlotsAreEither(before, own);
             if (SlotRange.AreSame(Group.Ranges, own))
                 return null;
 
@@ -179,17 +173,29 @@ internal sealed class GroupLink : IDisposable
 
     public void Dispose() => _leader.Dispose();
 
+    private static void ThrowIfMetadataHasDiverged(List<GroupLink> groups)
+    {
+        foreach (GroupLink group in groups)
+        {
+            GroupLink? split =
+                groups.Find(one => group.Digest().Position?.HasDivergedFrom(one.Digest().Position) == true);
+            if (split is not null)
+                throw new IOException($"{group.Name} cannot be linked to {split.Name}: {Coordination.DivergedReason}");
+        }
+    }
+
     /// <summary>
     /// Whether this group was restored from the group with the given id, which <paramref name="other"/> still lists.
     /// </summary>
     private bool IsSuccessorOf(string id, GroupLink other) =>
         Digest().Succeeds(id, other.Digest().Successors);
 
+    /// <summary>The versions of the group's shared state, and the former ids of restored groups.</summary>
     private GroupDigest Digest() => _digest ??= RequestDigest();
 
     private GroupDigest RequestDigest()
     {
-        if (!IsGone && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply)
+        if (!IsUnreachable && Call("RAFT.SHARDGROUP", "KNOWN") is { IsError: false } reply)
             return GroupDigest.Read(reply.Text);
 
         return new GroupDigest(Group.Id);
@@ -200,11 +206,11 @@ internal sealed class GroupLink : IDisposable
         if (GroupLinking.Link(_leader, other.Group.Address!, IsLinked) is { } error)
             throw new IOException($"{Name} answers: {error}");
 
-        bool IsLinked() => Others().Any(known => known.Id == other.Group.Id);
+        bool IsLinked() => FetchOtherGroups().Any(known => known.Id == other.Group.Id);
     }
 
     /// <summary>The other groups in this group's slot table, with the slots that they serve.</summary>
-    private IEnumerable<ShardGroup> Others()
+    private IEnumerable<ShardGroup> FetchOtherGroups()
     {
         RespReply reply = Call("CLUSTER", "NODES");
         if (reply.IsError)
@@ -215,10 +221,9 @@ internal sealed class GroupLink : IDisposable
     }
 
     /// <summary>
-    /// Polls until the group's slots equal <paramref name="before"/> or <paramref name="wanted"/>. The slots may
-    /// briefly equal neither, if another group has just sent this group an older table.
+    /// The slots may briefly equal neither list, if another group has just sent this group an older table.
     /// </summary>
-    private void WaitFor(IReadOnlyList<SlotRange> before, IReadOnlyList<SlotRange> wanted)
+    private void RefreshUntilSlotsAreEither(IReadOnlyList<SlotRange> before, IReadOnlyList<SlotRange> wanted)
     {
         long start = Platform.Timestamp;
         while (true)

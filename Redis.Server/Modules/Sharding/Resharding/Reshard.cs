@@ -4,7 +4,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// The reshard and rebalance tools, which move slots between groups while clients work. They are stateless: the groups
-/// record which slots are migrating, so the next run continues an interrupted one.
+/// record which slots are migrating, so the next run continues an interrupted one. The plan is the tool's own slot
+/// table, which names groups by their index in _groups. A change to it has no effect until the table is sent.
 /// </summary>
 internal sealed class Reshard
 {
@@ -43,13 +44,9 @@ internal sealed class Reshard
         List<GroupLink> groups = [];
         try
         {
-            GroupLink.FindAll(arguments.Access, arguments.Addresses, arguments.Reverts, groups);
-            foreach (GroupLink gone in groups.Where(group => group.IsGone && group.Group.Ranges.Count == 0
-                && !arguments.Reverts).ToArray())
-            {
-                output.WriteLine($"{gone.Name} does not answer and has no slots: the others forget it");
-                groups.Remove(gone);
-            }
+            GroupLink.FindAll(arguments.Access, arguments.Addresses, allowsUnreachable: arguments.Reverts, groups);
+            if (!arguments.Reverts)
+                ForgetUnreachableEmptyGroups(groups, output);
 
             new Reshard(arguments, groups, output, stop).Run();
             return ExitCode.Success;
@@ -65,6 +62,15 @@ internal sealed class Reshard
         {
             groups.ForEach(group => group.Dispose());
             output.Flush();
+        }
+    }
+
+    private static void ForgetUnreachableEmptyGroups(List<GroupLink> groups, TextWriter output)
+    {
+        foreach (GroupLink gone in groups.FindAll(group => group.IsUnreachable && group.Group.Ranges.Count == 0))
+        {
+            output.WriteLine($"{gone.Name} does not answer and has no slots: the others forget it");
+            groups.Remove(gone);
         }
     }
 
@@ -94,7 +100,7 @@ internal sealed class Reshard
             }
 
             Platform.Sleep(RetryDelay, _stop);
-            foreach (GroupLink group in _groups.Where(group => !group.IsGone))
+            foreach (GroupLink group in _groups.Where(group => !group.IsUnreachable))
                 group.Refresh();
         }
     }
@@ -110,7 +116,7 @@ internal sealed class Reshard
     /// <summary>Finishes the moves of an interrupted run, or undoes them with --back.</summary>
     private void CompleteUnfinishedMoves()
     {
-        foreach (GroupLink gone in _groups.Where(group => group.IsGone))
+        foreach (GroupLink gone in _groups.Where(group => group.IsUnreachable))
         {
             _output.WriteLine($"{gone.Name} does not answer: slots that were migrating there are taken back. "
                 + "Keys that had already moved there are lost");
@@ -125,7 +131,7 @@ internal sealed class Reshard
             _output.WriteLine($"{Counted(count, "slot")} {were} migrating from {Name(unfinished.From)}"
                 + $" to {Name(unfinished.To)}{reversal}");
             if (_arguments.Reverts && !_arguments.IsDryRun)
-                Revert(unfinished);
+                ReverseDirection(unfinished);
 
             Move(_arguments.Reverts ? unfinished.Reversed : unfinished);
         }
@@ -154,7 +160,7 @@ internal sealed class Reshard
         }
         else
         {
-            foreach (int group in Enumerable.Range(0, _groups.Count).Where(group => !_groups[group].IsGone))
+            foreach (int group in Enumerable.Range(0, _groups.Count).Where(group => !_groups[group].IsUnreachable))
                 SendTable(group);
 
             Report($"done in {Platform.ElapsedSince(_start).TotalSeconds:0.0} s: "
@@ -194,12 +200,12 @@ internal sealed class Reshard
             _groups[batch.From].RefreshNodes();
 
             // A target that missed the end of its last move must first learn that it has no slots. Otherwise it could
-            // take the import for a reversal of that move, and serve without catching up with the coordinator.
+            // take the import for a reversal of that move, and serve before it has the latest users and functions.
             if (_groups[batch.To].Group.ServesSlots && _plan.RangesOf(batch.To, _session).Count == 0)
                 SendTable(batch.To);
 
             _session++;
-            Drain(batch);
+            MigrateKeys(batch);
         }
 
         _plan.End(batch);
@@ -216,26 +222,28 @@ internal sealed class Reshard
     /// while the target may hold outdated copies of some keys. In that case all keys are first migrated to the target,
     /// and the reversal is tried again.
     /// </summary>
-    private void Revert(SlotBatch batch)
+    private void ReverseDirection(SlotBatch batch)
     {
         while (true)
         {
-            bool hasTokens = TryCopyTokens(batch); // the target may hear of the reversal from the source at once
+            // Copy first, because the source may send its new table to the target at once.
+            bool hasCopiedReplies = TryCopyStoredReplies(batch);
             _plan.Begin(batch.Reversed);
             _session++;
             if (TrySendTable(batch.From) is not { } refusal)
             {
                 SendTable(batch.To);
-                if (hasTokens)
-                    TryCopyTokens(batch); // again, for the replies stored since the first copy
+                if (hasCopiedReplies)
+                    TryCopyStoredReplies(batch); // again, for the replies stored since the first copy
 
                 return;
             }
 
-            if (!refusal.Contains("repeat MIGRATE", StringComparison.Ordinal))
+            bool targetMayHaveCopies = refusal.Contains("repeat MIGRATE", StringComparison.Ordinal);
+            if (!targetMayHaveCopies)
                 throw new IOException($"{Name(batch.From)} answers: {refusal}");
 
-            Drain(batch);
+            MigrateKeys(batch);
         }
     }
 
@@ -244,19 +252,21 @@ internal sealed class Reshard
     /// the migration is reversed. A failure returns false but does not stop the reversal, which may be the operator's
     /// remedy for that same failure.
     /// </summary>
-    private bool TryCopyTokens(SlotBatch batch)
+    private bool TryCopyStoredReplies(SlotBatch batch)
     {
         string[] request =
             ["RAFT.SHARDGROUP", "TOKENS", string.Join(',', SlotText.Format(batch.Slots)), _groups[batch.To].Group.Id];
         long start = Platform.Timestamp;
-        while (!_groups[batch.To].IsGone && !_groups[batch.From].IsGone
-            && _groups[batch.From].Call(request) is { IsError: true } reply)
+        if (_groups[batch.To].IsUnreachable || _groups[batch.From].IsUnreachable)
+            return true; // nothing can be copied
+
+        while (_groups[batch.From].Call(request) is { IsError: true } reply)
         {
-            bool isOld = reply.Text == ShardGroupCommand.Unknown;
-            if (isOld || Platform.ElapsedSince(start) > ConvergenceTimeout)
+            bool lacksCommand = reply.Text == ShardGroupCommand.Unknown;
+            if (lacksCommand || Platform.ElapsedSince(start) > ConvergenceTimeout)
             {
                 Report($"{Name(batch.From)} cannot send its stored replies, so a retry with a token may run twice "
-                    + $"until the slots are back: {(isOld ? "it runs an earlier release" : reply.Text)}");
+                    + $"until the slots are back: {(lacksCommand ? "it runs an earlier release" : reply.Text)}");
                 return false;
             }
 
@@ -267,7 +277,7 @@ internal sealed class Reshard
     }
 
     /// <summary>Marks the slots as migrating in both groups, and migrates all their keys.</summary>
-    private void Drain(SlotBatch batch)
+    private void MigrateKeys(SlotBatch batch)
     {
         _plan.Begin(batch);
         SendTable(batch.To);
@@ -303,15 +313,18 @@ internal sealed class Reshard
             lastProgress = Platform.Timestamp;
             _movedKeys += moved;
             if (_arguments.KeysPerSecond > 0)
-            {
-                TimeSpan allotted = TimeSpan.FromSeconds((double)moved / _arguments.KeysPerSecond);
-                TimeSpan throttleDelay = allotted - Platform.ElapsedSince(start);
-                if (throttleDelay > TimeSpan.Zero)
-                    Platform.Sleep(throttleDelay, _stop);
-            }
+                Throttle(moved, start);
 
             ReportProgress();
         }
+    }
+
+    private void Throttle(int movedKeys, long start)
+    {
+        TimeSpan allotted = TimeSpan.FromSeconds((double)movedKeys / _arguments.KeysPerSecond);
+        TimeSpan delay = allotted - Platform.ElapsedSince(start);
+        if (delay > TimeSpan.Zero)
+            Platform.Sleep(delay, _stop);
     }
 
     private void ReportProgress()

@@ -23,6 +23,10 @@ internal enum Fence : byte
 /// The sharding module's replicated state: the slot table, the keys in migration, and the metadata (users, functions
 /// and scripts) that all groups share. Apply thread only, except for the properties documented as thread-safe.
 /// </summary>
+/// <remarks>
+/// Each slot and each node list in the table has a version, and the higher one wins when groups merge their tables.
+/// The table's revision is never compared between groups. The group version selects the rules of older releases.
+/// </remarks>
 internal sealed class ShardState : ISnapshotPart
 {
     public const string OutdatedError = "ERR the slots have changed: read them again with RAFT.SHARDGROUP STATE";
@@ -108,10 +112,8 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Whether the group version is high enough for the table to store a version per slot.</summary>
     private bool SupportsSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
 
-    /// <summary>
-    /// Whether the group version supports all kinds of fence. With an older version, only restored groups are fenced.
-    /// </summary>
-    private bool SupportsFences => _context.Version >= GroupVersion.OrderedMetadata;
+    /// <summary>Under an older group version, only restored groups are fenced.</summary>
+    private bool SupportsAllFences => _context.Version >= GroupVersion.OrderedMetadata;
 
     public static ShardState Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new ShardState(owner));
@@ -139,8 +141,9 @@ internal sealed class ShardState : ISnapshotPart
             ShardAction.Import => _imports.Apply(ref reader),
             _ when !Enum.IsDefined(action) =>
                 throw new UnknownEntryException($"the sharding action {(byte)action}"),
-            // The remaining actions need other groups, except Supersede, which precedes linking to a diverged one.
-            not ShardAction.Supersede when !HasOthers => AloneError,
+            // An operator sends Supersede before linking this group to another, so it also works in a lone group.
+            ShardAction.Supersede => Coordination.Apply(action, ref reader),
+            _ when !HasOthers => AloneError,
             ShardAction.Published => Messages.Apply(ref reader),
             _ => Coordination.Apply(action, ref reader),
         };
@@ -182,7 +185,7 @@ internal sealed class ShardState : ISnapshotPart
     public void Restore(RdbExtras extras)
     {
         (Revision, ShardTable? table, Fence) = LoadSnapshotField(extras);
-        Install(table);
+        InstallTable(table);
     }
 
     /// <summary>
@@ -255,14 +258,16 @@ internal sealed class ShardState : ISnapshotPart
             return SetTable(given);
 
         ShardTable known = TableOrAllSlots(given.Own.Id);
-        // The entry may end with the highest slot version that its sender has seen in other groups.
-        long latest = Math.Max(known.HighestSlotVersion, reader.IsAtEnd ? 0 : reader.Number());
-        long version = Coordination.IsGossiping
-            ? VersionStamp.FromClock(latest, _context.Now, known.Own.Id) : VersionStamp.Next(latest, known.Own.Id);
-        ShardTable next = isForced ? TableMerge.Force(known, given, version)
-            : TableMerge.Request(known, given, version);
+        long highestSeenBySender = reader.IsAtEnd ? 0 : reader.Number();
+        long highestVersion = Math.Max(known.HighestSlotVersion, highestSeenBySender);
+        long newVersion = Coordination.IsGossiping // the protocol of release 0.2.0, whose versions are timestamps
+            ? VersionStamp.FromClock(highestVersion, _context.Now, known.Own.Id)
+            : VersionStamp.Next(highestVersion, known.Own.Id);
+        ShardTable next = isForced
+            ? TableMerge.Force(known, given, newVersion)
+            : TableMerge.Request(known, given, newVersion);
 
-        if (!SupportsFences)
+        if (!SupportsAllFences)
         {
             error = SetTable(next);
             Fence = Fence.None;
@@ -270,7 +275,7 @@ internal sealed class ShardState : ISnapshotPart
         }
 
         if (!isForced)
-            return SetRequestedTable(known, next, latest);
+            return SetRequestedTable(known, next, highestVersion);
 
         // A group that leaves its cluster takes the given table, which has no slot versions. If it kept the versions,
         // it would never learn the slots' owners again.
@@ -295,7 +300,7 @@ internal sealed class ShardState : ISnapshotPart
     }
 
     /// <summary>Sets the table of a REPLACEIF, and fences a group that begins to import its first slots.</summary>
-    private string SetRequestedTable(ShardTable known, ShardTable next, long latestVersion)
+    private string SetRequestedTable(ShardTable known, ShardTable next, long highestVersion)
     {
         if (IsRestored)
             return RestoredError;
@@ -306,30 +311,40 @@ internal sealed class ShardState : ISnapshotPart
         if (error.Length > 0)
             return error;
 
-        // This group may have no slots even if its table still lists some as migrating away. If another group has a
-        // newer table, that migration may have ended without this group's knowledge.
-        bool mayBeEmpty = known.Own.Ranges.Count == 0
-            || (known.Own.Ranges.All(range => range.Role == SlotRole.Migrating)
-                && (latestVersion > known.HighestSlotVersion || ImportsOtherSlots()));
-        bool importsFirstSlots = mayBeEmpty && next.Own is { Ranges.Count: > 0, ServesSlots: false };
-        if (HasOthers && importsFirstSlots)
+        bool onlyImports = next.Own is { Ranges.Count: > 0, ServesSlots: false };
+        if (HasOthers && onlyImports && MayHaveHadNoSlots(known, next, highestVersion))
             Fence = Fence.Joining;
 
         return "";
+    }
 
-        // Whether this group begins to import slots other than those that it was giving away. This also shows that the
-        // migration may have ended. A target that is alone with all slots has no slot versions that could show it.
+    /// <summary>
+    /// Whether this group had no slots in the known table, or only migrating ones whose migration may have ended
+    /// without its knowledge.
+    /// </summary>
+    private bool MayHaveHadNoSlots(ShardTable known, ShardTable next, long highestVersion)
+    {
+        if (known.Own.Ranges.Count == 0)
+            return true;
+        if (known.Own.Ranges.Any(range => range.Role != SlotRole.Migrating))
+            return false;
+
+        bool othersHaveNewerTable = highestVersion > known.HighestSlotVersion;
+        if (othersHaveNewerTable)
+            return true;
+
+        // A target that is alone with all slots has no slot versions, so the only sign is an import of other slots.
         // Taking back the migrating slots does not count, because that must work while their target is down.
-        bool ImportsOtherSlots() => _context.Version >= GroupVersion.FencedReturns && Enumerable.Range(0, KeySlot.Count)
+        return _context.Version >= GroupVersion.FencedReturns && Enumerable.Range(0, KeySlot.Count)
             .Any(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
     }
 
     private string MergeTable(ShardTable known, ShardTable received)
     {
         // Under the older group version, any table from another group ends the fence of a restored group.
-        if (!SupportsFences)
+        if (!SupportsAllFences)
             Fence = Fence.None;
-        ShardTable next = TableMerge.Merge(known, received, resetsNodes: SupportsFences);
+        ShardTable next = TableMerge.Merge(known, received, resetsNodes: SupportsAllFences);
         return next == known ? "" : SetTable(next, isRemote: true);
     }
 
@@ -344,12 +359,12 @@ internal sealed class ShardState : ISnapshotPart
             // snapshot, the outdated keys would otherwise be served.
             Fence = Fence.Restored;
             RemoveKeysOf(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && known.Serving(slot) is not null);
-            if (SupportsFences)
+            if (SupportsAllFences)
                 Moving.Clear(); // a migration cannot be reverted while keys are marked as possibly copied to the target
         }
 
         return SetTable(
-            TableMerge.AssignSuccessorId(known, id, successor, resetsNodes: SupportsFences), isRemote: true);
+            TableMerge.AssignSuccessorId(known, id, successor, resetsNodes: SupportsAllFences), isRemote: true);
     }
 
     /// <summary>
@@ -370,18 +385,25 @@ internal sealed class ShardState : ISnapshotPart
         if (id == _table?.Own.Id)
         {
             OnLocalChange();
-            // A node list's version has the type EntryId, but its Term is not a Raft term. It is a counter, or a
-            // timestamp while the groups gossip.
-            long next = Math.Max(Coordination.IsGossiping ? _context.Now : 0, _table.Own.Version.Term + 1);
-            version = SupportsSlotVersions ? new EntryId(next, _context.Step.Entry.Index) : _context.Step.Entry.Id;
+            version = NextVersionOfNodes(_table.Own);
         }
 
         _table = _table?.WithNodes(id, nodes, version);
         return "";
     }
 
+    private EntryId NextVersionOfNodes(ShardGroup own)
+    {
+        if (!SupportsSlotVersions)
+            return _context.Step.Entry.Id;
+
+        // The Term of such a version is not a Raft term. It is a counter, or a timestamp while the groups gossip.
+        long counter = Math.Max(Coordination.IsGossiping ? _context.Now : 0, own.Version.Term + 1);
+        return new EntryId(counter, _context.Step.Entry.Index);
+    }
+
     /// <param name="next">The new table.</param>
-    /// <param name="isRemote">Whether other groups have made the change already, so that it cannot be refused.</param>
+    /// <param name="isRemote">Whether the change was made elsewhere, so that moving keys cannot prevent it.</param>
     private string SetTable(ShardTable next, bool isRemote = false)
     {
         ShardTable? before = _table;
@@ -399,24 +421,27 @@ internal sealed class ShardState : ISnapshotPart
         if (!isRemote || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
             Revision = Math.Max(_context.Step.Entry.Index, SupportsSlotVersions ? Revision + 1 : 0);
 
-        Install(next.IsSingleGroupWithAllSlots ? null : next);
+        InstallTable(next.IsSingleGroupWithAllSlots ? null : next);
         Moving.RetainMigrating(next);
         _imports.RetainImporting(next);
         Coordination.OnTableChanged(before, next, isRemote);
         if (!HasOthers)
             Messages.Clear();
 
-        // Clear a fence once the migration that caused it is over.
-        bool endsJoin = Fence == Fence.Joining && (!HasOthers || next.Own.Ranges.Count == 0);
-        bool endsMigration = Fence == Fence.MigratingSlots && !IsMigrating;
-        if (endsJoin || endsMigration)
-            Fence = Fence.None;
-
+        LiftFenceIfMigrationEnded(next);
         if (!isRemote)
             OnLocalChange();
 
         OnSlotsChanged(before, next);
         return "";
+    }
+
+    private void LiftFenceIfMigrationEnded(ShardTable next)
+    {
+        bool endsJoin = Fence == Fence.Joining && (!HasOthers || next.Own.Ranges.Count == 0);
+        bool endsMigration = Fence == Fence.MigratingSlots && !IsMigrating;
+        if (endsJoin || endsMigration)
+            Fence = Fence.None;
     }
 
     private void OnSlotsChanged(ShardTable? before, ShardTable next)
@@ -456,7 +481,7 @@ internal sealed class ShardState : ISnapshotPart
         return false;
     }
 
-    private void Install(ShardTable? table)
+    private void InstallTable(ShardTable? table)
     {
         _table = table;
         _context.State.Slots = table is null ? null : Guard;
@@ -468,20 +493,20 @@ internal sealed class ShardState : ISnapshotPart
         if (Keyspace.Slots is not { } index)
             return;
 
-        List<int> entries = [];
+        List<int> keyIndexes = [];
         foreach (int slot in Enumerable.Range(0, KeySlot.Count).Where(isOutdated))
         {
             if (_table?.PlaceOf(slot) is SlotPlace.Here or SlotPlace.Migrating)
                 throw new RaftInvariantException("The keys of a slot that this group serves are never outdated.");
 
-            index.Complete();
-            entries.AddRange(index.KeysOf(slot));
+            index.Complete(); // the index of keys by slot is built gradually
+            keyIndexes.AddRange(index.KeysOf(slot));
         }
 
-        // Removing a key moves the table's last key into its place. Removing in descending order keeps the remaining
+        // Removing a key moves the keyspace's last key into its place. Descending order keeps the remaining
         // indexes valid, and gives the same key order on all replicas.
-        foreach (int entry in entries.OrderDescending())
-            RemoveKey(Keyspace.KeyAt(entry).ToArray());
+        foreach (int keyIndex in keyIndexes.OrderDescending())
+            RemoveKey(Keyspace.KeyAt(keyIndex).ToArray());
     }
 
     private string MarkKeys(List<byte[]> keys, Action<byte[]> mark)

@@ -20,12 +20,16 @@ internal enum SlotPlace : byte
     Importing,
 }
 
-/// <summary>The slot table: all shard groups, their slots, and the version of each slot. Immutable.</summary>
+/// <summary>
+/// The slot table: all shard groups, their nodes and their slots. A slot has a stable owner, or while it moves, a
+/// migrating and an importing one. Each slot and each group's node list has a version, and the
+/// higher one wins when groups merge their tables. Immutable.
+/// </summary>
 internal sealed class ShardTable : ITopology
 {
     private readonly List<ShardGroup> _groups;
-    private readonly SlotOwners _owners;
-    private readonly int _ownNumber; // this group's 1-based position in _groups; 0 if it is not listed
+    private readonly SlotOwners _owners; // names a group by its number: the 1-based position in _groups, or 0 for none
+    private readonly int _ownNumber;
 
     private ShardTable(string ownId, List<ShardGroup> groups, SlotOwners owners)
     {
@@ -76,8 +80,10 @@ internal sealed class ShardTable : ITopology
     public static ShardTable? TryCreate(string ownId, List<ShardGroup> groups, out string error)
     {
         SlotOwners owners = new();
-        string? conflict =
-            groups.DistinctBy(group => group.Id).Count() < groups.Count ? "a shard group is listed twice" : null;
+        string? conflict = null;
+        if (groups.DistinctBy(group => group.Id).Count() < groups.Count)
+            conflict = "a shard group is listed twice";
+
         for (int i = 0; i < groups.Count; i++)
         {
             foreach (SlotRange range in groups[i].Ranges)
@@ -88,7 +94,10 @@ internal sealed class ShardTable : ITopology
         return conflict is null ? new ShardTable(ownId, groups, owners) : null;
     }
 
-    /// <summary>For ADD: this table with one more group, or null and an error reply if its slots are taken.</summary>
+    /// <summary>
+    /// For ADD: this table with one more group, or null and an error reply if its slots are taken. The group may become
+    /// the stable owner of a slot that this table shows as moving, which ends that move.
+    /// </summary>
     public ShardTable? TryAdd(ShardGroup added, out string error)
     {
         error = "";
@@ -131,20 +140,20 @@ internal sealed class ShardTable : ITopology
     }
 
     /// <summary>
-    /// Copies this table, taking the node lists and their versions from <paramref name="other"/>. A REPLACE that
-    /// repeats a known list thus does not reset the list's version. However, if this table (the operator's) lists
-    /// different nodes for a group other than this node's group, that list is kept.
+    /// Completes the table of a REPLACE with the node lists of the current table, so that they keep their versions.
     /// </summary>
-    public ShardTable WithKnownNodes(ShardTable? other)
+    public ShardTable WithKnownNodes(ShardTable? current)
     {
-        if (other is null)
+        if (current is null)
             return this;
-        return new ShardTable(Own.Id, [.. _groups.Select(Update)], _owners) { Successors = other.Successors };
+        return new ShardTable(Own.Id, [.. _groups.Select(Update)], _owners) { Successors = current.Successors };
 
         ShardGroup Update(ShardGroup group)
         {
-            if (other.Find(group.Id) is not { } known)
+            if (current.Find(group.Id) is not { } known)
                 return group;
+
+            // REPLACE can change the nodes of other groups only.
             if (group.Id != Own.Id && !known.Nodes.ToHashSet().SetEquals(group.Nodes))
                 return group;
             return group with { Nodes = known.Nodes, Version = known.Version };

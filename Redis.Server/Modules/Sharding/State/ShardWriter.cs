@@ -52,7 +52,7 @@ internal sealed class ShardWriter
 
     public ShardWriter Items(IReadOnlyCollection<SharedItem> items) => List(items, item =>
     {
-        Byte((byte)item.Kind).Text(item.Name).Number(item.Version).Flag(item.Value is not null);
+        Byte((byte)item.Kind).Text(item.Name).Number(item.VersionOrStamp).Flag(item.Value is not null);
         return item.Value is { } value ? Bytes(value) : this;
     });
 

@@ -5,7 +5,8 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>
 /// Decides whether this shard group serves a request, or answers MOVED, ASK or another error. The check runs when the
 /// request is applied, so all replicas agree, and nothing is written to a slot that has moved away. The guard is
-/// installed only while the group has a slot table.
+/// installed only while the group has a slot table. It also refuses changes of metadata (users, functions and scripts)
+/// unless this group accepts them: normally one group, the coordinator, makes them for all.
 /// </summary>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
 {
@@ -37,8 +38,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     {
         None = 0,
         UserOrFunction = 1,
-        Script = 2,
-        Metadata = UserOrFunction | Script,
+        ScriptLoad = 2,
+        Metadata = UserOrFunction | ScriptLoad,
         Data = 4,
         Other = 8,
     }
@@ -82,25 +83,23 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             context.Reply.Truncate(replyAt);
         }
 
-        return IsAdmitted();
+        return AdmitOrRefuse();
     }
 
+    /// <summary>Decides on the commands of a transaction together.</summary>
     public bool AdmitsAll(ReadOnlySpan<byte> frames)
     {
         Reset(context.Request.IsAsking);
         while (!frames.IsEmpty && _parser.Parse(frames, out int length) == ParseStatus.Complete)
         {
             CommandArgs args = _parser.Args(frames[..length]);
-            if (context.Table.Lookup(args) is { } command && command.Accepts(args.Count)
-                && (command.Handler is not null || command.Has(CommandTraits.EndsTransaction)))
-            {
+            if (context.Table.Lookup(args) is { } command && command.Accepts(args.Count) && NeedsInspection(command))
                 Inspect(command, args);
-            }
 
             frames = frames[length..];
         }
 
-        return IsAdmitted();
+        return AdmitOrRefuse();
     }
 
     public string? RefusalOf(BlockedClient client)
@@ -156,6 +155,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private static string Redirection(ShardTable table, int slot) => table.Serving(slot) is { Address: { } address }
         ? Refusal.Moved.To(slot, HostPort.WithoutBrackets(address)).Text : Refusal.SlotNotServed.Text;
 
+    // Node-local commands have no handler in the engine. Of these only EXEC matters, because its conditions name keys.
+    private static bool NeedsInspection(Command command) =>
+        command.Handler is not null || command.Has(CommandTraits.EndsTransaction);
+
     private void Reset(bool isAsking)
     {
         _slot = NoSlot;
@@ -201,18 +204,20 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private static CommandKinds KindOf(Command command)
     {
         if (IsScriptLoad(command))
-            return CommandKinds.Script;
+            return CommandKinds.ScriptLoad;
         if (command.IsForAllGroups)
             return CommandKinds.UserOrFunction;
 
         // DBSIZE reveals no key, so a restored group may answer it. The status tool sends it.
         if ((command.Categories & (AclCategories.Keyspace | AclCategories.Scripting)) != 0 && command.Name != "dbsize")
             return CommandKinds.Data;
+
+        // RAFT.ONCE only adds a token to other commands.
         return command == OnceCommand.Row ? CommandKinds.None : CommandKinds.Other;
     }
 
     /// <summary>Decides on the inspected request. A refusal is written as its reply, and kept in LastRefusal.</summary>
-    private bool IsAdmitted()
+    private bool AdmitOrRefuse()
     {
         context.Keyspace.Slots?.Step();
         if (FindRefusal() is not { } refusal)
@@ -243,22 +248,25 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (HasAny(CommandKinds.Metadata) && !state.Coordination.AcceptsChanges)
         {
             if (HasOnly(CommandKinds.Metadata))
-                return Refusal.NoCoordinator.Text; // the client's node then relays the request
+                return Refusal.NoCoordinator.Text; // the client's node then relays the request to the coordinator
 
             if (HasAny(CommandKinds.UserOrFunction))
                 return MixedTransaction;
         }
 
-        if (_slot == NoSlot)
-        {
-            // A write without keys, such as FLUSHALL, would miss the keys that are being sent to another group.
-            return _writes && state.Moving.Locked > 0 ? Refusal.KeysMigrating.Text : null;
-        }
+        if (_slot != NoSlot)
+            return RefusalForSlot();
 
+        // A write without keys, such as FLUSHALL, would miss the keys that are being sent to another group.
+        return _writes && state.Moving.Locked > 0 ? Refusal.KeysMigrating.Text : null;
+    }
+
+    private string? RefusalForSlot()
+    {
         // A joining group answers TRYAGAIN to whatever it would otherwise serve, until it has all metadata.
         SlotPlace place = Table.PlaceOf(_slot);
-        bool isFencedByJoin = place != SlotPlace.Elsewhere && state.Fence == Fence.Joining;
-        if (isFencedByJoin && (_isAsking || Table.Serves(_slot)))
+        bool wouldServe = place == SlotPlace.Importing ? _isAsking : place != SlotPlace.Elsewhere;
+        if (wouldServe && state.Fence == Fence.Joining)
             return Refusal.KeysMigrating.Text;
 
         return place switch
@@ -289,6 +297,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     private static bool IsScriptLoad(Command command) => command is { IsForAllGroups: true, FullName: "script|load" };
 
+    // A deleted key counts while the target may have an outdated copy of it, which clients must not be sent to.
     private bool IsPresent(ReadOnlySpan<byte> key) => !context.Keyspace.Peek(key).IsNone || state.Moving.Includes(key);
 
     private bool IsDeclared(ReadOnlySpan<byte> key)

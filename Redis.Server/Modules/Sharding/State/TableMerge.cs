@@ -9,6 +9,7 @@ namespace Redis.Server.Modules.Sharding;
 /// <remarks>
 /// A slot's changes are sequential: the source group begins a migration, then the target group ends it. Each change
 /// raises the slot's version (<see cref="VersionStamp"/>). Only operators' commands can make concurrent changes.
+/// The known table is this group's current one, a given table comes from a command, and a received one from a group.
 /// </remarks>
 internal static class TableMerge
 {
@@ -26,22 +27,18 @@ internal static class TableMerge
     });
 
     /// <summary>
-    /// RAFT.SHARDGROUP REPLACEIF, whose sender may have an outdated table. This group accepts the changes that it has
-    /// the authority to make: giving away its own slot, completing an import, or claiming an unassigned slot. It also
-    /// accepts the start of an import, if both tables name the same group as the slot's current owner. For a slot that
-    /// has no version yet, it accepts any owners.
+    /// RAFT.SHARDGROUP REPLACEIF, whose sender may have an outdated table. This group accepts only some of the given
+    /// owners, and raises a slot's version only if the change is its own to decide.
     /// </summary>
     public static ShardTable Request(ShardTable known, ShardTable given, long version) => Combine(given, known, slot =>
     {
-        // Combine copies the given table. TakesOther rejects a change, by keeping the known owners.
-        SlotPlace newPlace = given.PlaceOf(slot);
-        bool mayDecide = known.Serves(slot)
-            || (known.PlaceOf(slot) == SlotPlace.Importing && newPlace == SlotPlace.Here)
-            || (newPlace != SlotPlace.Elsewhere && known.Serving(slot) is null);
-        bool accepts = mayDecide || known.VersionOf(slot) == 0
-            || (newPlace == SlotPlace.Importing && known.Serving(slot)?.Id == given.Serving(slot)?.Id);
-        bool isOwnChange = mayDecide && !HasSameOwners(known, given, slot);
-        return (TakesOther: !accepts, Version: isOwnChange ? version : known.VersionOf(slot));
+        // The other table is the known one here, so TakesOther rejects the given owners.
+        long knownVersion = known.VersionOf(slot);
+        if (MayDecide(known, given, slot))
+            return (TakesOther: false, Version: HasSameOwners(known, given, slot) ? knownVersion : version);
+
+        bool accepts = knownVersion == 0 || ImportsFromKnownOwner(known, given, slot);
+        return (TakesOther: !accepts, Version: knownVersion);
     });
 
     /// <summary>
@@ -93,17 +90,22 @@ internal static class TableMerge
     /// </param>
     public static ShardTable AssignSuccessorId(ShardTable table, string id, string successor, bool resetsNodes)
     {
+        // Every former id of the group maps directly to its new one, which has no successor itself.
         Dictionary<string, string> successors = table.Successors.Where(pair => pair.Key != successor)
             .ToDictionary(pair => pair.Key, pair => pair.Value == id ? successor : pair.Value);
         successors[id] = successor;
-        ShardGroup? known = table.Find(successor);
+
         // Rename the group. If the table already lists the new id, move the old group's slots there instead.
+        ShardGroup? listedSuccessor = table.Find(successor);
         List<ShardGroup> groups = [];
-        foreach (ShardGroup group in table.Groups.Where(group => known is null || group.Id != id))
+        foreach (ShardGroup group in table.Groups)
         {
+            if (group.Id == id && listedSuccessor is not null)
+                continue;
+
             if (group.Id == id)
                 groups.Add(group with { Id = successor, Version = resetsNodes ? EntryId.None : group.Version });
-            else if (group == known && table.Find(id) is { } old)
+            else if (group == listedSuccessor && table.Find(id) is { } old)
                 groups.Add(group with { Ranges = [.. old.Ranges, .. group.Ranges] });
             else
                 groups.Add(group);
@@ -135,12 +137,15 @@ internal static class TableMerge
             foreach (SlotRole role in Roles)
             {
                 if (SourceOf(slot).Owner(slot, role) is { } owner)
-                    owners.Set(slot, role, NumberOf(owner));
+                    owners.Set(slot, role, FindOrAppend(owner));
             }
         }
 
-        for (int i = 0; ownersChanged && i < groups.Count; i++)
-            groups[i] = groups[i] with { Ranges = owners.RangesOf(i + 1, slot => SourceOf(slot).SessionOf(slot)) };
+        if (ownersChanged)
+        {
+            for (int i = 0; i < groups.Count; i++)
+                groups[i] = groups[i] with { Ranges = owners.RangesOf(i + 1, slot => SourceOf(slot).SessionOf(slot)) };
+        }
 
         return ShardTable.Restore(table.Own.Id, groups, owners.Versions, table.Successors);
 
@@ -153,8 +158,8 @@ internal static class TableMerge
             return group;
         }
 
-        // Returns the group's 1-based position. A group that is not yet listed is appended.
-        int NumberOf(ShardGroup group)
+        // Returns the group's 1-based position, by which SlotOwners names it.
+        int FindOrAppend(ShardGroup group)
         {
             for (int index = 0; index < groups.Count; index++)
             {
@@ -166,6 +171,16 @@ internal static class TableMerge
             return groups.Count;
         }
     }
+
+    private static bool MayDecide(ShardTable known, ShardTable given, int slot)
+    {
+        bool completesImport = known.PlaceOf(slot) == SlotPlace.Importing && given.PlaceOf(slot) == SlotPlace.Here;
+        bool claimsUnassignedSlot = known.Serving(slot) is null && IsInvolved(given, slot);
+        return known.Serves(slot) || completesImport || claimsUnassignedSlot;
+    }
+
+    private static bool ImportsFromKnownOwner(ShardTable known, ShardTable given, int slot) =>
+        given.PlaceOf(slot) == SlotPlace.Importing && known.Serving(slot)?.Id == given.Serving(slot)?.Id;
 
     private static bool IsInvolved(ShardTable table, int slot) => table.PlaceOf(slot) != SlotPlace.Elsewhere;
 
