@@ -6,8 +6,9 @@ namespace Redis.Server.Modules.Sentinel;
 
 /// <summary>
 /// The SENTINEL subcommands with which client libraries discover the master. The Raft leader is reported as the master,
-/// the other members as replicas, and every member as a sentinel. Every node answers these commands, on its client
-/// ports and on sentinel-port. https://redis.io/docs/latest/develop/reference/sentinel-clients/
+/// the other members as replicas, and every member as a sentinel. While there is no leader, the last one remains the
+/// master for a time, and is flagged as down. Every node answers these commands, on its client ports and on
+/// sentinel-port. https://redis.io/docs/latest/develop/reference/sentinel-clients/
 /// </summary>
 internal sealed class SentinelCommands(ServerOptions options, IGroupView group, ServerApplyLoop applyLoop,
     SentinelView view)
@@ -29,7 +30,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
             Row("sentinels", 3, self => self.ForMaster(self.Sentinels)),
             new LocalCommand<SentinelCommands>("ckquorum", 3, Flags, AclCategories.None, self => self.CheckQuorum)
             {
-                InTransaction = self => self.ForMaster(self.CheckQuorumAtOnce),
+                InTransaction = self => self.ForMaster(self.CheckQuorumInTransaction),
             },
             Row("myid", 2, self => self.MyId),
             HelpSubcommand.Create("SENTINEL"),
@@ -72,6 +73,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
 
     private void Masters(ClientConnection client, CommandArgs args, RespWriter reply)
     {
+        // The one master may be known under several names.
         IReadOnlyList<string> names = view.NamesMaster ? view.Names : [];
         reply.ArrayHeader(names.Count);
         foreach (string name in names)
@@ -84,7 +86,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
         int others = view.Group.LeaderFirst.Count - 1;
         Write(reply,
         [
-            .. Instance(name, ClientPorts.EndpointOf(master.Address, client), master,
+            .. InstanceFields(name, ClientPorts.EndpointOf(master.Address, client), master,
                 view.Group.Leader is null ? "s_down,o_down,master" : "master"),
             .. ReportedRoleFields("master"),
             ("config-epoch", view.Group.Term),
@@ -108,7 +110,8 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
             (string host, int port) = ClientPorts.EndpointOf(replica.Address, client);
             Write(reply,
             [
-                .. Instance($"{host}:{port}", (host, port), replica, isUp ? "slave" : "s_down,slave,disconnected"),
+                .. InstanceFields($"{host}:{port}", (host, port), replica,
+                    isUp ? "slave" : "s_down,slave,disconnected"),
                 .. ReportedRoleFields("slave"),
                 ("master-link-down-time", 0),
                 ("master-link-status", isUp && view.Group.Leader is not null ? "ok" : "err"),
@@ -133,7 +136,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
                 ? view.SentinelOf(other) : ClientPorts.EndpointOf(other.Address, client);
             Write(reply,
             [
-                .. Instance(view.Group.NameOf(other.Id), address, other,
+                .. InstanceFields(view.Group.NameOf(other.Id), address, other,
                     view.IsReachable(other) ? "sentinel" : "s_down,sentinel,disconnected"),
                 ("last-hello-message", 0),
                 ("voted-leader", leader),
@@ -165,8 +168,8 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
         client.Complete(reply => WriteQuorum(reply, usable));
     }
 
-    /// <summary>CKQUORUM in a transaction. It ignores the disks, because EXEC cannot wait for their states.</summary>
-    private void CheckQuorumAtOnce(ClientConnection client, string name, RespWriter reply) =>
+    /// <summary>Ignores the disks, because EXEC cannot wait for their states.</summary>
+    private void CheckQuorumInTransaction(ClientConnection client, string name, RespWriter reply) =>
         WriteQuorum(reply, ReachableVoters().Length);
 
     private int[] ReachableVoters() =>
@@ -187,7 +190,7 @@ internal sealed class SentinelCommands(ServerOptions options, IGroupView group, 
     }
 
     /// <summary>The fields that Sentinel reports first for every master, replica and sentinel.</summary>
-    private (string Name, object Value)[] Instance(string name, (string Host, int Port) address,
+    private (string Name, object Value)[] InstanceFields(string name, (string Host, int Port) address,
         Raft.Core.Member member, string flags) =>
     [
         ("name", name),

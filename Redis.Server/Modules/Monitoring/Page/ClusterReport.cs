@@ -59,19 +59,19 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
         IReadOnlyList<GroupReport> groups)
     {
         int leader = LeaderOf(members);
-        MemberReport? leaderReport = members.FirstOrDefault(member => member.Id == leader && member.Trouble == "");
+        MemberReport? leaderReport = members.FirstOrDefault(member => member.Id == leader && IsCurrent(member));
         FollowerReport[] lags = [.. leaderReport?.Latest?.Followers ?? []];
-        MemberReport[] complete =
+        MemberReport[] withLags =
             [.. members.Select(member => member with { Lag = Array.Find(lags, lag => lag.Id == member.Id) })];
-        MemberReport[] reporting = [.. members.Where(member => member.Latest is not null)];
+        MemberReport[] everReported = [.. members.Where(member => member.Latest is not null)];
         // The members' histories and slow commands are merged below, so each member's own copy is emptied.
         return new ClusterReport(asked, cluster, leader, ActivityHistory.StepLength / 1000.0,
-            Warnings: AlertEvaluator.Evaluate(leader, complete),
-            Members: [.. complete.Select(WithoutHistory)],
+            Warnings: AlertEvaluator.Evaluate(leader, withLags),
+            Members: [.. withLags.Select(WithoutHistory)],
             Groups: groups,
-            Now: Sum([.. reporting.Where(member => member.Trouble == "").Select(member => member.Latest!.Now)]),
-            History: Sum([.. reporting.Select(member => (member.Latest!.History, StepsOf(member.Age)))]),
-            Slow: [.. reporting.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MaxSlowCommands)]);
+            Now: Sum([.. everReported.Where(IsCurrent).Select(member => member.Latest!.Now)]),
+            History: SumHistories(everReported),
+            Slow: [.. everReported.SelectMany(SlowOf).OrderBy(slow => slow.Ago).Take(MaxSlowCommands)]);
 
         static MemberReport WithoutHistory(MemberReport member) =>
             member.Latest is { } latest ? member with { Latest = latest with { History = [], Slow = [] } } : member;
@@ -102,13 +102,15 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
 
     public byte[] ToJson() => JsonSerializer.SerializeToUtf8Bytes(this, ReportJson.Default.ClusterReport);
 
+    private static bool IsCurrent(MemberReport member) => member.Trouble == "";
+
     /// <summary>
     /// The leader named by the report with the highest term. A leader that is too busy to report still counts, because
     /// its followers name it; a leader that this node cannot reach does not count.
     /// </summary>
     private static int LeaderOf(IReadOnlyList<MemberReport> members)
     {
-        NodeReport? latest = members.Where(member => member.Trouble == "").Select(member => member.Latest)
+        NodeReport? latest = members.Where(IsCurrent).Select(member => member.Latest)
             .OfType<NodeReport>().OrderByDescending(node => node.Term).ThenByDescending(node => node.Leads)
             .FirstOrDefault();
         if (latest is null)
@@ -120,22 +122,34 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
     }
 
     /// <summary>Sums the request rates. Percentiles cannot be summed, so the busiest node's are used.</summary>
-    private static Activity Sum(IReadOnlyList<Activity> nodes)
+    private static Activity Sum(List<Activity> nodes)
     {
         Activity busiest = nodes.MaxBy(node => node.Requests);
         return busiest with { Requests = nodes.Sum(node => node.Requests) };
     }
 
     /// <summary>Aligns the nodes' histories in time and sums each step.</summary>
-    /// <param name="nodes">Each node's steps, and how many steps have passed since it reported them.</param>
-    private static IReadOnlyList<Activity> Sum(IReadOnlyList<(IReadOnlyList<Activity> Steps, int Passed)> nodes)
+    private static IReadOnlyList<Activity> SumHistories(MemberReport[] members)
     {
-        int length = Math.Min(ActivityHistory.Steps,
-            nodes.Select(node => node.Steps.Count + node.Passed).DefaultIfEmpty().Max());
-        // stepsAgo is 1 for the newest step. A node contributes only to the steps that its report covers.
-        return [.. Enumerable.Range(1, length).Reverse().Select(stepsAgo => Sum(
-            [.. nodes.Where(node => stepsAgo > node.Passed && stepsAgo - node.Passed <= node.Steps.Count)
-                .Select(node => node.Steps[^(stepsAgo - node.Passed)])]))];
+        int longest =
+            members.Select(member => member.Latest!.History.Count + StepsOf(member.Age)).DefaultIfEmpty().Max();
+        int length = Math.Min(ActivityHistory.Steps, longest);
+        return [.. Enumerable.Range(1, length).Reverse().Select(stepsAgo => SumStep(members, stepsAgo))];
+    }
+
+    /// <summary>Sums one step over the members whose reports cover it. The newest step is 1 step ago.</summary>
+    private static Activity SumStep(MemberReport[] members, int stepsAgo)
+    {
+        List<Activity> activities = [];
+        foreach (MemberReport member in members)
+        {
+            IReadOnlyList<Activity> history = member.Latest!.History;
+            int stepsBeforeReport = stepsAgo - StepsOf(member.Age);
+            if (stepsBeforeReport >= 1 && stepsBeforeReport <= history.Count)
+                activities.Add(history[^stepsBeforeReport]);
+        }
+
+        return Sum(activities);
     }
 
     /// <summary>Converts an age in seconds to a number of history steps.</summary>
@@ -143,7 +157,11 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
         (int)Math.Min(age * 1000 / ActivityHistory.StepLength, ActivityHistory.Steps);
 
     private static IEnumerable<SlowReport> SlowOf(MemberReport member) => member.Latest!.Slow.Select(slow =>
-        new SlowReport(member.Id, Math.Max(0, (member.Latest.Time / 1000.0) - slow.Time) + member.Age, slow));
+    {
+        double reportedAtSeconds = member.Latest.Time / 1000.0;
+        double secondsBeforeReport = Math.Max(0, reportedAtSeconds - slow.Time);
+        return new SlowReport(member.Id, secondsBeforeReport + member.Age, slow);
+    });
 }
 
 /// <summary>Source-generated JSON serialization, because the native build has no reflection.</summary>

@@ -95,7 +95,7 @@ internal sealed record NodeReport
     // not add a property for a new condition.
     public long DiskWanted { get; init; }
     public bool IsSnapshotOverdue { get; init; }
-    public required double BackupAge { get; init; }
+    public required double BackupAge { get; init; } // before the first backup: the uptime if one is scheduled, or -1
     public int ForeignClusters { get; init; }
     public bool AccessDiffers { get; init; }
     public int SmallMembers { get; init; }

@@ -6,8 +6,9 @@ using System.Text;
 namespace Redis.Server.Modules.RedisReplication;
 
 /// <summary>
-/// Serves one Redis replica after SYNC or PSYNC. It sends a snapshot, unless the backlog allows a partial resync, and
-/// then the feed (the stream of write commands in Redis's replication format).
+/// Serves one Redis replica after SYNC or PSYNC. It sends a snapshot, and then the feed (the stream of write commands
+/// in Redis's replication format). A partial resync omits the snapshot, if the backlog (the buffer of the recent feed)
+/// has all that the replica lacks.
 /// </summary>
 /// <param name="client">The replica's connection.</param>
 /// <param name="replicas">The node's replicas and their replication stream.</param>
@@ -45,7 +46,10 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     /// <summary>When the replica's last message arrived (<see cref="Platform.TickCount"/>).</summary>
     public long LastReceivedAt { get; private set; } = Platform.TickCount;
 
-    /// <summary>Whether the replica wants only an RDB file (SYNC after REPLCONF rdb-only).</summary>
+    /// <summary>
+    /// Whether the replica sent SYNC after REPLCONF rdb-only, and so needs no feed. PSYNC always needs one, because its
+    /// reply has an offset.
+    /// </summary>
     public bool WantsOnlyRdb => _description.IsRdbOnly && replicationId is null;
 
     /// <summary>Serves the replica until either side closes the connection.</summary>
@@ -91,8 +95,7 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
 
         Backlog backlog = replicas.Backlog;
 
-        // A full sync may have given the replica a replication id that is derived from the feed's id. Map such an id
-        // back to the feed's id.
+        // Map a derived id (see FullResyncReply) back to the feed's id.
         string? resolvedId = replicationId is null ? null
             : DerivedReplicationId.Resolve(replicationId, offset, backlog.ReplicationId);
         if (resolvedId is not null)
@@ -140,10 +143,9 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
 
         using Stream snapshot = await TakeSnapshotAsync(transport, cancellation).ConfigureAwait(false);
         _description.State = ReplicaState.Copying;
-        RdbReader preamble = new(snapshot, new DataOptions());
-        preamble.ReadPreamble(); // also rejects a zero-filled file, whose checksum matches
+        RdbExtras extras = ReadExtras(snapshot); // also rejects a zero-filled file, whose checksum matches
         if (_description.Content != CopyContent.Everything)
-            await SendFileAsync(transport, WithoutKeys(preamble.Extras), cancellation).ConfigureAwait(false);
+            await SendFileAsync(transport, WithoutKeys(extras), cancellation).ConfigureAwait(false);
         else if (CanSendExpiries() && await MayHaveExpiriesAsync().ConfigureAwait(false))
             await SendWithFieldExpiriesAsync(transport, snapshot, cancellation).ConfigureAwait(false);
         else
@@ -156,6 +158,14 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
 
         Task<bool> MayHaveExpiriesAsync() => AwaitWithKeepaliveAsync(
             OnPoolAsync(() => HashFieldExpiries.MayOccurIn(snapshot), cancellation), transport, cancellation);
+    }
+
+    /// <summary>Reads the auxiliary fields and function libraries that precede the keys.</summary>
+    private static RdbExtras ReadExtras(Stream snapshot)
+    {
+        RdbReader reader = new(snapshot, new DataOptions());
+        reader.ReadPreamble();
+        return reader.Extras;
     }
 
     /// <summary>Takes a new snapshot and opens it.</summary>
@@ -179,9 +189,8 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
     private async Task FullSyncAsync(Transport transport, BacklogReader reader, CancellationToken cancellation)
     {
         using Stream snapshot = await TakeSnapshotAsync(transport, cancellation).ConfigureAwait(false);
-        RdbReader preamble = new(snapshot, new DataOptions());
-        preamble.ReadPreamble();
-        if (ReplicaFeed.Find(preamble.Extras) is not { } position || position.ReplicationId != reader.ReplicationId
+        RdbExtras extras = ReadExtras(snapshot);
+        if (ReplicaFeed.Find(extras) is not { } position || position.ReplicationId != reader.ReplicationId
             || position.Offset < reader.Offset)
         {
             throw new IOException("the data was replaced meanwhile"); // the replica retries
@@ -192,31 +201,38 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
         _description.State = ReplicaState.Copying;
         bool hasKeys = _description.Content == CopyContent.Everything;
 
-        // Some state does not fit into the RDB file. It is sent as commands after the file: the supplement.
+        // State without a portable RDB encoding, such as field expiries, follows the file as commands: the supplement.
         bool hasSupplement = hasKeys && !_description.IsRdbOnly
             && replicas.GroupVersion >= GroupVersion.ReplicatedFieldExpiries
-            && await ParseAsync(() => FullSyncSupplement.IsNeeded(snapshot)).ConfigureAwait(false);
+            && await ScanSnapshotAsync(() => FullSyncSupplement.IsNeeded(snapshot)).ConfigureAwait(false);
         if (replicationId is not null)
         {
-            // The replica counts the supplement as part of the stream. So measure the supplement with a dry run, and
-            // announce an offset that is lower by its length. Also announce a derived replication id, so that a replica
-            // that disconnects within the supplement cannot get a partial resync.
-            long length = hasSupplement ? await ParseAsync(() => SendSupplement(_ => { })).ConfigureAwait(false) : 0;
-            string id = length > 0
-                ? DerivedReplicationId.Derive(position.ReplicationId, position.Offset) : position.ReplicationId;
-            string reply = FormattableString.Invariant($"+FULLRESYNC {id} {position.Offset - length}\r\n");
+            long supplementLength = hasSupplement
+                ? await ScanSnapshotAsync(() => SendSupplement(_ => { })).ConfigureAwait(false) // a dry run
+                : 0;
+            string reply = FullResyncReply(position.ReplicationId, position.Offset, supplementLength);
             await SendAsync(transport, reply).ConfigureAwait(false);
         }
 
-        using Stream file = hasKeys ? snapshot : WithoutKeys(preamble.Extras);
+        using Stream file = hasKeys ? snapshot : WithoutKeys(extras);
         await SendFileAsync(transport, file, cancellation).ConfigureAwait(false);
         if (hasSupplement)
             await OnPoolAsync(() => SendSupplement(BlockingSend(transport)), cancellation).ConfigureAwait(false);
 
         long SendSupplement(Action<ReadOnlyMemory<byte>> send) => FullSyncSupplement.Send(snapshot, send, cancellation);
 
-        Task<T> ParseAsync<T>(Func<T> parse) =>
+        Task<T> ScanSnapshotAsync<T>(Func<T> parse) =>
             AwaitWithKeepaliveAsync(OnPoolAsync(parse, cancellation), transport, cancellation);
+    }
+
+    /// <summary>
+    /// The replica counts a supplement as part of the feed, so the announced offset is lower by its length. The id is
+    /// then a derived one, so that a replica that disconnects within the supplement cannot get a partial resync.
+    /// </summary>
+    private static string FullResyncReply(string feedId, long feedOffset, long supplementLength)
+    {
+        string id = supplementLength > 0 ? DerivedReplicationId.Derive(feedId, feedOffset) : feedId;
+        return FormattableString.Invariant($"+FULLRESYNC {id} {feedOffset - supplementLength}\r\n");
     }
 
     /// <summary>

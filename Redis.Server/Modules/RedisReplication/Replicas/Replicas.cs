@@ -67,6 +67,7 @@ internal sealed class Replicas : IDisposable
 
     public ReplicaFeed Feed { get; }
 
+    /// <summary>The buffer of the recent feed, from which the replicas read.</summary>
     public Backlog Backlog => Feed.Backlog;
 
     /// <summary>Whether files for redis-cli --rdb include hash field expiries.</summary>
@@ -163,7 +164,7 @@ internal sealed class Replicas : IDisposable
     }
 
     /// <summary>
-    /// Waits until this node's stream reaches a replica's offset. The replica may have been connected to a node that is
+    /// Waits until this node's feed reaches a replica's offset. The replica may have been connected to a node that is
     /// ahead of this one.
     /// </summary>
     public async Task WaitForOffsetAsync(string replicationId, long offset, CancellationToken cancellation)
@@ -183,6 +184,7 @@ internal sealed class Replicas : IDisposable
 
         foreach (ReplicaConnection replica in all)
         {
+            // A replica sends no acknowledgements until its full sync is over.
             if (replica.Description.HasAcknowledged
                 && Platform.TickCount - replica.LastReceivedAt > _options.Replication.Timeout.TotalMilliseconds)
             {

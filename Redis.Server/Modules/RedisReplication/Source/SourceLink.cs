@@ -20,7 +20,7 @@ internal enum SourceLinkState
 /// The leader's connection to the "source": the upstream Redis that the cluster replicates from (REPLICAOF). To the
 /// source, the cluster looks like an ordinary replica. The link sends PSYNC and proposes what it receives as log
 /// entries. It acknowledges only offsets that the cluster has applied, so WAIT on the source means that a write is
-/// committed here.
+/// committed here. Each node parses the chunks of a full sync into a "copy", which replaces its data at the end.
 /// </summary>
 /// <remarks>https://redis.io/docs/latest/operate/oss_and_stack/management/replication/</remarks>
 internal sealed class SourceLink : IDisposable
@@ -52,6 +52,11 @@ internal sealed class SourceLink : IDisposable
     private readonly SendQueue _output;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly ITimer _timer;
+
+    // How much of the unread input has been parsed as commands, and the state of the command stream at that point.
+    private int _parsedBytes;
+    private int _database;
+    private bool _isInTransaction;
 
     /// <param name="source">The source's address, replication id and offset, as of the last log entry.</param>
     /// <param name="clusterId">This cluster's id.</param>
@@ -109,7 +114,7 @@ internal sealed class SourceLink : IDisposable
                 break;
             case ["+FULLRESYNC", var replicationId, var start]:
                 offset = long.Parse(start, CultureInfo.InvariantCulture);
-                await CopyAsync(replicationId, offset).ConfigureAwait(false);
+                await FullSyncAsync(replicationId, offset).ConfigureAwait(false);
                 break;
             case ["+CONTINUE", var replicationId] when replicationId != _source.ReplicationId:
                 await _proposer.AddAsync(
@@ -178,7 +183,7 @@ internal sealed class SourceLink : IDisposable
     /// Proposes the RDB file in chunks. Returns once the cluster has loaded the file, and throws if the cluster has
     /// refused it.
     /// </summary>
-    private async Task CopyAsync(string replicationId, long offset)
+    private async Task FullSyncAsync(string replicationId, long offset)
     {
         State = SourceLinkState.Copying;
         string announced = await _input.ReadLineAsync().ConfigureAwait(false);
@@ -206,7 +211,7 @@ internal sealed class SourceLink : IDisposable
         while (DataReplacement.Of(_context).Copy is { IsIdle: false })
             await Platform.Delay(RetryDelay).ConfigureAwait(false);
 
-        await CheckCopyAsync(0).ConfigureAwait(false);
+        await ThrowIfCopyIsRefusedAsync(length: 0).ConfigureAwait(false);
         await _proposer.AddAsync(SourceStep.FullSyncCompleted, offset, Encoding.ASCII.GetBytes(replicationId))
             .ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
@@ -253,17 +258,18 @@ internal sealed class SourceLink : IDisposable
         while (DataReplacement.Of(_context).Copy is { IsFull: true })
             await Platform.Delay(RetryDelay).ConfigureAwait(false);
 
-        await CheckCopyAsync(length).ConfigureAwait(false);
+        await ThrowIfCopyIsRefusedAsync(length).ConfigureAwait(false);
         if (length > 0)
         {
-            await _proposer.AddAsync(SourceStep.FullSyncChunk, 0, _input.Unread[..length]).ConfigureAwait(false);
+            await _proposer.AddAsync(SourceStep.FullSyncChunk, offset: 0, _input.Unread[..length])
+                .ConfigureAwait(false);
             _input.Take(length);
             CopiedBytes += length;
         }
     }
 
     /// <summary>Refuses the full sync, and throws, if it cannot continue with a chunk of this length.</summary>
-    private Task CheckCopyAsync(int length)
+    private Task ThrowIfCopyIsRefusedAsync(int length)
     {
         IncomingCopy? copy = DataReplacement.Of(_context).Copy;
         string? refusal = copy?.Refusal ?? _admission.CheckCopy(copy, length);
@@ -273,37 +279,14 @@ internal sealed class SourceLink : IDisposable
     /// <summary>Proposes commands as they arrive, and keeps each transaction in one entry.</summary>
     private async Task FollowAsync(long offset)
     {
-        int database = SourceState.Of(_context).Source?.Database ?? 0;
-
-        int parsedBytes = 0;
-        bool isInTransaction = false;
+        _database = SourceState.Of(_context).Source?.Database ?? 0;
         while (true)
         {
-            // The parsed bytes that can be proposed. They exclude an unfinished transaction, unless it is too long.
-            int readyBytes = 0;
-            bool isAckRequested = false;
-            string? refusal = null;
-            while (refusal is null && HasRoomAfter(readyBytes))
-            {
-                ReadOnlySpan<byte> rest = _input.Unread.Span[parsedBytes..];
-                ParseStatus status = _parser.Parse(rest, out int length);
-                if (status == ParseStatus.Incomplete)
-                    break;
-
-                if (status == ParseStatus.Error)
-                    refusal = $"the source violated the protocol: {_parser.Error}";
-                else
-                    refusal = Inspect(rest, length, ref database, ref isInTransaction, ref isAckRequested);
-
-                parsedBytes += length;
-                bool awaitsExec = isInTransaction && parsedBytes < MaxTransactionLength;
-                if (!awaitsExec && refusal is null)
-                    readyBytes = parsedBytes;
-            }
+            (int readyBytes, bool isAckRequested, string? refusal) = ParseCommands();
 
             // If parsing stopped at a full entry, the buffer may hold further commands, so do not wait for input.
-            bool needsMoreInput = HasRoomAfter(readyBytes);
-            if (needsMoreInput && _input.Unread.Length - parsedBytes > MaxCommandLength)
+            bool needsMoreInput = FitsAnotherCommand(readyBytes);
+            if (needsMoreInput && _input.Unread.Length - _parsedBytes > MaxCommandLength)
                 refusal ??= $"the source ran a command of more than {MaxCommandLength >> 20} MB";
 
             if (needsMoreInput)
@@ -312,7 +295,7 @@ internal sealed class SourceLink : IDisposable
             // The commands before a refused one are still proposed.
             if (readyBytes > 0)
             {
-                bool hasParsedMore = parsedBytes > readyBytes;
+                bool hasParsedMore = _parsedBytes > readyBytes;
                 string? shortage =
                     await _admission.AdmitAsync(readyBytes, hasParsedMore, _proposer).ConfigureAwait(false);
                 if (shortage is not null)
@@ -323,7 +306,7 @@ internal sealed class SourceLink : IDisposable
                     .ConfigureAwait(false);
                 _input.Take(readyBytes);
                 offset += readyBytes;
-                parsedBytes -= readyBytes;
+                _parsedBytes -= readyBytes;
             }
 
             if (refusal is not null)
@@ -332,18 +315,47 @@ internal sealed class SourceLink : IDisposable
             if (needsMoreInput)
                 await _input.ReceiveAsync().ConfigureAwait(false);
         }
-
-        // Whether an entry that has this many bytes can take another command.
-        bool HasRoomAfter(int length) => length == 0 || (length < MaxTransactionLength && !_admission.IsBatchFull);
     }
+
+    /// <summary>
+    /// Parses until the input ends, an entry is full, or a command is refused. ReadyBytes are the parsed bytes that can
+    /// be proposed. They exclude a refused command, and an unfinished transaction unless it is too long.
+    /// </summary>
+    private (int ReadyBytes, bool IsAckRequested, string? Refusal) ParseCommands()
+    {
+        int readyBytes = 0;
+        bool isAckRequested = false;
+        string? refusal = null;
+        while (refusal is null && FitsAnotherCommand(readyBytes))
+        {
+            ReadOnlySpan<byte> rest = _input.Unread.Span[_parsedBytes..];
+            ParseStatus status = _parser.Parse(rest, out int length);
+            if (status == ParseStatus.Incomplete)
+                break;
+
+            if (status == ParseStatus.Error)
+                refusal = $"the source violated the protocol: {_parser.Error}";
+            else
+                refusal = Inspect(rest, length, ref isAckRequested);
+
+            _parsedBytes += length;
+            bool awaitsExec = _isInTransaction && _parsedBytes < MaxTransactionLength;
+            if (!awaitsExec && refusal is null)
+                readyBytes = _parsedBytes;
+        }
+
+        return (readyBytes, isAckRequested, refusal);
+    }
+
+    private bool FitsAnotherCommand(int entryLength) =>
+        entryLength == 0 || (entryLength < MaxTransactionLength && !_admission.IsBatchFull);
 
     /// <summary>
     /// Examines one command from the source. Tracks the selected database, whether a transaction is open, and whether
     /// the source has requested an acknowledgement. Returns null if the command can be replicated, and otherwise the
     /// reason why not.
     /// </summary>
-    private string? Inspect(ReadOnlySpan<byte> bytes, int length, ref int database, ref bool isInTransaction,
-        ref bool isAckRequested)
+    private string? Inspect(ReadOnlySpan<byte> bytes, int length, ref bool isAckRequested)
     {
         CommandArgs args = _parser.Args(_parser.Frame(bytes, length));
         SourceCommandKind kind = SourceCommandClassifier.Classify(args);
@@ -353,20 +365,20 @@ internal sealed class SourceLink : IDisposable
             case SourceCommandKind.Run when _context.Table.Lookup(args) is { } known && known.Since > _context.Version:
                 throw new IOException($"it ran '{known.FullName}', which requires all nodes to run this release");
             case SourceCommandKind.Run:
-                if (SourceCommandClassifier.Resolve(_context, args, database, out Command? command) is { } reason)
+                if (SourceCommandClassifier.Resolve(_context, args, _database, out Command? command) is { } reason)
                     return reason;
 
                 _admission.Inspect(args, command!.Has(CommandFlags.DenyOom));
                 break;
-            case SourceCommandKind.Newer:
+            case SourceCommandKind.Newer: // a command of a newer Redis, which will be rewritten
                 _admission.Inspect(args, addsData: true);
                 break;
             case SourceCommandKind.Select:
                 if (Numbers.TryParseInteger(args[1], out long number))
-                    database = (int)number;
+                    _database = (int)number;
                 break;
             case SourceCommandKind.Multi or SourceCommandKind.Exec:
-                isInTransaction = kind == SourceCommandKind.Multi; // after a reconnect, EXEC may lack its MULTI
+                _isInTransaction = kind == SourceCommandKind.Multi; // after a reconnect, EXEC may lack its MULTI
                 break;
             case SourceCommandKind.GetAck:
                 isAckRequested = true;
@@ -379,7 +391,7 @@ internal sealed class SourceLink : IDisposable
     /// <summary>Records in the log why replication stops, and then always throws.</summary>
     private async Task RefuseAndThrowAsync(string reason)
     {
-        await _proposer.AddAsync(SourceStep.Refused, 0, ByteText.Encode(reason)).ConfigureAwait(false);
+        await _proposer.AddAsync(SourceStep.Refused, offset: 0, ByteText.Encode(reason)).ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
         throw new IOException(reason);
     }
@@ -392,7 +404,7 @@ internal sealed class SourceLink : IDisposable
         if (_context.Version < GroupVersion.ReplicationLoops)
             await RefuseAndThrowAsync(reason).ConfigureAwait(false);
 
-        await _proposer.AddAsync(SourceStep.LoopDetected, 0, default).ConfigureAwait(false);
+        await _proposer.AddAsync(SourceStep.LoopDetected, offset: 0, default).ConfigureAwait(false);
         await _proposer.SettledAsync().ConfigureAwait(false);
         _logger.LogError("{Host}:{Port} is not followed: {Reason}", _source.Host, _source.Port, reason);
         throw new IOException(reason);
@@ -414,7 +426,8 @@ internal sealed class SourceLink : IDisposable
 
     private void Acknowledge()
     {
-        if (SourceState.Of(_context).Source is { } source && source.SourceId == _source.SourceId)
-            Send("REPLCONF", "ACK", source.Offset.ToString(CultureInfo.InvariantCulture));
+        // The id differs if REPLICAOF has selected another source since this link was opened.
+        if (SourceState.Of(_context).Source is { } applied && applied.SourceId == _source.SourceId)
+            Send("REPLCONF", "ACK", applied.Offset.ToString(CultureInfo.InvariantCulture));
     }
 }
