@@ -11,6 +11,8 @@ namespace Redis.Server.Protocol;
 internal readonly struct LongDouble
 {
     private const int MantissaBits = 64;
+
+    // The smallest subnormal value is 2^-16445, and all finite values are below 2^16384.
     private const int MinExponent = -16445;
     private const int MaxExponent = 16384 - MantissaBits;
 
@@ -21,18 +23,19 @@ internal readonly struct LongDouble
     private const int MaxPower = 60_000;
     private const int MaxParsedExponent = 1_000_000;
 
+    // Setting this bit turns an ASCII letter into lower case.
     private const int CaseBit = 0x20;
 
-    // A finite value is _mantissa * 2^_exponent. _infinity is 1 or -1 for an infinity, and otherwise 0.
+    // A finite value is _mantissa * 2^_exponent. _infinitySign is 1 or -1 for an infinity, and otherwise 0.
     private readonly BigInteger _mantissa;
     private readonly int _exponent;
-    private readonly int _infinity;
+    private readonly int _infinitySign;
 
-    private LongDouble(BigInteger mantissa, int exponent, int infinity = 0)
+    private LongDouble(BigInteger mantissa, int exponent, int infinitySign = 0)
     {
         _mantissa = mantissa;
         _exponent = exponent;
-        _infinity = infinity;
+        _infinitySign = infinitySign;
     }
 
     /// <summary>Converts an integer. This is exact, because the mantissa has 64 bits.</summary>
@@ -42,13 +45,13 @@ internal readonly struct LongDouble
     public static LongDouble MaxValue { get; } = new((BigInteger.One << MantissaBits) - 1, MaxExponent);
 
     /// <summary>This value with the opposite sign.</summary>
-    public LongDouble Negated => new(-_mantissa, _exponent, -_infinity);
+    public LongDouble Negated => new(-_mantissa, _exponent, -_infinitySign);
 
     /// <summary>-1, 0 or 1.</summary>
-    public int Sign => IsInfinite ? _infinity : _mantissa.Sign;
+    public int Sign => IsInfinite ? _infinitySign : _mantissa.Sign;
 
     /// <summary>Whether this is positive or negative infinity.</summary>
-    public bool IsInfinite => _infinity != 0;
+    public bool IsInfinite => _infinitySign != 0;
 
     /// <summary>
     /// Parses the whole text as Redis's string2ld does. A value that overflows or underflows to zero is rejected.
@@ -63,7 +66,7 @@ internal readonly struct LongDouble
         if (System.Text.Ascii.EqualsIgnoreCase(digits, "inf"u8)
             || System.Text.Ascii.EqualsIgnoreCase(digits, "infinity"u8))
         {
-            value = new LongDouble(0, 0, negative ? -1 : 1);
+            value = Infinity(negative);
             return true;
         }
 
@@ -105,7 +108,7 @@ internal readonly struct LongDouble
     public int CompareTo(LongDouble other)
     {
         if (IsInfinite || other.IsInfinite)
-            return _infinity.CompareTo(other._infinity);
+            return _infinitySign.CompareTo(other._infinitySign);
         int exponent = Math.Min(_exponent, other._exponent);
         return (_mantissa << (_exponent - exponent)).CompareTo(other._mantissa << (other._exponent - exponent));
     }
@@ -119,23 +122,25 @@ internal readonly struct LongDouble
         if (IsInfinite)
             return long.MinValue;
         BigInteger thousandfold = _mantissa * 1000;
-        thousandfold = _exponent >= 0
+        BigInteger milliseconds = _exponent >= 0
             ? thousandfold << _exponent
-            : (thousandfold + (BigInteger.One << -_exponent) - 1) >> -_exponent;
-        return thousandfold > long.MaxValue || thousandfold < long.MinValue ? long.MinValue : (long)thousandfold;
+            : ShiftRightRoundingUp(thousandfold, -_exponent);
+        return milliseconds > long.MaxValue || milliseconds < long.MinValue ? long.MinValue : (long)milliseconds;
     }
 
     /// <summary>Redis's ld2string for humans: printf's %.17Lf without trailing zeros.</summary>
     public override string ToString()
     {
         if (IsInfinite)
-            return _infinity > 0 ? "inf" : "-inf";
+            return _infinitySign > 0 ? "inf" : "-inf";
         BigInteger scaled = BigInteger.Abs(_mantissa) * BigInteger.Pow(10, 17);
         scaled = _exponent >= 0 ? scaled << _exponent : DivideToEven(scaled, BigInteger.One << -_exponent);
         string digits = scaled.ToString(CultureInfo.InvariantCulture).PadLeft(18, '0');
         string text = $"{digits[..^17]}.{digits[^17..]}".TrimEnd('0').TrimEnd('.');
         return _mantissa.Sign < 0 && text != "0" ? "-" + text : text;
     }
+
+    private static LongDouble Infinity(bool negative) => new(0, 0, infinitySign: negative ? -1 : 1);
 
     /// <summary>Parses an unsigned number as whole * 10^power, or as whole * 2^power if it is hexadecimal.</summary>
     private static bool Scan(ReadOnlySpan<byte> text, int radix, char exponentMark, out BigInteger whole,
@@ -222,7 +227,7 @@ internal readonly struct LongDouble
         }
 
         if (exponent > MaxExponent)
-            return new LongDouble(0, 0, negative ? -1 : 1);
+            return Infinity(negative);
         return new LongDouble(negative ? -mantissa : mantissa, exponent);
     }
 
@@ -231,10 +236,13 @@ internal readonly struct LongDouble
         ? DivideToEven(numerator, denominator << exponent)
         : DivideToEven(numerator << -exponent, denominator);
 
+    private static BigInteger ShiftRightRoundingUp(BigInteger value, int bits) =>
+        (value + (BigInteger.One << bits) - 1) >> bits;
+
     private static BigInteger DivideToEven(BigInteger numerator, BigInteger denominator)
     {
         BigInteger quotient = BigInteger.DivRem(numerator, denominator, out BigInteger rest);
-        int half = (rest * 2).CompareTo(denominator);
-        return half > 0 || (half == 0 && !quotient.IsEven) ? quotient + 1 : quotient;
+        int restVersusHalf = (rest * 2).CompareTo(denominator);
+        return restVersusHalf > 0 || (restVersusHalf == 0 && !quotient.IsEven) ? quotient + 1 : quotient;
     }
 }

@@ -72,8 +72,8 @@ internal static class Numbers
     public static int FormatFixed(long value, int decimals, Span<byte> destination)
     {
         ulong rest = (ulong)Math.Abs(value);
-        int sign = value < 0 ? 1 : 0;
-        int point = sign + Math.Max(CountDigits(rest) - decimals, 1);
+        int signLength = value < 0 ? 1 : 0;
+        int point = signLength + Math.Max(CountDigits(rest) - decimals, 1);
 
         // For a positive number, the first digit overwrites this sign.
         destination[0] = (byte)'-';
@@ -83,14 +83,16 @@ internal static class Numbers
             rest = WriteLastDigits(rest, destination.Slice(point + 1, decimals));
         }
 
-        WriteLastDigits(rest, destination[sign..point]);
+        WriteLastDigits(rest, destination[signLength..point]);
         return decimals > 0 ? point + 1 + decimals : point;
     }
 
     /// <summary>The number of decimal digits of a positive number below 2^63.</summary>
     public static int CountDigits(ulong value)
     {
-        int estimate = (int)(ulong.Log2(value) + 1) * 1233 >> 12; // 1233 / 4096 is just below log10(2)
+        // 1233 / 4096 is just below log10(2), so the estimate is right or one too low.
+        int bits = (int)(ulong.Log2(value) + 1);
+        int estimate = (bits * 1233) >> 12;
         return estimate + (value >= (ulong)PowersOfTen[estimate] ? 1 : 0);
     }
 
@@ -137,6 +139,7 @@ internal static class Numbers
                 return false;
         }
 
+        // The divisor carries the sign, so that "-0" becomes negative zero.
         value = sum / (double)(negative ? -PowersOfTen[decimals] : PowersOfTen[decimals]);
         return true;
     }
@@ -180,7 +183,7 @@ internal static class Numbers
         }
 
         // Reject underflow to zero, which strtod reports as ERANGE.
-        if (value == 0 && !IsZero(digits))
+        if (value == 0 && !HasOnlyZeroDigits(digits))
             return false;
 
         if (negative)
@@ -188,7 +191,7 @@ internal static class Numbers
         return !double.IsInfinity(value);
     }
 
-    private static bool IsZero(ReadOnlySpan<byte> digits)
+    private static bool HasOnlyZeroDigits(ReadOnlySpan<byte> digits)
     {
         bool isHex = digits.Length > 2 && (digits[1] | CaseBit) == 'x';
         ReadOnlySpan<byte> mantissa = isHex ? digits[2..] : digits;
@@ -205,15 +208,16 @@ internal static class Numbers
     /// </summary>
     public static int FormatDouble(double value, Span<byte> destination, bool useShortestDigits = false)
     {
-        // Negative zero is excluded, because an integer would lose its sign.
+        // The bound is that of Redis's double2ll. Negative zero is excluded, because an integer would lose its sign.
         if (Math.Abs(value) <= long.MaxValue / 2 && value == Math.Floor(value)
             && (value != 0 || !double.IsNegative(value)))
         {
             return FormatInteger((long)value, destination);
         }
 
-        return double.IsFinite(value) && value != 0
-            ? ShortDouble.Format(value, destination, useShortestDigits) : FormatDouble17Digits(value, destination);
+        if (double.IsFinite(value) && value != 0)
+            return ShortDouble.Format(value, destination, useShortestDigits);
+        return FormatDouble17Digits(value, destination); // "inf", "-inf", "nan" or "-0"
     }
 
     /// <summary>printf's %.17g, "inf" and "-inf": how Redis 7.0 writes a double. Returns the length.</summary>

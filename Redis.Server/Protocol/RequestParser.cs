@@ -32,10 +32,11 @@ internal sealed class RequestParser
 
     // The shortest length line, such as "$1\r\n".
     private const int MinLineLength = 4;
+    private const int CrLfLength = 2;
 
     private ArgRange[] _ranges = new ArgRange[InitialArguments];
-    private int _count;
-    private int _expected; // the number of arguments that the request's header announced
+    private int _count; // the arguments parsed so far
+    private int _announcedCount;
     private int _position; // the bytes of the current request that are already parsed
     private int _bulkLength = -1; // the current argument's length; -1 until its length line is parsed
     private byte[]? _inlineFrame;
@@ -83,7 +84,7 @@ internal sealed class RequestParser
 
     /// <summary>
     /// Takes over the argument positions that another parser found, so that a request need not be parsed again. The
-    /// request must have at most 8 arguments.
+    /// request must have at most 8 arguments (InitialArguments).
     /// </summary>
     public void Restore(ReadOnlySpan<ArgRange> ranges)
     {
@@ -96,7 +97,7 @@ internal sealed class RequestParser
     /// <summary>Discards the progress made on an incomplete request.</summary>
     public void Reset()
     {
-        _expected = 0;
+        _announcedCount = 0;
         _position = 0;
         _bulkLength = -1;
     }
@@ -131,9 +132,9 @@ internal sealed class RequestParser
         }
 
         if (_bulkLength < 0)
-            ParseShort(input);
+            ParseShortArguments(input);
 
-        while (_count < _expected)
+        while (_count < _announcedCount)
         {
             ParseStatus argument = ParseArgument(input);
             if (argument != ParseStatus.Complete)
@@ -145,9 +146,10 @@ internal sealed class RequestParser
         return ParseStatus.Complete;
     }
 
+    // Here and in ParseArgument, Complete refers to that part of the request only.
     private ParseStatus ParseHeader(ReadOnlySpan<byte> input)
     {
-        LengthLine line = ReadLength(input, 1, out long length, out int end);
+        LengthLine line = ReadLength(input, start: 1, out long length, out int end);
         if (line == LengthLine.Partial)
             return NeedAtLeast(Math.Max(MinLineLength, input.Length + 1));
         if (line == LengthLine.TooLong)
@@ -157,7 +159,7 @@ internal sealed class RequestParser
         if (length > MaxUnauthenticatedArguments && !IsAuthenticated)
             return Fail("ERR Protocol error: unauthenticated multibulk length");
         _position = end;
-        _expected = (int)Math.Max(length, 0);
+        _announcedCount = (int)Math.Max(length, 0);
         return ParseStatus.Complete;
     }
 
@@ -165,12 +167,12 @@ internal sealed class RequestParser
     /// The fast path for fully received arguments of up to 99 bytes. It leaves all other cases, and all errors, to
     /// <see cref="ParseArgument"/>.
     /// </summary>
-    private void ParseShort(ReadOnlySpan<byte> input)
+    private void ParseShortArguments(ReadOnlySpan<byte> input)
     {
         ArgRange[] ranges = _ranges;
         int position = _position;
         int count = _count;
-        int maxCount = Math.Min(_expected, ranges.Length);
+        int maxCount = Math.Min(_announcedCount, ranges.Length);
         // Each argument is "$d\r\n" or "$dd\r\n", followed by its bytes and "\r\n", so it has at least six bytes.
         while (count < maxCount && position + 5 < input.Length && input[position] == '$')
         {
@@ -190,7 +192,7 @@ internal sealed class RequestParser
                 start++;
             }
 
-            position = start + (int)length + 2;
+            position = start + (int)length + CrLfLength;
             if (position > input.Length)
                 break;
 
@@ -217,7 +219,7 @@ internal sealed class RequestParser
             if (!isBulk)
                 return Fail($"ERR Protocol error: expected '$', got '{(char)input[_position]}'");
             if (line == LengthLine.Invalid || length < 0 || length > MaxBulkLength
-                || length > Array.MaxLength - end - 2L)
+                || length > Array.MaxLength - end - (long)CrLfLength)
             {
                 return Fail("ERR Protocol error: invalid bulk length");
             }
@@ -228,7 +230,7 @@ internal sealed class RequestParser
             _bulkLength = (int)length;
         }
 
-        int next = _position + _bulkLength + 2;
+        int next = _position + _bulkLength + CrLfLength;
         if (next > input.Length)
             return NeedAtLeast(next);
         if (_count == _ranges.Length)
@@ -251,7 +253,7 @@ internal sealed class RequestParser
     private static LengthLine ReadLength(ReadOnlySpan<byte> input, int start, out long length, out int end)
     {
         length = 0;
-        // Fast path for lengths of one to three digits.
+        // Fast path for lengths of one to three digits without a leading zero.
         int digits = 0;
         for (int i = start; i < input.Length && digits < 4; i++, digits++)
         {
@@ -261,8 +263,8 @@ internal sealed class RequestParser
             length = length * 10 + digit;
         }
 
-        end = start + digits + 2;
-        if (digits is > 0 and < 4 && end <= input.Length && input[end - 2] == '\r'
+        end = start + digits + CrLfLength;
+        if (digits is > 0 and < 4 && end <= input.Length && input[end - CrLfLength] == '\r'
             && (digits == 1 || input[start] != '0'))
         {
             return LengthLine.Valid;
@@ -271,7 +273,7 @@ internal sealed class RequestParser
         int carriageReturn = input[start..].IndexOf((byte)'\r');
         if (carriageReturn < 0)
             return input.Length - start > MaxLineLength ? LengthLine.TooLong : LengthLine.Partial;
-        end = start + carriageReturn + 2;
+        end = start + carriageReturn + CrLfLength;
         if (end > input.Length)
             return LengthLine.Partial;
         return Numbers.TryParseInteger(input.Slice(start, carriageReturn), out length)
@@ -308,7 +310,7 @@ internal sealed class RequestParser
             writer.BulkString(word);
             if (_count == _ranges.Length)
                 Array.Resize(ref _ranges, _count * 2);
-            _ranges[_count++] = new ArgRange(writer.Written.Length - word.Length - 2, word.Length);
+            _ranges[_count++] = new ArgRange(writer.Written.Length - word.Length - CrLfLength, word.Length);
         }
 
         _inlineFrame = writer.Written.ToArray();

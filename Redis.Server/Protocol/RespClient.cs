@@ -130,15 +130,15 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
         string rest = line[1..];
         switch (line[0])
         {
-            case '+' or ':' or ',' or '#' or '(' or '_':
+            case '+' or ':' or ',' or '#' or '(' or '_': // simple string, integer, double, boolean, big number, null
                 return new RespReply(rest, [], IsError: false);
             case '-':
                 return new RespReply(rest, [], IsError: true);
-            case '$' or '=':
+            case '$' or '=': // bulk string, verbatim string
                 int length = ParseLength(rest);
                 string text = length < 0 ? "" : await ReadBulkAsync(length).ConfigureAwait(false);
                 return new RespReply(text, [], IsError: false);
-            case '*' or '%' or '~' or '>':
+            case '*' or '%' or '~' or '>': // array, map, set, push
                 int count = ParseLength(rest) * (line[0] == '%' ? 2 : 1);
                 List<RespReply> items = [];
                 for (int i = 0; i < count; i++)
@@ -177,13 +177,14 @@ internal sealed class RespClient(IDuplexPipe pipe, Action close) : IDisposable
 
     private async Task<string> ReadBulkAsync(int length)
     {
+        long lengthWithCrLf = length + 2L;
         while (true)
         {
             ReadResult result = await pipe.Input.ReadAsync().ConfigureAwait(false);
-            if (result.Buffer.Length >= length + 2L)
+            if (result.Buffer.Length >= lengthWithCrLf)
             {
                 string text = Encoding.UTF8.GetString(result.Buffer.Slice(0, length));
-                pipe.Input.AdvanceTo(result.Buffer.GetPosition(length + 2L));
+                pipe.Input.AdvanceTo(result.Buffer.GetPosition(lengthWithCrLf));
                 return text;
             }
 

@@ -13,16 +13,22 @@ internal delegate void ErrorListener(ReadOnlySpan<byte> text);
 /// RESP3 types are downgraded as in Redis: a map to a flat array, a set or push to an array, a double to a bulk string,
 /// a boolean to 0 or 1, and null to $-1.
 /// </summary>
+/// <remarks>
+/// A reply that outgrows MayGrowTo, DeferralThreshold or the memory is dropped: the writer frees it and mutes itself,
+/// so that the command can finish without noticing. Afterwards the caller checks IsDropped.
+/// </remarks>
 internal sealed class RespWriter : IDisposable
 {
     private const int InitialSize = 256;
-    private const int MaxRetainedSize = 64 * 1024;
+
+    // Only longer output is checked against MayGrowTo. A longer buffer is not kept for the next reply.
+    private const int MaxShortLength = 64 * 1024;
 
     // The most bytes that a bulk string adds to its value: '$', the length, and two CRLFs.
     private const int MaxBulkOverhead = Numbers.MaxIntegerLength + 5;
 
     private byte[] _buffer = [];
-    private int _length;
+    private int _bytesInBuffer;
     private readonly ReplyBlocks? _blocks;
 
     /// <summary>The receiver's protocol version, 2 or 3 (HELLO).</summary>
@@ -83,10 +89,7 @@ internal sealed class RespWriter : IDisposable
     /// <summary>Whether the reply was dropped for exceeding <see cref="DeferralThreshold"/>.</summary>
     public bool ExceedsInlineLimit { get; private set; }
 
-    /// <summary>
-    /// Whether the reply was dropped as too long (<see cref="MayGrowTo"/>, <see cref="DeferralThreshold"/>). Output is
-    /// discarded until <see cref="Clear"/>.
-    /// </summary>
+    /// <summary>Whether the reply was dropped, for any reason. Output is discarded until <see cref="Clear"/>.</summary>
     public bool IsDropped { get; private set; }
 
     /// <summary>Whether the reply was dropped because memory ran out.</summary>
@@ -114,51 +117,52 @@ internal sealed class RespWriter : IDisposable
             {
                 byte[] whole = BufferPool.Rent(Length);
                 blocks.CopyTo(whole);
-                _buffer.AsSpan(0, _length).CopyTo(whole.AsSpan(blocks.Length));
+                _buffer.AsSpan(0, _bytesInBuffer).CopyTo(whole.AsSpan(blocks.Length));
                 int length = Length; // Dispose frees the old buffers, and resets the length
                 Dispose();
                 _buffer = whole;
-                _length = length;
+                _bytesInBuffer = length;
             }
 
-            return _buffer.AsMemory(0, _length);
+            return _buffer.AsMemory(0, _bytesInBuffer);
         }
     }
 
     /// <summary>The start of the output without copying: the first block, or all of a short reply.</summary>
-    public ReadOnlySpan<byte> Head => _blocks is { Length: > 0 } blocks ? blocks.Head : _buffer.AsSpan(0, _length);
+    public ReadOnlySpan<byte> Head =>
+        _blocks is { Length: > 0 } blocks ? blocks.Head : _buffer.AsSpan(0, _bytesInBuffer);
 
-    public int Length => _length + (_blocks?.Length ?? 0);
+    public int Length => _bytesInBuffer + (_blocks?.Length ?? 0);
 
     /// <summary>Moves the output to a send queue, leaving the writer empty.</summary>
     public void MoveTo<TQueue>(TQueue queue)
         where TQueue : IReplyQueue
     {
         _blocks?.MoveTo(queue);
-        if (_length > MaxRetainedSize)
+        if (_bytesInBuffer > MaxShortLength)
         {
-            queue.Append(_buffer, _length);
+            queue.Append(_buffer, _bytesInBuffer); // the queue takes over the buffer
             _buffer = [];
         }
-        else if (_length > 0)
+        else if (_bytesInBuffer > 0)
         {
-            queue.Append(_buffer.AsSpan(0, _length));
+            queue.Append(_buffer.AsSpan(0, _bytesInBuffer));
         }
 
-        _length = 0;
+        _bytesInBuffer = 0;
     }
 
     /// <summary>Discards the output. A buffer that has grown large is returned to the pool.</summary>
     public void Clear()
     {
-        _length = 0;
+        _bytesInBuffer = 0;
         _blocks?.Clear();
         ErrorCount = 0;
         IsMuted &= !IsDropped; // undo the muting by Drop
         IsDropped = false;
         ExceedsInlineLimit = false;
         IsOutOfMemory = false;
-        if (_buffer.Length > MaxRetainedSize)
+        if (_buffer.Length > MaxShortLength)
             Dispose();
     }
 
@@ -168,10 +172,10 @@ internal sealed class RespWriter : IDisposable
         while (_blocks is { } blocks && blocks.Length > length)
         {
             BufferPool.Return(_buffer);
-            (_buffer, _length) = blocks.TakeLast();
+            (_buffer, _bytesInBuffer) = blocks.TakeLast();
         }
 
-        _length = Math.Min(length - (_blocks?.Length ?? 0), _length);
+        _bytesInBuffer = Math.Min(length - (_blocks?.Length ?? 0), _bytesInBuffer);
     }
 
     /// <summary>Drops a reply that <see cref="CanBeDropped"/>, because memory has run out.</summary>
@@ -187,7 +191,7 @@ internal sealed class RespWriter : IDisposable
         if (_buffer.Length > 0)
             BufferPool.Return(_buffer);
         _buffer = [];
-        _length = 0;
+        _bytesInBuffer = 0;
         _blocks?.Clear();
     }
 
@@ -209,7 +213,7 @@ internal sealed class RespWriter : IDisposable
         if (IsMuted)
             return;
         Line((byte)'-', text);
-        Span<byte> written = _buffer.AsSpan(_length - text.Length - 2, text.Length);
+        Span<byte> written = _buffer.AsSpan(_bytesInBuffer - text.Length - 2, text.Length);
         written.Replace((byte)'\r', (byte)' ');
         written.Replace((byte)'\n', (byte)' ');
     }
@@ -253,8 +257,9 @@ internal sealed class RespWriter : IDisposable
     {
         if (IsMuted)
             return;
-        if (value.Length > MaxRetainedSize)
+        if (value.Length > MaxShortLength)
         {
+            // A single buffer grows once for the whole string. With blocks, Raw writes the value in parts.
             if (_blocks is null && !TryReserve(value.Length + MaxBulkOverhead))
                 return;
             NumberLine((byte)'$', value.Length);
@@ -289,7 +294,7 @@ internal sealed class RespWriter : IDisposable
         int end = header + 2 + value.Length;
         target[end] = (byte)'\r';
         target[end + 1] = (byte)'\n';
-        _length += end + 2;
+        _bytesInBuffer += end + 2;
     }
 
     /// <summary>Writes text as a bulk string, encoded by <see cref="ByteText"/>.</summary>
@@ -403,22 +408,23 @@ internal sealed class RespWriter : IDisposable
     {
         if (IsMuted)
             return;
-        while (reply.Length > MaxRetainedSize && _blocks is not null)
+        while (reply.Length > MaxShortLength && _blocks is not null)
         {
             // Fill the current block, or the next one if it is full.
-            int space = _length < ReplyBlocks.BlockSize ? ReplyBlocks.BlockSize - _length : ReplyBlocks.BlockSize;
+            int space =
+                _bytesInBuffer < ReplyBlocks.BlockSize ? ReplyBlocks.BlockSize - _bytesInBuffer : ReplyBlocks.BlockSize;
             int part = Math.Min(reply.Length, space);
             reply[..part].CopyTo(Reserve(part));
-            _length += part;
+            _bytesInBuffer += part;
             reply = reply[part..];
             if (IsDropped)
                 return;
         }
 
-        if (reply.Length > MaxRetainedSize && !TryReserve(reply.Length))
+        if (reply.Length > MaxShortLength && !TryReserve(reply.Length))
             return;
         reply.CopyTo(Reserve(reply.Length));
-        _length += reply.Length;
+        _bytesInBuffer += reply.Length;
     }
 
     /// <summary>
@@ -448,11 +454,11 @@ internal sealed class RespWriter : IDisposable
             return;
         }
 
-        int bytesInBlocks = Length - _length;
+        int bytesInBlocks = Length - _bytesInBuffer;
         Reserve(size);
         if (IsDropped)
             return;
-        bool hasAddedBlock = Length - _length > bytesInBlocks;
+        bool hasAddedBlock = Length - _bytesInBuffer > bytesInBlocks;
         if (hasAddedBlock)
         {
             // Reserve moved the full buffer into the blocks, so the header goes there.
@@ -461,9 +467,9 @@ internal sealed class RespWriter : IDisposable
         }
 
         offset -= bytesInBlocks;
-        _buffer.AsSpan(offset, _length - offset).CopyTo(_buffer.AsSpan(offset + size));
+        _buffer.AsSpan(offset, _bytesInBuffer - offset).CopyTo(_buffer.AsSpan(offset + size));
         header[..size].CopyTo(_buffer.AsSpan(offset));
-        _length += size;
+        _bytesInBuffer += size;
     }
 
     private void Line(byte kind, ReadOnlySpan<byte> text)
@@ -475,7 +481,7 @@ internal sealed class RespWriter : IDisposable
         text.CopyTo(target[1..]);
         target[text.Length + 1] = (byte)'\r';
         target[text.Length + 2] = (byte)'\n';
-        _length += text.Length + 3;
+        _bytesInBuffer += text.Length + 3;
     }
 
     private void NumberLine(byte kind, long value)
@@ -489,7 +495,7 @@ internal sealed class RespWriter : IDisposable
             four[1] = (byte)('0' + value);
             four[2] = (byte)'\r';
             four[3] = (byte)'\n';
-            _length += 4;
+            _bytesInBuffer += 4;
             return;
         }
 
@@ -498,7 +504,7 @@ internal sealed class RespWriter : IDisposable
         Utf8Formatter.TryFormat(value, target[1..], out int digits);
         target[digits + 1] = (byte)'\r';
         target[digits + 2] = (byte)'\n';
-        _length += digits + 3;
+        _bytesInBuffer += digits + 3;
     }
 
     private int Format(double value, Span<byte> digits) =>
@@ -509,9 +515,9 @@ internal sealed class RespWriter : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private Span<byte> Reserve(int size)
     {
-        if (_buffer.Length - _length < size)
+        if (_buffer.Length - _bytesInBuffer < size)
             Grow(size);
-        return _buffer.AsSpan(_length);
+        return _buffer.AsSpan(_bytesInBuffer);
     }
 
     /// <summary>Makes space for a long write, or drops the reply without allocating if it would be too long.</summary>
@@ -524,47 +530,52 @@ internal sealed class RespWriter : IDisposable
         return !IsDropped;
     }
 
-    [MethodImpl(MethodImplOptions.NoInlining)]
-    private void Grow(int size)
+    private void DropIfGrowthExceedsLimits(int size)
     {
-        // Each of these checks may drop the reply. The write in progress still needs its space afterwards.
         if ((long)Length + size > DeferralThreshold && !IsDropped)
         {
             Drop();
             ExceedsInlineLimit = true;
         }
 
-        if (MayGrowTo is { } mayGrowTo && Length > MaxRetainedSize && !mayGrowTo((long)Length + size))
+        if (MayGrowTo is { } mayGrowTo && Length > MaxShortLength && !mayGrowTo((long)Length + size))
             Drop();
         if (CanBeDropped && Length > ReplyBlocks.BlockSize && HasMemoryFor?.Invoke(size) == false)
             DropForMemory();
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void Grow(int size)
+    {
+        DropIfGrowthExceedsLimits(size); // the write in progress needs its space even then
 
         // If the buffer would exceed the block size, it becomes a block and a new buffer is started. Otherwise it is
         // replaced by a buffer of at least twice the size, up to the maximum.
-        bool isFull = _blocks is not null && _length > 0 && _length + (long)size > ReplyBlocks.BlockSize;
+        bool startsBlock =
+            _blocks is not null && _bytesInBuffer > 0 && _bytesInBuffer + (long)size > ReplyBlocks.BlockSize;
         long maxSize = _blocks is null ? Array.MaxLength : ReplyBlocks.BlockSize;
-        long doubled = isFull ? maxSize : Math.Min(maxSize, Math.Max(_buffer.Length * 2L, InitialSize));
-        long needed = isFull ? size : Math.Min((long)_length + size, Array.MaxLength);
+        long preferred = startsBlock ? maxSize : Math.Min(maxSize, Math.Max(_buffer.Length * 2L, InitialSize));
+        long needed = startsBlock ? size : Math.Min((long)_bytesInBuffer + size, Array.MaxLength);
         byte[] larger;
         try
         {
-            larger = BufferPool.Rent((int)Math.Max(needed, doubled));
+            larger = BufferPool.Rent((int)Math.Max(needed, preferred));
         }
         catch (OutOfMemoryException) when (CanBeDropped && Length > 0)
         {
             DropForMemory();
-            isFull = false;
+            startsBlock = false;
             larger = BufferPool.Rent(size);
         }
 
-        if (isFull)
+        if (startsBlock)
         {
-            _blocks!.Add(_buffer, _length);
-            _length = 0;
+            _blocks!.Add(_buffer, _bytesInBuffer);
+            _bytesInBuffer = 0;
         }
         else
         {
-            _buffer.AsSpan(0, _length).CopyTo(larger);
+            _buffer.AsSpan(0, _bytesInBuffer).CopyTo(larger);
             if (_buffer.Length > 0)
                 BufferPool.Return(_buffer);
         }
