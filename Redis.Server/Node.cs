@@ -21,8 +21,9 @@ internal sealed class Node : INode
     private readonly NodeFrontend _frontend;
     private readonly CleanStop _cleanStop;
     private readonly ClientRegistry _clients;
-    private readonly Completion _ended = new(); // completed when a shutdown is requested
-    private long _ticks; // how often the host's clock has ticked
+    private readonly Completion _shutdownRequested = new();
+    private long _ticks;
+
     // Whether the requested shutdown stops the node without first transferring its leadership.
     private volatile bool _skipsTransfer;
 
@@ -68,6 +69,7 @@ internal sealed class Node : INode
 
     public RaftHost Host => _host;
 
+    /// <summary>The services that the frontend and the modules use.</summary>
     public ModuleContext Parts { get; }
 
     /// <summary>The replicated state.</summary>
@@ -80,6 +82,7 @@ internal sealed class Node : INode
 
     public Task Loaded => _host.Startup.Loaded;
 
+    /// <summary>The ticks of Raft's clock so far. The watchdog uses this and DiskWait to detect a hang.</summary>
     public long Ticks => Volatile.Read(ref _ticks);
 
     public TimeSpan DiskWait => _host.Replica.Steps.DiskWait;
@@ -92,16 +95,7 @@ internal sealed class Node : INode
         CommandTable table = new(Commands);
         errors.Try(() => ConfiguredUsers.Load(new UserDirectory(table, options.Security), options));
         errors.Try(() => RenamedCommands.BuildTable(table, options.Security.RenamedCommands));
-        errors.Try(() =>
-        {
-            // Check for a certificate that peers would reject. A starting node only warns about it, but no cluster of
-            // several nodes can form.
-            using TlsEndpoint tls = new(options, NullLogger.Instance);
-            int founders = options.Raft.BootstrapName?.Count ?? options.Raft.Bootstrap.Count;
-            bool expectsPeers = !options.Raft.FormsAlone && founders != 1;
-            if (expectsPeers && tls.PeerFault is { } fault)
-                throw new ConfigurationException("the configuration", 0, "tls-*", $"No cluster can form: {fault}");
-        });
+        errors.Try(() => CheckTls(options));
         if (options is { Port: 0, Tls.Port: 0, UnixSocket: "" })
         {
             errors.Add(new ConfigurationException("the configuration", 0, "port 0",
@@ -166,16 +160,26 @@ internal sealed class Node : INode
         return (host, state.Context);
     }
 
-    private void RequestShutdown(bool isHurried)
+    private static void CheckTls(ServerOptions options)
     {
-        _skipsTransfer = isHurried;
+        // A starting node only warns of a certificate that peers would reject, but no cluster of several can form.
+        using TlsEndpoint tls = new(options, NullLogger.Instance);
+        int founders = options.Raft.BootstrapName?.Count ?? options.Raft.Bootstrap.Count; // 0 if formed by commands
+        bool expectsPeers = !options.Raft.FormsAlone && founders != 1;
+        if (expectsPeers && tls.PeerFault is { } fault)
+            throw new ConfigurationException("the configuration", 0, "tls-*", $"No cluster can form: {fault}");
+    }
+
+    private void RequestShutdown(bool skipsTransfer)
+    {
+        _skipsTransfer = skipsTransfer;
         _cleanStop.AbandonsBusyScript = true; // the BUSY error offers SHUTDOWN NOSAVE as the way out
-        _ended.TrySetResult();
+        _shutdownRequested.TrySetResult();
     }
 
     private async Task EndedAsync()
     {
-        Task first = await Task.WhenAny(_ended.Task, _host.Ended).ConfigureAwait(false);
+        Task first = await Task.WhenAny(_shutdownRequested.Task, _host.Ended).ConfigureAwait(false);
         await first.ConfigureAwait(false); // rethrows the host's failure
     }
 
@@ -202,7 +206,7 @@ internal sealed class Node : INode
         {
             context.Version = GroupVersion.Oldest;
             context.State.SnapshotParts.Add(DataReplacement.Of(context));
-            context.State.EntryKinds[EntryPayload.Skip] = new EntryKind(static _ => { });
+            context.State.EntryKinds[EntryPayload.Skip] = new EntryKind(static _ => { }); // Raft.Storage handles it
             GroupOptionState groupOptions = GroupOptionState.Of(context);
             context.State.SnapshotParts.Add(groupOptions);
             context.State.EntryKinds[EntryPayload.GroupOptions] = new EntryKind(groupOptions.ApplyLegacy);

@@ -9,11 +9,17 @@ namespace Redis.Server.Replica;
 /// entries, confirmed reads and failures come out through the callbacks, which run under the consensus lock (the lock
 /// that guards the Raft server) and only queue work for the <see cref="ServerApplyLoop"/>.
 /// </summary>
+/// <remarks>
+/// A waiter with a Queue stands for requests of a client. One with a Done callback stands for a proposal or read of the
+/// server itself; for a read, the fate Committed means confirmed. In an outage, the node may give up on a write: its
+/// Action is then no longer Wait, and it is not sent to another leader. A copy that was sent earlier may still commit
+/// (mayCommit), so the node may await the outcome even then.
+/// </remarks>
 internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IPeerReceiver, IReplicaHost<RaftWaiter>
 {
     // A tick entry is an empty entry that advances cluster time. Each one removes only a few expired keys. While more
     // keys are left, this many are proposed together, so that they share one round trip and one sync.
-    private const int TicksPerBacklogRound = 16;
+    private const int TickEntriesPerBacklogRound = 16;
 
     private readonly CommandContext _context;
     private readonly NodeStatus _nodeStatus;
@@ -24,14 +30,14 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private RaftTracing _tracing = null!;
     private RequestSubmitter _submitter = null!;
 
-    // 1 while an entry proposed by ProposeTicksIfDue is in flight.
-    private int _ticking;
+    // 1 while an entry proposed by ProposeTickEntriesIfDue is in flight.
+    private int _isTickEntryInFlight;
 
     // Whether a read index requested by ProbeInOutage is outstanding.
     private volatile bool _isProbing;
 
     // Whether the catch-up at startup failed. If so, it is repeated once a leader is known.
-    private volatile bool _hasNeverCaughtUp;
+    private volatile bool _mustRepeatCatchUp;
 
     // Whether this node has caught up, but still holds requests back (see EndStartPauseIfDue).
     private bool _awaitsGroupVersion;
@@ -73,6 +79,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>The Raft connections to the other members.</summary>
     public PeerMesh Mesh { get; }
 
+    /// <summary>Holds clients' requests back during an election, and while this node catches up.</summary>
     public ElectionPause ElectionPause { get; }
 
     /// <summary>The low-level Raft node.</summary>
@@ -94,6 +101,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// nothing is ever due, because the tool's result must not depend on how long it runs.
     /// </summary>
     private long NextDueTime => _nodeStatus.IsOffline ? long.MaxValue : ApplyLoop.NextDueTime;
+
+    private bool HasBlockedCommands => ApplyLoop.WaiterCount > 0;
 
     /// <summary>
     /// Completes the construction. This is a second step because the snapshot format and the digests need the
@@ -163,7 +172,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         Replica.Disconnected(from);
         Step(server =>
         {
-            if (ApplyLoop.WaiterCount > 0 && !Mesh.HasInbound(from))
+            if (HasBlockedCommands && !Mesh.HasInbound(from))
                 CancelBlockedCommandsOf(server, from);
         });
     }
@@ -191,6 +200,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
                 ? server.Propose(payload, out id) : ProposeResult.Overloaded;
         }, done) == ProposeResult.Accepted;
 
+    /// <summary>Like ProposeAsLeader, but also on a full disk.</summary>
     public ProposeResult Append(byte[] payload, Action<ProposalFate, EntryId> done)
     {
         EntryId entry = default;
@@ -217,6 +227,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         Replica.TryPropose(payload, new RaftWaiter(queue, request.Number), needsLeader: false);
     }
 
+    /// <summary>Begins a read barrier, unless no leader is known.</summary>
     public bool TryBegin(Action<bool> done) =>
         Replica.TryRead(OwnWaiter(fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
@@ -238,7 +249,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>Called at each tick of the Raft clock.</summary>
     public void OnTick()
     {
-        ProposeTicksIfDue();
+        ProposeTickEntriesIfDue();
         ProbeInOutage();
         ApplyLoop.GiveBackMemory();
         if (_capacity.Heap.DataLimit != MemoryBudget.Unlimited)
@@ -263,24 +274,23 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     }
 
     /// <summary>
-    /// On the leader, proposes an empty entry to advance cluster time (the leader's timestamp in the last applied
-    /// entry) when a key has expired or a blocked command has timed out. At most one batch of them is in flight.
+    /// On the leader, advances cluster time when a key has expired or a blocked command has timed out.
     /// </summary>
-    private void ProposeTicksIfDue(int count = 1)
+    private void ProposeTickEntriesIfDue(int count = 1)
     {
         if (State.Role != RaftRole.Leader || NextDueTime >= Clock.Now)
             return;
 
-        bool isInFlight = Interlocked.Exchange(ref _ticking, 1) != 0;
+        bool isInFlight = Interlocked.Exchange(ref _isTickEntryInFlight, 1) != 0;
         if (isInFlight)
             return;
 
-        if (!ProposeTicks(count))
-            Volatile.Write(ref _ticking, 0);
+        if (!ProposeTickEntries(count))
+            Volatile.Write(ref _isTickEntryInFlight, 0);
     }
 
-    /// <summary>Appends up to <paramref name="count"/> ticks in one step; false if none was accepted.</summary>
-    private bool ProposeTicks(int count) =>
+    /// <summary>Appends up to <paramref name="count"/> entries in one step; false if none was accepted.</summary>
+    private bool ProposeTickEntries(int count) =>
         Propose((RaftServer server, out EntryId last) =>
         {
             last = default;
@@ -295,7 +305,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             }
 
             return result;
-        }, _ => Volatile.Write(ref _ticking, 0)) == ProposeResult.Accepted;
+        }, _ => Volatile.Write(ref _isTickEntryInFlight, 0)) == ProposeResult.Accepted;
 
     /// <summary>
     /// Retries the deferred writes by running a Raft step: every step ends by proposing the queued writes.
@@ -313,7 +323,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
         // Keys that expire together are removed over several tick entries.
         bool hasBacklog = ApplyLoop.NextDueTime < ApplyLoop.ClusterTime;
-        ProposeTicksIfDue(hasBacklog ? TicksPerBacklogRound : 1);
+        ProposeTickEntriesIfDue(hasBacklog ? TickEntriesPerBacklogRound : 1);
     }
 
     /// <summary>
@@ -339,15 +349,11 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     bool IReplicaHost<RaftWaiter>.SurvivesLeaderChange(in RaftWaiter waiter) =>
         waiter.SurvivesLeaderChange || (waiter.Queue is not null && Group.ForwardsRequests);
 
-    /// <summary>
-    /// Whether a waiting proposal is to be dropped: true for a blocking command whose client has disconnected. The
-    /// command would otherwise pop an element that was pushed after the disconnection, and the element would be lost.
-    /// Also true for any write that has outlasted an outage, or whose client this node has closed.
-    /// </summary>
+    /// <summary>Whether a waiting proposal is to be dropped.</summary>
     bool IReplicaHost<RaftWaiter>.IsWithdrawn(in RaftWaiter waiter) => ClientMustResend(waiter) || IsUnwanted(waiter);
 
     private static bool IsUnwanted(in RaftWaiter waiter) =>
-        waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } // a blocked client has left
+        waiter is { Queue.Lifecycle.IsGone: true, Request.MayBlock: true } // nobody would get what it pops
             or { Queue.Lifecycle.MayPropose: false } // this node has closed the client
             or { Request.Action: not OutageAction.Wait }; // this node has given up on the write
 
@@ -358,22 +364,22 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private bool ClientMustResend(in RaftWaiter waiter) => !_options.FollowerProxy && State.Role != RaftRole.Leader
         && waiter.Request is { Policy: OutagePolicy.CloseInsteadOfError, MayBlock: false };
 
-    // Decides whether to keep waiting for a proposal that has timed out. Two of the server's own entries are awaited:
-    // abandoning a Subscribers entry would lose a subscription's position in the log, and abandoning a Claim entry
-    // would lose the elements that it takes for blocked clients.
+    // Decides whether to keep waiting for a proposal that has timed out.
     bool IReplicaHost<RaftWaiter>.AwaitsOutcome(in RaftWaiter waiter, ReadOnlySpan<byte> payload, bool mayCommit) =>
         Group.SupportsProposalIds
-        && (waiter.Queue is { } queue ? KeepsWaiting(queue, waiter, mayCommit) : AwaitsOwnEntry(payload, mayCommit));
+        && (waiter.Queue is { } queue
+            ? OnClientWriteTimedOut(queue, waiter, mayCommit)
+            : AwaitsOwnEntry(payload, mayCommit));
 
+    // Abandoning a Subscribers entry would lose a subscription's position in the log, and abandoning a Claim entry
+    // would lose the elements that it takes for blocked clients.
     private static bool AwaitsOwnEntry(ReadOnlySpan<byte> payload, bool mayCommit) =>
         payload is [EntryPayload.Subscribers, ..] || (mayCommit && payload is [EntryPayload.Claim, ..]);
 
     /// <summary>
-    /// Returns whether to keep waiting for a client's write that has timed out. Once the outage has lasted twice the
-    /// timeout (the stage Expired), this also calls GiveUp, so that the write is not sent to another leader. Even then,
-    /// the outcome of a copy that was already sent may be awaited.
+    /// Gives up on the write once the outage has lasted twice the timeout. Returns whether to await its outcome.
     /// </summary>
-    private bool KeepsWaiting(RequestQueue queue, in RaftWaiter waiter, bool mayCommit)
+    private bool OnClientWriteTimedOut(RequestQueue queue, in RaftWaiter waiter, bool mayCommit)
     {
         // Stop waiting if the client has left. If the write cannot commit, also stop if it can be sent elsewhere:
         // another node has relayed it, or this node has ended (withdrawn) the client's blocking commands.
@@ -391,8 +397,6 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         return OutageRules.Waits(OutageEvent.Expiry, precedesPop ? OutagePolicy.Pop : waiter.Policy, mayCommit);
     }
 
-    // In these callbacks, a waiter with a Queue stands for requests of a client. One with a Done callback stands for a
-    // proposal or read of the server itself.
     void IReplicaHost<RaftWaiter>.OnCommitted(in LogEntry entry, ProposalId id, in RaftWaiter waiter) =>
         ApplyLoop.Add(new Work(WorkKind.Apply, waiter.Queue, waiter.Number, entry,
             waiter.Done is { } done ? BindFate(done, ProposalFate.Committed) : null, id,
@@ -425,7 +429,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     {
         if (waiter.Queue is not { } queue)
         {
-            ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, ProposalFate.Overwritten)));
+            ApplyLoop.Add(Work.Run(BindFate(waiter.Done!, ProposalFate.Overwritten))); // it can never commit
             return;
         }
 
@@ -498,9 +502,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
 
     private void OnStateChanged(RaftChange change)
     {
-        if (change.Leader != 0 && _hasNeverCaughtUp)
+        if (change.Leader != 0 && _mustRepeatCatchUp)
         {
-            _hasNeverCaughtUp = false;
+            _mustRepeatCatchUp = false;
             ElectionPause.BeginCatchUp();
             ApplyLoop.Add(Work.Run(CatchUpAfterStart));
         }
@@ -517,7 +521,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     {
         // There is nothing to cancel if no command is blocked and no unapplied entry could still block. The last entry
         // does not count, because it is the no-op of this leader's term.
-        if (ApplyLoop.WaiterCount == 0 && ApplyLoop.AppliedIndex >= server.Cursors.Last - 1)
+        if (!HasBlockedCommands && ApplyLoop.AppliedIndex >= server.Cursors.Last - 1)
             return;
 
         foreach (Raft.Core.Member member in server.Configuration.Members)
@@ -544,7 +548,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// </summary>
     private void CatchUpAfterStart() => BeginAcrossElections(isCaughtUp =>
     {
-        _hasNeverCaughtUp = !isCaughtUp;
+        _mustRepeatCatchUp = !isCaughtUp;
         _awaitsGroupVersion = isCaughtUp;
         if (isCaughtUp)
             EndStartPauseIfDue();

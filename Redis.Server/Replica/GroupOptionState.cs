@@ -30,7 +30,7 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     /// The node id under which the initial configuration is stored. No member has this id. A leader of release 0.5.0 or
     /// earlier replaces that configuration with its own.
     /// </summary>
-    public const int Initial = 0;
+    public const int InitialId = 0;
 
     private const string Field = "raft-group-options";
     private const byte Format = 1;
@@ -50,21 +50,29 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
 
     public bool IsEmpty => _configurations.Count == 0 && Overrides.IsEmpty;
 
+    /// <summary>
+    /// A node announces nothing while it has only defaults, while it is alone, or while the group version is too old.
+    /// Once the group has recorded its initial configuration, a member without an announcement is a new one instead. It
+    /// has restarted before announcing the file with which it joined, and has edited nothing.
+    /// </summary>
+    private bool MayHaveUnannouncedOldMembers =>
+        context.Version < GroupVersion.StableOptions || ConfigurationOf(InitialId) is null;
+
     public static GroupOptionState Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new GroupOptionState(owner));
 
     public static byte[] BuildEntry(
-        int node, bool isInitial, OptionValues configuration, OptionValues overrides, bool isRestart) =>
+        int node, bool isInitial, OptionValues configuration, OptionValues fromConfigSet, bool isRestart) =>
     [
         EntryPayload.OptionChanges, .. Encode(node), isInitial ? (byte)1 : (byte)0, .. Encode(configuration),
-        .. Encode(overrides), isRestart ? (byte)1 : (byte)0,
+        .. Encode(fromConfigSet), isRestart ? (byte)1 : (byte)0,
     ];
 
     public static byte[] BuildLegacyEntry(
-        int node, bool isInitial, OptionValues configuration, OptionValues overrides, OptionValues defaults) =>
+        int node, bool isInitial, OptionValues configuration, OptionValues fromConfigSet, OptionValues defaults) =>
     [
         EntryPayload.GroupOptions, .. Encode(node), isInitial ? (byte)1 : (byte)0, .. Encode(configuration),
-        .. Encode(overrides), .. Encode(defaults),
+        .. Encode(fromConfigSet), .. Encode(defaults),
     ];
 
     /// <summary>The values other than defaults that a node has announced; null if it has not done so.</summary>
@@ -79,27 +87,15 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         ByteReader reader = new(payload, 1);
         int node = reader.Int();
         bool isInitial = reader.Byte() != 0;
-        OptionValues configuration = ReadValues(ref reader), fromConfigSet = ReadValues(ref reader);
-
-        // A member may restart before it has announced the file with which it joined. If the group has recorded its
-        // initial configuration, a member without a record must be such a new one, and has edited nothing.
-        bool isNew = context.Version >= GroupVersion.StableOptions && ConfigurationOf(node) is null
-            && ConfigurationOf(Initial) is not null;
+        OptionValues configuration = ReadValues(ref reader);
+        OptionValues fromConfigSet = ReadValues(ref reader);
         bool isRestart = reader.Byte() != 0;
-        if (isRestart && !isNew)
+        if (isRestart)
         {
-            // In other groups, an old member may lack a record too: a node announces nothing while it has only
-            // defaults, while it is alone, or while the group version is too old. Its values then count as edits, but
-            // replace no override, because they may be older.
-            OptionValues? previous = ConfigurationOf(node);
-            foreach (string name in configuration.Keys.Union((previous ?? NoValues).Keys))
-            {
-                string? value = configuration.GetValueOrDefault(name);
-                bool isEdit =
-                    previous is null ? !Overrides.ContainsKey(name) : value != previous.GetValueOrDefault(name);
-                if (isEdit)
-                    Overrides = Overrides.SetItem(name, value ?? OwnDefault);
-            }
+            if (ConfigurationOf(node) is { } previous)
+                OverrideEditedValues(previous, configuration);
+            else if (MayHaveUnannouncedOldMembers)
+                AddMissingOverrides(configuration);
         }
 
         Record(node, isInitial, configuration, fromConfigSet);
@@ -114,8 +110,10 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         ByteReader reader = new(payload, 1);
         int node = reader.Int();
         bool isInitial = reader.Byte() != 0;
-        OptionValues configuration = ReadValues(ref reader), previous = ConfigurationOf(node) ?? configuration;
-        OptionValues fromConfigSet = ReadValues(ref reader), defaults = ReadValues(ref reader);
+        OptionValues configuration = ReadValues(ref reader);
+        OptionValues fromConfigSet = ReadValues(ref reader);
+        OptionValues defaults = ReadValues(ref reader);
+        OptionValues previous = ConfigurationOf(node) ?? configuration;
         foreach ((string name, string value) in Overrides)
         {
             // Keep the override if the file now has the same value. CONFIG REWRITE has saved that value, perhaps on
@@ -186,12 +184,32 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         Changed?.Invoke();
     }
 
+    private void OverrideEditedValues(OptionValues previous, OptionValues configuration)
+    {
+        foreach (string name in configuration.Keys.Union(previous.Keys))
+        {
+            string? value = configuration.GetValueOrDefault(name);
+            if (value != previous.GetValueOrDefault(name))
+                Overrides = Overrides.SetItem(name, value ?? OwnDefault);
+        }
+    }
+
+    /// <summary>Values of unknown age count as edits, but replace no override, which may be newer.</summary>
+    private void AddMissingOverrides(OptionValues configuration)
+    {
+        foreach ((string name, string value) in configuration)
+        {
+            if (!Overrides.ContainsKey(name))
+                Overrides = Overrides.SetItem(name, value);
+        }
+    }
+
     private void Record(int node, bool isInitial, OptionValues configuration, OptionValues fromConfigSet)
     {
         Overrides = Overrides.SetItems(fromConfigSet);
         _configurations[node] = configuration;
         if (isInitial)
-            _configurations[Initial] = configuration;
+            _configurations[InitialId] = configuration;
 
         Changed?.Invoke();
     }

@@ -11,6 +11,11 @@ namespace Redis.Server.Replica;
 /// it also works without a majority, and the value is proposed as soon as that is possible. A node that has always been
 /// alone proposes nothing: like Redis, it returns to its configuration at a restart. Apply thread only.
 /// </summary>
+/// <remarks>
+/// The group's value is the option's last change (override), or else its value in the group's initial configuration.
+/// A change is a CONFIG SET or an edit: a value that differs, after a restart, from the node's previous announcement.
+/// Options that affect data take effect through a further entry, which DataOptionsProposer builds from the table.
+/// </remarks>
 internal sealed class GroupOptions
 {
     private readonly ServerOptions _options;
@@ -25,13 +30,14 @@ internal sealed class GroupOptions
 
     // The options that were set before the node became a member. A node that joins must not override its group.
     private readonly HashSet<string> _setBeforeMember = [];
+
     // This node's values: those from startup (Started), in its file (Saved), and uncommitted from CONFIG SET (Pending).
+    // Start tells whether those from startup have been announced.
     private OwnOptions _own;
     private int _proposalsInFlight;
 
-    // What this node would announce next. The apply thread replaces it. Raft's timer thread reads it at each tick, so
-    // that an idle node need not wake its apply loop.
-    private volatile OptionAnnouncement _next;
+    // Raft's timer thread reads this at each tick, so that an idle node need not wake its apply loop.
+    private volatile OptionAnnouncement _nextAnnouncement;
 
     public GroupOptions(
         ServerOptions options, CommandContext context, Consensus consensus, DataOptionsProposer dataOptions,
@@ -48,8 +54,8 @@ internal sealed class GroupOptions
         _state = GroupOptionState.Of(context);
         OptionValues started = ValuesOf(Options.Where(option => !option.IsDefault));
         _own = new OwnOptions(started, started, GroupOptionState.NoValues);
-        _next = NextAnnouncement();
-        dataOptions.IsStale = () => _next.AwaitsDefaults;
+        _nextAnnouncement = BuildAnnouncement();
+        dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;
         _state.Changed += Reconcile;
@@ -63,7 +69,7 @@ internal sealed class GroupOptions
     {
         get
         {
-            OptionAnnouncement next = _next;
+            OptionAnnouncement next = _nextAnnouncement;
             bool isDueInRole = Leads ? next.IsDueAsLeader : next.IsDueAsFollower;
             return (isDueInRole || next.Version != _context.Version) && CanPropose;
         }
@@ -75,7 +81,7 @@ internal sealed class GroupOptions
         && IsShared;
 
     /// <summary>Whether options are replicated: the group has recorded some, or has several members.</summary>
-    private bool IsShared => _next.Group.HasState
+    private bool IsShared => _nextAnnouncement.Group.HasState
         || _consensus.Read(static (server, _) => server.Configuration.Members.Count > 1, false);
 
     private IEnumerable<Option> Options =>
@@ -92,7 +98,10 @@ internal sealed class GroupOptions
             _consensus.ApplyLoop.Post(ProposeIfDue);
     }
 
-    /// <inheritdoc cref="INodeControl.ShareOptions"/>
+    /// <summary>
+    /// Replicates what CONFIG SET or CONFIG REWRITE has changed. Returns whether a proposal is in flight, whose end
+    /// calls the callback.
+    /// </summary>
     public bool Share(IEnumerable<Option> changed, Action done)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -103,21 +112,20 @@ internal sealed class GroupOptions
             return false;
 
         Update(_own with { Pending = _own.Pending.SetItems(values), Saved = saved });
-        if (_table.IsMember)
-            _setBeforeMember.ExceptWith(values.Keys);
-        else
-            _setBeforeMember.UnionWith(values.Keys);
-
         if (!_table.IsMember)
+        {
+            _setBeforeMember.UnionWith(values.Keys);
             return false;
+        }
 
+        _setBeforeMember.ExceptWith(values.Keys);
         return CanPropose ? Propose(OnResolved) : _dataOptions.ProposeAsLeader(done);
 
         void OnResolved(bool isCommitted)
         {
             // After CONFIG REWRITE, the first entry may have announced only the configuration from startup. A second
             // one then announces the rewritten file.
-            bool needsSecondEntry = isCommitted && values.IsEmpty && !_next.IsRecorded;
+            bool needsSecondEntry = isCommitted && values.IsEmpty && !_nextAnnouncement.IsRecorded;
             if (needsSecondEntry && Propose(_ => done()))
                 return;
 
@@ -155,8 +163,8 @@ internal sealed class GroupOptions
         return rewritten.RemoveRange(atDefault).SetItems(_own.Started.Where(pair => pair.Key == GroupDatabases.Name));
     }
 
-    private OptionAnnouncement NextAnnouncement() => new(_own, Origin,
-        new RecordedOptions(!_state.IsEmpty, _state.ConfigurationOf(GroupOptionState.Initial),
+    private OptionAnnouncement BuildAnnouncement() => new(_own, Origin,
+        new RecordedOptions(!_state.IsEmpty, _state.ConfigurationOf(GroupOptionState.InitialId),
             _state.ConfigurationOf(_self.NodeId), GroupDatabases.Edited(_state, _table)), _context.Version);
 
     private void RefreshAnnouncement() => Update(_own);
@@ -165,7 +173,7 @@ internal sealed class GroupOptions
     private void Update(OwnOptions own)
     {
         _own = own;
-        _next = NextAnnouncement();
+        _nextAnnouncement = BuildAnnouncement();
     }
 
     private void OnVersionRaised(int former)
@@ -182,7 +190,7 @@ internal sealed class GroupOptions
     {
         int own = _options.Data.Databases;
         int present = _context.Options.Databases;
-        int edited = _next.Group.EditedDatabases;
+        int edited = _nextAnnouncement.Group.EditedDatabases;
         if (edited > 0)
             return edited;
         if (own == present || Origin == MemberOrigin.Founded || !IsShared)
@@ -196,25 +204,13 @@ internal sealed class GroupOptions
         bool keepsAll = Leads && Origin != MemberOrigin.Joined;
         Update(keepsAll ? _own : _own with { Pending = _own.Pending.RemoveRange(_setBeforeMember) });
         _setBeforeMember.Clear();
-        OptionAnnouncement next = _next;
+        OptionAnnouncement next = _nextAnnouncement;
         OptionValues proposed = _own.Pending;
 
-        // This node has joined a group that runs on defaults, and has recorded no initial configuration. Record an
-        // empty one first, so that this node's values do not become the group's.
         if (Leads && next.AwaitsDefaults)
-        {
-            OptionValues none = GroupOptionState.NoValues;
-            byte[] onlyDefaults = GroupOptionState.BuildEntry(
-                GroupOptionState.Initial, isInitial: true, configuration: none, overrides: none, isRestart: false);
-            _consensus.ProposeViaLeader(onlyDefaults, static _ => { });
-        }
+            ProposeEmptyInitialConfiguration();
 
-        byte[] entry = _context.Version >= GroupVersion.OptionChanges
-            ? GroupOptionState.BuildEntry(
-                _self.NodeId, Leads && next.SetsInitialAsLeader, next.Configuration, proposed, next.IsRestart)
-            : GroupOptionState.BuildLegacyEntry(_self.NodeId, Leads, next.Configuration, proposed,
-                GroupOptionState.NoValues.SetItems(Options.Select(o => KeyValuePair.Create(o.Name, o.DefaultText))));
-        bool isProposed = _consensus.ProposeViaLeader(entry, fate =>
+        bool isProposed = _consensus.ProposeViaLeader(BuildEntry(next, proposed), fate =>
         {
             _proposalsInFlight--;
             if (fate == ProposalFate.Committed)
@@ -233,6 +229,30 @@ internal sealed class GroupOptions
         return isProposed;
     }
 
+    /// <summary>
+    /// For a node that has joined a group which runs on defaults, and has recorded no initial configuration. Without
+    /// this entry, the node's values would become the group's.
+    /// </summary>
+    private void ProposeEmptyInitialConfiguration()
+    {
+        OptionValues none = GroupOptionState.NoValues;
+        byte[] entry = GroupOptionState.BuildEntry(
+            GroupOptionState.InitialId, isInitial: true, configuration: none, fromConfigSet: none, isRestart: false);
+        _consensus.ProposeViaLeader(entry, static _ => { });
+    }
+
+    private byte[] BuildEntry(OptionAnnouncement next, OptionValues fromConfigSet)
+    {
+        if (_context.Version >= GroupVersion.OptionChanges)
+        {
+            return GroupOptionState.BuildEntry(_self.NodeId, isInitial: Leads && next.SetsInitialAsLeader,
+                next.Configuration, fromConfigSet, next.IsRestart);
+        }
+
+        return GroupOptionState.BuildLegacyEntry(_self.NodeId, isInitial: Leads, next.Configuration, fromConfigSet,
+            GroupOptionState.NoValues.SetItems(Options.Select(o => KeyValuePair.Create(o.Name, o.DefaultText))));
+    }
+
     private void Reconcile()
     {
         if (!_state.IsEmpty)
@@ -249,7 +269,8 @@ internal sealed class GroupOptions
         bool canSetAll = true;
         foreach (Option option in Options)
         {
-            string before = option.FullText, value = ValueOf(option.Name) ?? option.DefaultText;
+            string before = option.FullText;
+            string value = EffectiveValueOf(option.Name) ?? option.DefaultText;
             string configured = _own.Saved.GetValueOrDefault(option.Name, option.DefaultText);
             if (configured != value)
             {
@@ -258,17 +279,8 @@ internal sealed class GroupOptions
                 canSetAll &= option.Name != GroupDatabases.Name;
             }
 
-            if (value == before || option.Name == GroupDatabases.Name)
-                continue;
-
-            if (_table.Set([(option.Name, value)]) is { } refusal)
-            {
-                _logger.LogWarning("This node cannot use the group's value of {Name}: {Reason}", option.Name, refusal);
-                continue;
-            }
-
-            _logger.LogInformation(
-                "{Name} changes from '{Before}' to the group's value '{Value}'", option.Name, before, value);
+            if (value != before && option.Name != GroupDatabases.Name)
+                SetInTable(option.Name, before, value);
         }
 
         string advice = canSetAll ? "CONFIG SET changes the group's value, and CONFIG REWRITE this node's file"
@@ -277,8 +289,19 @@ internal sealed class GroupOptions
             differences.Count == 0 ? "" : $"its configuration has {string.Join(", ", differences)}. {advice}";
     }
 
-    /// <summary>The value in effect; null for the default.</summary>
-    private string? ValueOf(string name)
+    private void SetInTable(string name, string before, string value)
+    {
+        if (_table.Set([(name, value)]) is { } refusal)
+        {
+            _logger.LogWarning("This node cannot use the group's value of {Name}: {Reason}", name, refusal);
+            return;
+        }
+
+        _logger.LogInformation("{Name} changes from '{Before}' to the group's value '{Value}'", name, before, value);
+    }
+
+    /// <summary>Null stands for the default.</summary>
+    private string? EffectiveValueOf(string name)
     {
         if (name == GroupDatabases.Name)
         {
@@ -300,7 +323,7 @@ internal sealed class GroupOptions
         }
 
         string? value = _state.Overrides.GetValueOrDefault(name)
-            ?? (_state.ConfigurationOf(GroupOptionState.Initial) ?? _own.Started).GetValueOrDefault(name);
+            ?? (_state.ConfigurationOf(GroupOptionState.InitialId) ?? _own.Started).GetValueOrDefault(name);
         return value == GroupOptionState.OwnDefault ? null : value;
     }
 }

@@ -16,7 +16,7 @@ internal sealed class NodeStartup(
     CoreOptions core, Action<Exception> fail, ServerOptions options, ILogger logger) : IDisposable
 {
     private readonly Completion _loaded = new();
-    private BackgroundThread? _restoring;
+    private BackgroundThread? _recoveryThread;
     private bool _hasWarnedOfMembers;
 
     /// <summary>Null before <see cref="Open"/>.</summary>
@@ -43,10 +43,9 @@ internal sealed class NodeStartup(
         if (files.Path != options.Directory)
             logger.LogInformation("Several nodes share this directory. This one's files are in {Path}", files.Path);
 
-        // Record this node's port and file names in the directory. A member does so only in StartServer, once loading
-        // has shown that the names are right.
+        // A member does this only in StartRaft, once loading has shown that the names are right.
         if (!files.IsMember)
-            NoteOwner();
+            RecordPortAndFileNames();
 
         // A node that was removed does not form a new cluster, because its old cluster still runs elsewhere.
         if (formsAlone && !files.IsMember && Directory.GetDirectories(files.Path, "removed-node-*").Length == 0)
@@ -61,7 +60,7 @@ internal sealed class NodeStartup(
         if (files.IsMember)
         {
             nodeStatus.State = NodeState.Loading;
-            _restoring = BackgroundThread.Start("restore", () => _ = RestoreAsync());
+            _recoveryThread = BackgroundThread.Start("restore", () => _ = RecoverAsync());
         }
         else
         {
@@ -126,11 +125,11 @@ internal sealed class NodeStartup(
     public void Dispose()
     {
         loader.Dispose();
-        _restoring?.Join(options.Raft.ElectionTimeout);
+        _recoveryThread?.Join(options.Raft.ElectionTimeout);
     }
 
     /// <summary>Recovers the log and the snapshot, checks that they fit together, and starts Raft.</summary>
-    private async Task RestoreAsync()
+    private async Task RecoverAsync()
     {
         try
         {
@@ -138,27 +137,18 @@ internal sealed class NodeStartup(
             RaftLog log = OpenLog();
             NewerEntries.Check(log);
 
-            // A crash may have interrupted INIT, the bootstrap of a cluster. Its import of existing Redis data may be
-            // repeated in two cases. Either INIT is unfinished (IsFounding), so that no client has been served, and the
-            // log is not compacted. Or the log contains no writes and names no other member (MayImport).
-            bool mayImport = (files.Identity.IsFounding && log.Base.Index == 0) || ClusterBootstrap.MayImport(log);
+            // A member without a snapshot looks for the files of a Redis only if its INIT is unfinished.
+            bool mayImport = MayRepeatImport(files, log);
             bool hasData = files.Snapshots.Exists
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
-            // Load returns null for imported data, which has no position in the log.
             RaftSnapshot? snapshot =
                 hasData ? loader.Load(files.Snapshots, self.ClusterId, mayImport: mayImport) : null;
-
-            // Detect an older snapshot that an operator has copied over the node's own. It either ends before the log
-            // begins, or contradicts the node's record of its last snapshot.
-            if (snapshot?.Id.Last.Index is { } covered && covered < log.Last.Index
-                && (covered < log.Base.Index || SnapshotStamp.IsCopiedBack(files, covered)))
-            {
-                WarnOfReplacedSnapshot();
-            }
-
-            StartServer(snapshot);
-            await membership.VerifyIdentityAsync().ConfigureAwait(false);
             bool isImport = hasData && snapshot is null; // the data was not a snapshot of this cluster
+            if (snapshot?.Id.Last.Index is { } covered && IsOlderCopy(files, log, covered))
+                WarnOfReplacedSnapshot();
+
+            StartRaft(snapshot);
+            await membership.VerifyIdentityAsync().ConfigureAwait(false);
             if (files.Identity.IsFounding || isImport)
                 await bootstrap.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
 
@@ -194,6 +184,21 @@ internal sealed class NodeStartup(
     }
 
     /// <summary>
+    /// A crash may have interrupted the import of INIT. It may be repeated if INIT is unfinished (IsFounding), so that
+    /// no client has been served, and the log is not compacted; or if the log has no writes and no other member.
+    /// </summary>
+    private static bool MayRepeatImport(ReplicaFiles files, RaftLog log) =>
+        (files.Identity.IsFounding && log.Base.Index == 0) || ClusterBootstrap.MayImport(log);
+
+    /// <summary>
+    /// Whether an operator has copied an older snapshot over the node's own. It either ends before the log begins, or
+    /// contradicts the node's record (stamp) of its last snapshot.
+    /// </summary>
+    private static bool IsOlderCopy(ReplicaFiles files, RaftLog log, long snapshotIndex) =>
+        snapshotIndex < log.Last.Index
+        && (snapshotIndex < log.Base.Index || SnapshotStamp.IsCopiedBack(files, snapshotIndex));
+
+    /// <summary>
     /// Warns if a member has run in this directory, but its log and metadata are gone. This is not an error, because
     /// operators also delete those files on purpose, to start afresh.
     /// </summary>
@@ -223,7 +228,7 @@ internal sealed class NodeStartup(
             Files!.LogName = options.Raft.LogFileName; // CONFIG SET may have changed it
             Files.SaveIdentity(clusterId, nodeId, isFounding);
             OpenLog();
-            StartServer(null);
+            StartRaft(snapshot: null);
         }
         catch (Exception exception)
         {
@@ -240,17 +245,17 @@ internal sealed class NodeStartup(
         return log;
     }
 
-    private void StartServer(RaftSnapshot? snapshot)
+    private void StartRaft(RaftSnapshot? snapshot)
     {
         consensus.Start(core.Current, snapshot);
         options.Table.IsMember = true;
         if (!nodeStatus.IsOffline)
             SnapshotStamp.Maintain(Files!);
 
-        NoteOwner();
+        RecordPortAndFileNames();
     }
 
-    private void NoteOwner()
+    private void RecordPortAndFileNames()
     {
         if (!nodeStatus.IsOffline)
             OwnerNote.Write(Files!, options.AdvertisedPort);

@@ -20,7 +20,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     private readonly CoreOptions _coreOptions;
     private readonly Completion _ended = new();
     private readonly GroupUpgrade _upgrade;
-    private readonly MemoryAnnouncer _memory;
+    private readonly MemoryAnnouncer _memoryAnnouncer;
     private readonly VoterMemoryCheck _memoryCheck;
     private int _wasRemoved;
 
@@ -55,29 +55,11 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         ApplyLoop.EntriesApplied += Consensus.OnApplied;
         RegisterReleasableMemory(context, digests);
         HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger);
-        ReplicaOptions settings = new()
-        {
-            HoldHost = holdHost,
-            ProposalHeader = ProposalIdPayload.Header,
-            PoolsPayloads = true,
-            AllowsEchoes = () => context.Version >= Engine.Formats.GroupVersion.Echoes,
-            DigestSource = digests,
-            ConfigureLog = log => log with
-            {
-                MaxCacheBytes = options.Raft.LogMaxCacheSize,
-                Fsync = options.Raft.LogFsync,
-                NotedKind = EntryPayload.Version, // startup checks these entries for a version that is too new
-                SegmentBytes = MemoryDirectory.SegmentBytes(options.Raft, log.SegmentBytes),
-            },
-            WallClock = () => Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset,
-            Logger = loggers.CreateRaftLogger<Consensus>(),
-            Tracing = tracing,
-        };
-        Consensus.CreateReplica(settings, SnapshotFormat);
+        Consensus.CreateReplica(NewReplicaOptions(holdHost, digests, tracing, loggers), SnapshotFormat);
         DataOptionsProposer = new DataOptionsProposer(options, context, Consensus);
         GroupOptions = new GroupOptions(options, context, Consensus, DataOptionsProposer, Self, Status, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh, options);
-        _memory = new MemoryAnnouncer(options, context, Consensus, Self, Status, _logger);
+        _memoryAnnouncer = new MemoryAnnouncer(options, context, Consensus, Self, Status, _logger);
         Consensus.Group.ProposedVersion = () => _upgrade.Proposed;
         NodeClient = new NodeClient(options, dial);
         _memoryCheck = new VoterMemoryCheck(context, NodeClient, options);
@@ -161,6 +143,9 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     /// <summary>Completes when the node was removed from its cluster; faulted if it cannot continue.</summary>
     public Task Ended => _ended.Task;
 
+    /// <summary>While this is false, unapplied entries may hold newer options or a newer group version.</summary>
+    private bool HasAppliedEntryOfCurrentTerm => ApplyLoop.LastApplied.Term == Consensus.State.Term;
+
     /// <summary>Opens the data directory (<see cref="NodeStartup.Open"/>), and starts Raft's tick timer.</summary>
     /// <exception cref="StorageException">The directory is in use or cannot be used.</exception>
     public void Open(bool formsAlone)
@@ -203,6 +188,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         return isInLog ? log.TermAt(index) : 0;
     }, 0L);
 
+    /// <summary>Visits entries that are in memory, and returns whether the log still has the first one.</summary>
     public bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit)
     {
         // Reading or copying a large entry under the consensus lock would hold up the heartbeats.
@@ -343,6 +329,29 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     IReadOnlyList<string> IPeerHost.SeedAddresses => Membership.SeedAddresses;
 
+    private ReplicaOptions NewReplicaOptions(
+        HoldHost holdHost, ServerDigests digests, RaftTracing tracing, ILoggerFactory loggers)
+    {
+        return new ReplicaOptions
+        {
+            HoldHost = holdHost,
+            ProposalHeader = ProposalIdPayload.Header,
+            PoolsPayloads = true,
+            AllowsEchoes = () => _context.Version >= Engine.Formats.GroupVersion.Echoes,
+            DigestSource = digests,
+            ConfigureLog = log => log with
+            {
+                MaxCacheBytes = _options.Raft.LogMaxCacheSize,
+                Fsync = _options.Raft.LogFsync,
+                NotedKind = EntryPayload.Version, // startup checks these entries for a version that is too new
+                SegmentBytes = MemoryDirectory.SegmentBytes(_options.Raft, log.SegmentBytes),
+            },
+            WallClock = () => Platform.UnixMilliseconds + _options.Raft.Failures.ClockOffset,
+            Logger = loggers.CreateRaftLogger<Consensus>(),
+            Tracing = tracing,
+        };
+    }
+
     /// <summary>
     /// Ends the node so that it restarts. A short delay lets the replies leave, and lets the other members learn what
     /// is committed.
@@ -379,7 +388,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         GroupOptions.OnConfigurationApplied(configuration);
 
         // Only an up-to-date leader checks the memory of new members, so that a replay of the log does not.
-        if (Consensus.State.Role == RaftRole.Leader && ApplyLoop.LastApplied.Term == Consensus.State.Term)
+        if (Consensus.State.Role == RaftRole.Leader && HasAppliedEntryOfCurrentTerm)
         {
             foreach (Member added in configuration.Members.Where(member => before.Find(member.Id) is null))
                 _ = _memoryCheck.RecordIfSmallAsync(added, Consensus);
@@ -393,27 +402,25 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
     {
         Consensus.OnTick();
         Ticked?.Invoke();
-        if (ApplyLoop.LastApplied.Term == Consensus.State.Term)
+        if (HasAppliedEntryOfCurrentTerm)
         {
-            // Propose only after an entry of this term is applied. Until then, unapplied entries may hold newer options
-            // or a newer group version.
             DataOptionsProposer.ProposeIfChanged();
             _upgrade.ProposeIfDue();
-            _memory.OnTick();
+            _memoryAnnouncer.OnTick();
             if (GroupOptions.IsDue)
                 ApplyLoop.Post(GroupOptions.ProposeIfDue);
         }
         else if (Status.Held is not null)
         {
-            _memory.UpdateWarnings();
+            _memoryAnnouncer.UpdateWarnings();
         }
     }
 
     private void ApplyOptions()
     {
         Membership.Options = MembershipHost.OptionsFrom(_options.Raft);
-        if (ApplyLoop.LastApplied.Term == Consensus.State.Term)
-            DataOptionsProposer.ProposeIfChanged(); // not while a replay of the log passes through earlier values
+        if (HasAppliedEntryOfCurrentTerm)
+            DataOptionsProposer.ProposeIfChanged();
 
         ApplyLoop.ApplyDelay = _options.Raft.Failures.LogDelayApply;
         Replica.Scrubber.Interval = _options.Raft.ScrubInterval;

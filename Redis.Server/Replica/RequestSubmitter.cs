@@ -47,6 +47,7 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
     private void PrepareWrite(RequestQueue queue, ClientRequest write)
     {
+        // The header of a pop also tells the other nodes the RESP version of its reply.
         if (write.ReplyHoldsRemovedData)
             write.Header = queue.HeaderOfPop(write.Header, group.AppliedVersion);
 
@@ -115,7 +116,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     }
 
     /// <summary>
-    /// Decides from this node's state whether a batch's reads and writes are served here, forwarded or refused.
+    /// Decides from this node's state whether a batch's reads and writes are served here, forwarded or refused. The
+    /// server is null while Raft is not running. LoginRefusal is null unless the leader would reject the credentials.
     /// </summary>
     private Plan PlanFor(RequestQueue queue, RaftServer? server)
     {
@@ -130,7 +132,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         }
 
         // RefusalUnlessLeader returns null if this node leads, and has finished loading since isUp was read.
-        Refusal? refusal = group.RefusalUnlessLeader(server, isUp && IsCatchingUp(queue, server)) ?? queue.LoginRefusal;
+        Refusal? refusal = group.RefusalUnlessLeader(server, isUp && WillForwardOnceCaughtUp(queue, server))
+            ?? queue.LoginRefusal;
 
         // The writes are refused. Reads are served only if the client has sent READONLY and this follower is up. They
         // also need a known leader, unless stale reads are allowed.
@@ -145,13 +148,13 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     {
         // A request may have been admitted just before this node began to load a snapshot. It is still forwarded, like
         // the client's earlier requests, instead of being refused with LOADING.
-        bool isUp = nodeStatus.State == NodeState.Up
+        bool isUpOrPaused = nodeStatus.State == NodeState.Up
             || (nodeStatus is { HasStarted: true, Held: null } && pause.IsActive);
-        if (!isUp)
+        if (!isUpOrPaused)
             return false;
         bool mayReachLeader = server.Leader != 0 || replica.ExpectsLeader || WaitsForLeader(queue);
         return mayReachLeader
-            && (group.ForwardsRequests || (group.SupportsProposalIds && HasOnlyPublishCommands(queue)));
+            && (group.ForwardsRequests || (group.SupportsProposalIds && HasOnlyPubSubMessages(queue)));
     }
 
     /// <summary>
@@ -162,18 +165,18 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         OutageEvent.Timeout, queue.PolicyOf(queue.LastPublished + 1, queue.StagedCount), mayCommit: false);
 
     /// <summary>
-    /// Whether the requests are held up only because this node is still catching up after its start. If it had caught
-    /// up, it would forward them or let them wait for a leader. Catching up can take longer than the pause during which
-    /// requests are held back.
+    /// For requests that could not be forwarded. Catching up after the start can outlast the pause that holds requests
+    /// back, so a known leader is enough if this node normally forwards such requests.
     /// </summary>
-    private bool IsCatchingUp(RequestQueue queue, RaftServer? server) => (pause.IsCatchingUp && pause.IsActive)
-        || (server is { Leader: not 0 } && (options.FollowerProxy || HasOnlyPublishCommands(queue)));
+    private bool WillForwardOnceCaughtUp(RequestQueue queue, RaftServer? server) =>
+        (pause.IsCatchingUp && pause.IsActive)
+        || (server is { Leader: not 0 } && (options.FollowerProxy || HasOnlyPubSubMessages(queue)));
 
     /// <summary>
     /// Whether the batch's reads and writes are all PUBLISH commands. These are forwarded even if raft.follower-proxy
     /// is off, because some clients send PUBLISH to the node on which they subscribe.
     /// </summary>
-    private static bool HasOnlyPublishCommands(RequestQueue queue)
+    private static bool HasOnlyPubSubMessages(RequestQueue queue)
     {
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
@@ -209,41 +212,55 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     /// Appends, forwards or refuses the run that begins with a write. Raft reports the outcome only after the current
     /// step, and by then the requests have been handed to the apply thread.
     /// </summary>
-    private void Propose(RequestQueue queue, ClientRequest write, RaftServer server, bool forwards)
+    private void Propose(RequestQueue queue, ClientRequest write, RaftServer server, bool isFollower)
     {
         // A new leader's writes must not overtake the writes that it forwarded to the previous leader.
-        forwards |= replica.IsForwarding;
-
+        bool followsForwardedWrites = replica.IsForwarding;
         WriteRun run = WriteRun.From(queue, write, group.AppliedVersion);
 
         // A leader also uses the forwarding queue for a write that must wait for eviction or a snapshot.
-        forwards = forwards || capacity.Defers(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
-        if (TryAnswerWithoutEntry(run, forwards))
+        bool forwards = isFollower || followsForwardedWrites
+            || capacity.Defers(server.Cursors.Last, write.Payload.Span, run.Length, isQueued: false);
+        if (TryResolveWithoutEntry(run, forwards))
             return;
 
-        ProposeResult result = forwards ? ProposeResult.NotLeader : Append(run);
-        if (result != ProposeResult.Accepted)
+        if (forwards)
         {
-            if (!forwards && (result == ProposeResult.TooLarge || !group.ForwardsRequests))
-            {
-                for (int i = 0; i < run.Count; i++)
-                    Refuse(queue, run[i], result.ToRefusal());
-
-                return;
-            }
-
-            // Queue the write for forwarding. A follower always does this. A leader does it too, while it transfers
-            // leadership, is overloaded, or makes the write wait for eviction or a snapshot.
-            backpressure.OnProposed(run.Length);
-            replica.Forward(Pack(run, hasProposalId: true), RaftWaiter.Of(run));
+            QueueForForwarding(run);
+            return;
         }
 
+        ProposeResult result = Append(run);
+        if (result == ProposeResult.Accepted)
+        {
+            MarkProposed(run);
+        }
+        else if (result != ProposeResult.TooLarge && group.ForwardsRequests)
+        {
+            QueueForForwarding(run); // this leader is overloaded, or transfers its leadership
+        }
+        else
+        {
+            for (int i = 0; i < run.Count; i++)
+                Refuse(queue, run[i], result.ToRefusal());
+        }
+    }
+
+    private void QueueForForwarding(in WriteRun run)
+    {
+        backpressure.OnProposed(run.Length);
+        replica.Forward(Pack(run, hasProposalId: true), RaftWaiter.Of(run));
+        MarkProposed(run);
+    }
+
+    private static void MarkProposed(in WriteRun run)
+    {
         for (int i = 0; i < run.Count; i++)
             run[i].MarkProposed();
     }
 
     /// <summary>Resolves writes that must not enter the log.</summary>
-    private bool TryAnswerWithoutEntry(in WriteRun run, bool forwards)
+    private bool TryResolveWithoutEntry(in WriteRun run, bool forwards)
     {
         bool isAborted = run.First.Watches is { AbortsExec: true };
         Refusal? refusal = isAborted ? null : RefusalOfAnyWrite(run.Queue);

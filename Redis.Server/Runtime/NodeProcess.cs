@@ -86,37 +86,7 @@ internal sealed class NodeProcess(
             watchdog.Start(node, options, reason => ExitOnHang(node, reason, sink, logger));
             await end.ConfigureAwait(false);
             watchdog.OnStopping();
-            if (node.Ended.Exception?.InnerException is RejoinException)
-            {
-                MustRestart = !_stopRequested.Task.IsCompleted;
-                return ExitCode.Success;
-            }
-
-            // A running entry was skipped, and only a restart undoes its changes. Re-execute without disposing of the
-            // node, because disposal would let the skipped script finish and make its effects visible.
-            if (node.Ended.Exception?.InnerException is RestartException && !_stopRequested.Task.IsCompleted
-                && MayReexecute && Reexecution.IsSupported)
-            {
-                sink.Dispose();
-                Reexecution.Run();
-                Environment.Exit(ExitCode.MustRestart); // reached only if the re-execution has failed
-            }
-
-            ServiceNotification.Stopping();
-
-            // Awaiting a node that has ended rethrows its failure, if any.
-            if (node.Ended.IsCompleted)
-            {
-                await node.Ended.ConfigureAwait(false);
-            }
-            else
-            {
-                logger.LogWarning("Received {Reason}, shutting down...",
-                    await _stopRequested.Task.ConfigureAwait(false));
-            }
-
-            await node.StopAsync().ConfigureAwait(false);
-            logger.LogWarning("Redis on Raft is now ready to exit, bye bye...");
+            await StopOrRestartAsync(node, sink, logger).ConfigureAwait(false);
             return ExitCode.Success;
         }
         catch (Exception e) when (ExitCodeOf(e) is { } code)
@@ -141,6 +111,37 @@ internal sealed class NodeProcess(
         }
     }
 
+    /// <summary>
+    /// There are two kinds of restart. To rejoin, a new node runs in this process. To undo the changes of an entry that
+    /// was skipped while it ran, the process itself is replaced.
+    /// </summary>
+    private async Task StopOrRestartAsync(INode node, LogSink sink, ILogger logger)
+    {
+        if (node.Ended.Exception?.InnerException is RejoinException)
+        {
+            MustRestart = !_stopRequested.Task.IsCompleted;
+            return;
+        }
+
+        // Do not dispose of the node, because that would let the skipped script finish and make its effects visible.
+        if (node.Ended.Exception?.InnerException is RestartException && !_stopRequested.Task.IsCompleted
+            && MayReexecute && Reexecution.IsSupported)
+        {
+            sink.Dispose();
+            Reexecution.Run();
+            Environment.Exit(ExitCode.MustRestart); // reached only if the re-execution has failed
+        }
+
+        ServiceNotification.Stopping();
+        if (node.Ended.IsCompleted)
+            await node.Ended.ConfigureAwait(false); // rethrows the node's failure, if any
+        else
+            logger.LogWarning("Received {Reason}, shutting down...", await _stopRequested.Task.ConfigureAwait(false));
+
+        await node.StopAsync().ConfigureAwait(false);
+        logger.LogWarning("Redis on Raft is now ready to exit, bye bye...");
+    }
+
     /// <summary>The exit code for a failure; null if the failure is a bug.</summary>
     internal static int? ExitCodeOf(Exception e) => e switch
     {
@@ -163,11 +164,12 @@ internal sealed class NodeProcess(
     private void ExitOnHang(INode node, string reason, LogSink sink, ILogger logger)
     {
         logger.LogError("{Reason}. Exiting now", reason);
-        Platform.TryWait(Task.Factory.StartNew(() =>
+        Task cleanup = Task.Factory.StartNew(() =>
         {
             node.Disconnect();
             DeletePidFile(logger);
-        }, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default), HangWatchdog.Interval);
+        }, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        Platform.TryWait(cleanup, HangWatchdog.Interval); // the cleanup may hang on the disk too
         sink.Dispose();
         Environment.Exit(ExitCode.DirectoryUnusable);
     }

@@ -6,19 +6,19 @@ using Raft.Storage;
 namespace Redis.Server.Snapshots;
 
 /// <summary>
-/// Loads an RDB file, at startup or when the leader has sent one. A background thread reads it into a second set of
-/// databases. Meanwhile the apply loop keeps answering INFO and similar commands. At the end, the apply loop swaps in
-/// the new databases.
+/// Loads an RDB file, at startup or when the leader has sent one. The old keys are dropped, and a background thread
+/// reads the file into new databases, which the apply loop swaps in at the end. Meanwhile the loop keeps answering INFO
+/// and similar commands.
 /// </summary>
 internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoop, ServerOptions options,
     ILogger logger) : IDisposable
 {
     private const int ChecksumLength = 8;
-    private const long MinCollectedBytes = 8 << 20;
+    private const long MinBytesToForceCollection = 8 << 20;
     private static readonly TimeSpan ReportInterval = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stop = new();
-    private readonly IInitialData[] _initialData =
+    private readonly IInitialData[] _importers =
         [.. options.Modules.OfType<ServerModule>()
             .Select(module => module.CreateInitialData(options, context, logger))
             .OfType<IInitialData>()];
@@ -27,7 +27,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     public LoadingProgress Progress { get; private set; } = LoadingProgress.None;
 
     /// <summary>Whether the directory has data that a new cluster can import.</summary>
-    public bool HasData(SnapshotStore store) => store.Exists || _initialData.Any(data => data.Exists);
+    public bool HasData(SnapshotStore store) => store.Exists || _importers.Any(importer => importer.Exists);
 
     /// <summary>
     /// Replaces the state with the snapshot file, or with the files that a Redis has left in the data directory. The
@@ -44,7 +44,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     /// </exception>
     public RaftSnapshot? Load(SnapshotStore store, string clusterId, bool mayImport = false)
     {
-        if (mayImport && TryLoadInitialData(store))
+        if (mayImport && TryImportThroughModules(store))
         {
             WarnIfFull(isImport: true);
             return null;
@@ -56,7 +56,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             using Stream file = store.OpenRead();
             ulong checksum = ReadChecksum(file);
             fields = ReadFields(store, clusterId, mayImport);
-            Load(file, store.Path, fields);
+            ReplaceState(file, store.Path, fields);
             WarnIfFull(isImport: fields is null);
             if (fields is null)
                 return null;
@@ -76,7 +76,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         catch (Exception exception) when (exception is RdbFormatException or FormatException or EndOfStreamException)
         {
             // Without a checksum, the type of the exception decides.
-            bool isUndamaged = MatchesChecksum(store) ?? exception is RdbUnsupportedException;
+            bool isUndamaged = MatchesChecksum(store) ?? (exception is RdbUnsupportedException);
 
             // If the file is undamaged, this release cannot read its format. An imported file is then reported as
             // unsupported. A snapshot of this cluster is reported as written by a newer release.
@@ -102,7 +102,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     /// Loads RDB data, and returns the offset at which it ends; in an append-only file, commands follow there.
     /// <paramref name="fields"/> is the snapshot's Raft metadata, or null for imported data.
     /// </summary>
-    private long Load(Stream file, string path, SnapshotFields? fields)
+    private long ReplaceState(Stream file, string path, SnapshotFields? fields)
     {
         // An import may be refused if it exceeds this node's limits. A snapshot holds what the group has accepted.
         bool isImport = fields is null;
@@ -139,7 +139,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
             DataReplacement.Of(context).DropCopy();
             context.Databases.Flush();
         });
-        if (bytes >= MinCollectedBytes)
+        if (bytes >= MinBytesToForceCollection)
             GC.Collect();
     }
 
@@ -159,15 +159,15 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     /// Lets modules import the files that a Redis has left, such as its append-only file. Returns false if none did, or
     /// if the directory has a snapshot that this server wrote.
     /// </summary>
-    private bool TryLoadInitialData(SnapshotStore store)
+    private bool TryImportThroughModules(SnapshotStore store)
     {
-        if (store.Exists && IsOwnSnapshot(store))
+        if (store.Exists && HasRaftMetadata(store))
             return false;
 
         InitialLoad load = new(store.Exists ? store.Path : null, LoadBase, applyLoop.Invoke, _stop.Token);
         try
         {
-            return _initialData.Any(data => data.TryLoad(load));
+            return _importers.Any(importer => importer.TryLoad(load));
         }
         catch (Exception exception)
         {
@@ -180,7 +180,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
         }
     }
 
-    private static bool IsOwnSnapshot(SnapshotStore store)
+    private static bool HasRaftMetadata(SnapshotStore store)
     {
         using Stream file = store.OpenRead();
         RdbReader reader = new(file, new DataOptions());
@@ -202,7 +202,7 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
     {
         try
         {
-            return Load(file, file.Name, fields: null);
+            return ReplaceState(file, file.Name, fields: null);
         }
         catch (RdbUnsupportedException exception)
         {
@@ -284,7 +284,8 @@ internal sealed class RdbLoader(CommandContext context, ServerApplyLoop applyLoo
 
     private void WarnIfFull(bool isImport)
     {
-        long used = context.Budget.UsedBytes, limit = HeapBudget.MaxMemoryFor(options.Heap.Bytes);
+        long used = context.Budget.UsedBytes;
+        long limit = HeapBudget.MaxMemoryFor(options.Heap.Bytes);
         bool evicts = options.Data.Evicts != EvictionScope.None;
         // It is normal for a cache's own snapshot to be a little above the limit.
         if (used <= limit || (evicts && !isImport))

@@ -4,9 +4,9 @@ using Raft.Storage;
 namespace Redis.Server.Snapshots;
 
 /// <summary>
-/// Writes and reads the server's snapshots, which are RDB files, while the node keeps serving. The keyspace is
-/// serialized in slices on the apply loop, and a background thread writes the file. <see cref="SnapshotManager"/>
-/// decides when a snapshot is taken.
+/// Writes and reads the server's snapshots, which are RDB files, while the node keeps serving. A view of the
+/// keyspace is serialized in slices on the apply loop into a queue (the sink), from which a background thread writes
+/// the file. <see cref="SnapshotManager"/> decides when a snapshot is taken.
 /// </summary>
 internal sealed class RdbSnapshots(
     ServerApplyLoop applyLoop, RdbLoader loader, NodeStatus nodeStatus, ElectionPause pause, NodeIdentity self,
@@ -18,7 +18,7 @@ internal sealed class RdbSnapshots(
 
     // The next three limits bound how long the apply loop works on a snapshot when memory is short (see KeepPace). A
     // leader that can hold new writes back works on it only briefly, and never waits for the disk.
-    private static readonly DelayLimit BriefDelay = new(
+    private static readonly DelayLimit LeaderPacingDelay = new(
         Total: TimeSpan.FromMilliseconds(5), WithoutProgress: TimeSpan.Zero);
 
     // Any other node must delay applying entries until the snapshot has caught up.
@@ -29,11 +29,11 @@ internal sealed class RdbSnapshots(
     private static readonly DelayLimit FullHeapDelay = new(
         Total: TimeSpan.FromSeconds(30), WithoutProgress: TimeSpan.FromSeconds(5));
 
-    // The snapshot in progress. It keeps the keys alive, so nothing else may refer to it. Apply thread only.
+    // The snapshot in progress. Keep no other reference, or the keys could not be collected. Apply thread only.
     private SnapshotView? _view;
 
     // The size of the last snapshot that was written or loaded.
-    private long _latestBytes;
+    private long _latestSnapshotBytes;
 
     // How much of the apply loop's AllocatedBytes the pacing has accounted for.
     private long _pacedAllocation;
@@ -46,7 +46,8 @@ internal sealed class RdbSnapshots(
     /// requests (RAFT.ONCE), so a higher request rate makes snapshots larger. This limit therefore grows with the size
     /// of those replies. Larger snapshots are then taken less often, so their cost per request does not grow.
     /// </summary>
-    public long MaxLogBytes => long.CreateSaturating(options.Raft.LogLimitAfter(Volatile.Read(ref _latestBytes))
+    public long MaxLogBytes => long.CreateSaturating(
+        options.Raft.LogLimitAfter(Volatile.Read(ref _latestSnapshotBytes))
         + (2 * (Int128)context.Databases.StoredReplies.MemoryBytes));
 
     /// <summary>
@@ -61,9 +62,17 @@ internal sealed class RdbSnapshots(
     /// Why no snapshot may be taken now, or null. While a replacement data set is being copied into the cluster, the
     /// chunks of that data set exist only in the log, so the log must not be compacted.
     /// </summary>
-    public string? BlockedReason => options.Raft.Failures.SnapshotDisable ? "snapshots are disabled"
-        : DataReplacement.Of(context).Copy is not null ? "the cluster is copying data that replace its own"
-        : null;
+    public string? BlockedReason
+    {
+        get
+        {
+            if (options.Raft.Failures.SnapshotDisable)
+                return "snapshots are disabled";
+            if (DataReplacement.Of(context).Copy is not null)
+                return "the cluster is copying data that replace its own";
+            return null;
+        }
+    }
 
     public bool LoadsInBackground => true;
 
@@ -89,10 +98,10 @@ internal sealed class RdbSnapshots(
     /// Writes the large values of which the snapshot holds a copy-on-write ("frozen") copy. Apply thread only, also
     /// within a command.
     /// </summary>
-    public void WriteFrozenValues() => Advance(static view => view.HoldsFrozenValues, FullHeapDelay);
+    public void WriteFrozenValues() => AdvanceWhile(static view => view.HoldsFrozenValues, FullHeapDelay);
 
     /// <summary>Writes the rest of the snapshot. Apply thread only, also within a command.</summary>
-    public void Finish() => Advance(static _ => true, FullHeapDelay);
+    public void Finish() => AdvanceWhile(static _ => true, FullHeapDelay);
 
     /// <summary>
     /// In a nearly full heap, makes the snapshot advance in proportion to what writes allocate. A snapshot retains the
@@ -109,18 +118,18 @@ internal sealed class RdbSnapshots(
             return;
 
         long allocated = applyLoop.AllocatedBytes - _pacedAllocation;
-        bool isSliceDue = allocated >= SliceBytes;
-        if (isSliceDue)
+        bool isPacingDue = allocated >= SliceBytes;
+        if (isPacingDue)
             _pace = MeasurePace(context.Databases.UsedMemory);
 
-        // Until IsSlowed is set, this method may run on a network thread, which must not wait. So the first call only
-        // sets the flag, and leaves the work to the next batch.
+        // IsSlowed keeps the apply loop off the network threads, which must not wait. So the call that sets it leaves
+        // the work to the next batch.
         bool beginsSlowing = _pace > 0 && !applyLoop.IsSlowed;
         if (beginsSlowing)
             applyLoop.IsSlowed = true;
 
         // Report only the pace. The allocated bytes add up until a later call accounts for them.
-        if (!isSliceDue || beginsSlowing)
+        if (!isPacingDue || beginsSlowing)
         {
             backpressure.OnApplied(allocated: 0, _pace);
             return;
@@ -131,7 +140,7 @@ internal sealed class RdbSnapshots(
         if (_pace > 0)
         {
             bool canHoldWritesBack = group.State.Role == RaftRole.Leader && !context.State.IsReplica;
-            AdvanceTo(view.BytesWritten + (allocated * _pace), canHoldWritesBack ? BriefDelay : PacingDelay);
+            AdvanceTo(view.BytesWritten + (allocated * _pace), canHoldWritesBack ? LeaderPacingDelay : PacingDelay);
         }
     }
 
@@ -156,11 +165,13 @@ internal sealed class RdbSnapshots(
     /// <summary>Returns why a received snapshot is rejected, or null if it is accepted.</summary>
     public string? Verify(Stream file, SnapshotId id)
     {
-        if (!options.Raft.Failures.SnapshotDisableLoad)
-            return RdbLoader.IsIntact(file, id) ? null : "it arrived damaged";
+        if (options.Raft.Failures.SnapshotDisableLoad)
+        {
+            Platform.Sleep(options.Raft.ElectionTimeout); // otherwise the leader would resend it without a pause
+            return "raft.snapshot-disable-load is set";
+        }
 
-        Platform.Sleep(options.Raft.ElectionTimeout); // otherwise the leader would resend it without a pause
-        return "raft.snapshot-disable-load is set";
+        return RdbLoader.IsIntact(file, id) ? null : "it arrived damaged";
     }
 
     public RaftSnapshot Load(SnapshotStore store)
@@ -177,7 +188,7 @@ internal sealed class RdbSnapshots(
 
     public void OnLoaded(RaftSnapshot snapshot)
     {
-        Volatile.Write(ref _latestBytes, snapshot.Id.Size);
+        Volatile.Write(ref _latestSnapshotBytes, snapshot.Id.Size);
         applyLoop.OnSnapshotInstalled(snapshot);
     }
 
@@ -230,9 +241,9 @@ internal sealed class RdbSnapshots(
             part.Restore(reader.Extras);
     }
 
-    private void AdvanceTo(long bytes, DelayLimit limit) => Advance(view => view.BytesWritten < bytes, limit);
+    private void AdvanceTo(long bytes, DelayLimit limit) => AdvanceWhile(view => view.BytesWritten < bytes, limit);
 
-    private void Advance(Func<SnapshotView, bool> isBehind, DelayLimit limit)
+    private void AdvanceWhile(Func<SnapshotView, bool> isBehind, DelayLimit limit)
     {
         long startedAt = Platform.Timestamp;
         long progressedAt = startedAt;
@@ -283,7 +294,7 @@ internal sealed class RdbSnapshots(
         if (options.Raft.Failures.SnapshotFail)
             throw new IOException("raft.snapshot-fail is set");
 
-        Volatile.Write(ref _latestBytes, file.Length);
+        Volatile.Write(ref _latestSnapshotBytes, file.Length);
         return checksum.Value;
     }
 

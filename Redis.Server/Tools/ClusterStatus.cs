@@ -22,16 +22,26 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
 
     // The INFO fields of the warnings that existed before release 0.8.0. Each keeps its position and format in the
     // output. All other warnings are printed last.
-    private static readonly string[] AboveTable = FieldsOf("restore", "archive");
-    private static readonly string[] OfNode = FieldsOf("cluster", "access", "digest", "backup", "held", "options");
-    private static readonly string[] OfGroup = FieldsOf("maxmemory", "memory", "time");
-    private static readonly string[] Placed = [.. AboveTable, "raft_source_warning", .. OfNode, .. OfGroup];
+    private static readonly string[] WarningsAboveTable = FieldsOf("restore", "archive");
+    private static readonly string[] NodeWarnings =
+        FieldsOf("cluster", "access", "digest", "backup", "held", "options");
+    private static readonly string[] GroupWarnings = FieldsOf("maxmemory", "memory", "time");
+    private static readonly string[] WarningsWithFixedPosition =
+        [.. WarningsAboveTable, "raft_source_warning", .. NodeWarnings, .. GroupWarnings];
 
     public static Subcommand Subcommand => new("status", "Shows all members of a cluster.", Define);
 
-    private string TlsAdvice => access.Tls is null ? "If it needs TLS, add --tls and --cacert"
-        : access.Arguments.Contains("--cert") ? "If it runs, check --cacert and --cert; its log names a refusal"
-        : "If it needs a client certificate, add --cert and --key. Check --cacert too";
+    private string TlsAdvice
+    {
+        get
+        {
+            if (access.Tls is null)
+                return "If it needs TLS, add --tls and --cacert";
+            if (access.Arguments.Contains("--cert"))
+                return "If it runs, check --cacert and --cert; its log names a refusal";
+            return "If it needs a client certificate, add --cert and --key. Check --cacert too";
+        }
+    }
 
     private static void Define(SubcommandSyntax syntax)
     {
@@ -70,11 +80,11 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         MemberStatus[] others = [.. QueryPeers(seed).Where(member => member.IsVoting)];
         MemberStatus[] ready = [.. others.Where(IsReady)];
         Dictionary<int, DiskState> disks =
-            ready.ToDictionary(member => (int)member.Id, member => DiskOf(member.Address, member.Info));
-        disks[(int)seed.NodeId] = DiskOf($"{host}:{port}", seed);
-        int[] unable = StopCheck.FindUnable(disks, (int)seed.NodeId);
+            ready.ToDictionary(member => (int)member.Id, member => ProbeDisk(member.Address, member.Info));
+        disks[(int)seed.NodeId] = ProbeDisk($"{host}:{port}", seed);
+        int[] withWorseDisks = StopCheck.FindUnable(disks, (int)seed.NodeId);
         (bool canStop, string reason) =
-            StopCheck.Decide(seed.IsVoting, others.Length, others.Count(IsRunning), ready.Length, unable);
+            StopCheck.Decide(seed.IsVoting, others.Length, others.Count(IsRunning), ready.Length, withWorseDisks);
         if (canStop && FindRefusalForDisks() is { } refusal)
         {
             output.WriteLine($"{host}:{port} {refusal}");
@@ -104,11 +114,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     /// <summary>
-    /// Detects a member's stalled disk from two readings of INFO. This is the fallback if the seed runs 0.8.0, or if
-    /// this user may not send RAFT.NODE. If the reported sync time grows while the count of syncs does not, a sync is
-    /// still running.
+    /// Detects a member's stalled disk from two readings of INFO: the reported sync time grows while the count of syncs
+    /// does not. FindRefusalForDisks knows more, but not if the seed runs 0.8.0 or this user may not send RAFT.NODE.
     /// </summary>
-    private DiskState DiskOf(string address, RaftInfo? earlier)
+    private DiskState ProbeDisk(string address, RaftInfo? earlier)
     {
         if (earlier is null || earlier.SyncMicroseconds <= Acknowledgers.MinStallTime.TotalMicroseconds)
             return DiskState.Healthy;
@@ -126,6 +135,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     private static bool IsRunning(MemberStatus member) =>
         member.Info is not null || LoginRefusal.IsLoginError(member.Failure);
 
+    /// <summary>Whether a member has caught up with a leader. RAFT.HEALTH reports that without a login.</summary>
     private bool IsReady(MemberStatus member)
     {
         if (!IsRunning(member))
@@ -183,10 +193,10 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         else
         {
             ShowTable(output, seed, members, leader, lastIndex);
-            ShowGroups(output);
+            ShowShardGroups(output);
             ShowOtherWarnings(output, [.. members.Where(member => member.Info is not null)], leader);
             if (leader == 0 && seed.Number("raft_num_nodes") > 0)
-                ShowOfGroup(output, Conditions.NoLeader.Describe([NoLeader], node: ""));
+                ShowGroupWarning(output, Conditions.NoLeader.Describe([NoLeader], node: ""));
         }
         output.Flush();
         return leader > 0;
@@ -224,7 +234,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
     }
 
     /// <summary>Prints a line for each group of a sharded cluster.</summary>
-    private void ShowGroups(TextWriter output)
+    private void ShowShardGroups(TextWriter output)
     {
         IReadOnlyList<GroupStatus> groups = GroupStatus.Query(host, port, access, ReplyTimeout);
         if (groups.Count == 0)
@@ -246,7 +256,7 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             : $"cluster {seed.Field("raft_dbid")}{name}  term {seed.Term}  leader {leading}");
         // A follower that lags or is cut off has an outdated view of restores and of the log archive.
         RaftInfo newest = members.Find(member => member.Id == leader)?.Info ?? seed;
-        Array.ForEach(AboveTable, field => ShowOfGroup(output, newest.Field(field)));
+        Array.ForEach(WarningsAboveTable, field => ShowGroupWarning(output, newest.Field(field)));
         int width = MemberStatus.WidthOf(members.Select(member => member.Address));
         int roleWidth = MemberStatus.RoleWidthOf(members);
         output.WriteLine(MemberStatus.Headings(width, roleWidth));
@@ -254,17 +264,22 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             output.WriteLine(member.ToLine(member.Id == leader, lastIndex, width, roleWidth));
         if (newest.Field("raft_source") is { Length: > 0 } source)
             output.WriteLine($"source {source}");
-        ShowOfGroup(output, newest.Field("raft_source_warning"));
+        ShowGroupWarning(output, newest.Field("raft_source_warning"));
+        ShowWarningsBelowTable(output, members);
+    }
+
+    private static void ShowWarningsBelowTable(TextWriter output, List<MemberStatus> members)
+    {
         foreach (MemberStatus member in members)
-            Array.ForEach(OfNode, field => ShowOfNode(output, member, field));
-        foreach (string field in OfGroup)
+            Array.ForEach(NodeWarnings, field => ShowNodeWarning(output, member, field));
+        foreach (string field in GroupWarnings)
         {
             // Members may report different warnings, so print each distinct one. The comparison ignores the link to the
             // docs, which releases before 0.8.0 omit.
             foreach (string warning in members.Select(member => member.Info?.Field(field) ?? "")
                 .DistinctBy(text => text.Split(". See docs/")[0]))
             {
-                ShowOfGroup(output, warning);
+                ShowGroupWarning(output, warning);
             }
         }
     }
@@ -277,14 +292,15 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
         // A warning about the group is taken only from members that know the current leader. Of their texts the longest
         // is printed, because it includes the cause.
         RaftInfo[] inTouch = [.. members.Select(one => one.Info!).Where(one => leader == 0 || one.LeaderId == leader)];
-        IEnumerable<string> otherFields = members.SelectMany(member => member.Info!.Fields.Keys).Except(Placed)
+        IEnumerable<string> otherFields = members.SelectMany(member => member.Info!.Fields.Keys)
+            .Except(WarningsWithFixedPosition)
             .Where(field => field.EndsWith("_warning", StringComparison.Ordinal));
         foreach (string field in otherFields)
         {
             if (Conditions.All.Any(row => row.IsOfGroup && row.Field == field))
-                ShowOfGroup(output, inTouch.Select(info => info.Field(field)).MaxBy(text => text.Length));
+                ShowGroupWarning(output, inTouch.Select(info => info.Field(field)).MaxBy(text => text.Length));
             else
-                Array.ForEach(members, member => ShowOfNode(output, member, field));
+                Array.ForEach(members, member => ShowNodeWarning(output, member, field));
         }
 
         IEnumerable<(string Node, double Ahead)> clocks = members
@@ -294,13 +310,13 @@ internal sealed class ClusterStatus(string host, int port, NodeAccess access)
             output.WriteLine($"WARNING of {node}: {Conditions.ClockOff.Describe([offset], node)}");
     }
 
-    private static void ShowOfGroup(TextWriter output, string? warning)
+    private static void ShowGroupWarning(TextWriter output, string? warning)
     {
         if (warning is [_, ..])
             output.WriteLine($"WARNING: {warning}");
     }
 
-    private static void ShowOfNode(TextWriter output, MemberStatus member, string field)
+    private static void ShowNodeWarning(TextWriter output, MemberStatus member, string field)
     {
         if (member.Info?.Field(field) is [_, ..] warning)
             output.WriteLine($"WARNING of node {member.Id}: {warning}");

@@ -103,13 +103,14 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
                 Directory.Delete(_scratch, recursive: true);
         }
 
-        if (rebuilt is not var (clusterId, address))
+        if (rebuilt is null)
         {
             Output.WriteLine("Nothing was changed.");
             return ExitCode.CommandFailed;
         }
 
-        string aside = Replace(survivor.ClusterId);
+        (string clusterId, string address) = rebuilt.Value;
+        string aside = SwapInRecoveredFiles(survivor.ClusterId);
         Output.WriteLine($"Recovered: cluster {clusterId}, of this node alone, at {address}.");
         if (files.IsSnapshotNameGuessed)
             Output.WriteLine($"Its snapshot is {files.Snapshot}. Rename that if the node has another dbfilename.");
@@ -119,7 +120,10 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
         return ExitCode.Success;
     }
 
-    /// <summary>Turns the copy into a new cluster. Returns null if the operator does not confirm that.</summary>
+    /// <summary>
+    /// Turns the copy into a new cluster: one node applies the whole log and saves a snapshot, which a second node
+    /// imports. Returns null if the operator does not confirm that.
+    /// </summary>
     private async Task<(string ClusterId, string Address)?> RebuildAsync(Metadata survivor, bool isConfirmed)
     {
         string address;
@@ -209,7 +213,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
         try
         {
             if (hasMetadata)
-                return await OpenAsync([]).ConfigureAwait(false);
+                return await OpenCopyAsync([]).ConfigureAwait(false);
         }
         catch (StorageException exception) when (exception is LogDamagedException or SnapshotDamagedException)
         {
@@ -231,11 +235,11 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
     private Task<IIsolatedNode> SalvageAsync(Metadata survivor)
     {
         _lossWarning = new SurvivorSalvage(directory, _files, survivor).Repair(_scratch);
-        return OpenAsync([]);
+        return OpenCopyAsync([]);
     }
 
     /// <summary>Loads the copy into an isolated node.</summary>
-    private async Task<IIsolatedNode> OpenAsync(string[] more)
+    private async Task<IIsolatedNode> OpenCopyAsync(string[] extraArguments)
     {
         // A relative path means the node's own directory, and not the copy's.
         string[] users = options.Security.AclFile is { Length: > 0 } file
@@ -243,7 +247,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
         IIsolatedNode node = context.CreateIsolatedNode(CommandLine.Parse(context.Modules,
         [
             .. arguments, "--dir", _scratch, "--dbfilename", _files.Snapshot, "--raft.log-filename", _files.Log,
-            .. users, .. more,
+            .. users, .. extraArguments,
         ], TextReader.Null));
         try
         {
@@ -266,7 +270,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
                 File.Delete(file);
         }
 
-        using IIsolatedNode node = await OpenAsync(
+        using IIsolatedNode node = await OpenCopyAsync(
             ["--raft.addr", address, "--databases", databases.ToString(CultureInfo.InvariantCulture)])
             .ConfigureAwait(false);
         return await node.BootstrapAsync().ConfigureAwait(false);
@@ -275,7 +279,7 @@ internal sealed class Recovery(string directory, ServerOptions options, string[]
     /// <summary>
     /// Moves the old files to a subdirectory, and puts the new files in their place. Returns the subdirectory's path.
     /// </summary>
-    private string Replace(string oldClusterId)
+    private string SwapInRecoveredFiles(string oldClusterId)
     {
         string aside = Path.Combine(directory, $"before-recovery-{oldClusterId[..8]}");
         for (int i = 2; Directory.Exists(aside); i++)

@@ -19,6 +19,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
 
     private static readonly PosixDisk Disk = new();
 
+    // Each check uses what the earlier ones have found. The identity stays null if the metadata is unusable.
     private Metadata? _identity;
 
     // The entry just before the log's first entry. The snapshot must reach at least this far.
@@ -36,8 +37,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
 
     /// <summary>
     /// Guesses dbfilename, which the directory does not record. A file with a default snapshot name is preferred.
-    /// Otherwise the snapshot must be the only file that ends in ".rdb" or has an RDB header. Temporary files are
-    /// ignored, and so are files with a suffix after ".rdb", which are copies of a snapshot.
+    /// Otherwise the snapshot must be the only file that ends in ".rdb" or has an RDB header.
     /// </summary>
     public static string FindSnapshot(string directory)
     {
@@ -45,15 +45,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         if (names.FirstOrDefault(name => name is DefaultSnapshot or EmbeddedSnapshot) is { } usual)
             return usual;
 
-        string[] found = [.. names.Where(name =>
-        {
-            if (name.EndsWith(".rdb", StringComparison.Ordinal))
-                return true;
-            if (name.Contains(".rdb", StringComparison.Ordinal) || name.EndsWith(".tmp", StringComparison.Ordinal))
-                return false;
-            string path = Path.Combine(directory, name);
-            return new FileInfo(path).Length > 0 && IsRdbFile(path);
-        })];
+        string[] found = [.. names.Where(name => MayBeSnapshot(directory, name))];
         if (found.Length > 1)
         {
             string list = string.Join(", ", found.Order(StringComparer.Ordinal));
@@ -87,6 +79,19 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         }
 
         return log;
+    }
+
+    private static bool MayBeSnapshot(string directory, string name)
+    {
+        if (name.EndsWith(".rdb", StringComparison.Ordinal))
+            return true;
+
+        bool isCopyOfSnapshot = name.Contains(".rdb", StringComparison.Ordinal); // it has a suffix after ".rdb"
+        if (isCopyOfSnapshot || name.EndsWith(".tmp", StringComparison.Ordinal))
+            return false;
+
+        string path = Path.Combine(directory, name);
+        return new FileInfo(path).Length > 0 && IsRdbFile(path);
     }
 
     private static bool IsRdbFile(string path)
@@ -165,7 +170,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         LossCheck check = new(Disk, directory, log);
         LogRecovery records = LogRecovery.Inspect(Disk, directory, log);
         Metadata metadata = LogTool.ReadMetadata(Path.Combine(directory, MetadataFile.FileName)).Current;
-        if (check.Find(metadata, records, hasSnapshot: false) is { } loss)
+        if (check.Find(metadata, records, hasSnapshot: false) is { } loss) // a snapshot matters only without a log
             throw new LogDamagedException(loss);
     }
 
@@ -175,7 +180,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
         if (Disk.Exists(path))
         {
             last = Path.GetFileName(path) == EmbeddedSnapshot && !IsRdbFile(path)
-                ? LogTool.VerifyNodeSnapshot(path, _identity?.ClusterId) : ReadRdbFile(path);
+                ? LogTool.VerifyNodeSnapshot(path, _identity?.ClusterId) : VerifyRdbFile(path);
         }
 
         if (_logBase.Index > (last?.Index ?? 0))
@@ -191,7 +196,7 @@ internal sealed class DirectoryCheck(string directory, TextWriter output)
     /// <summary>
     /// Parses every value without keeping any, and returns the last log entry that the snapshot covers.
     /// </summary>
-    private EntryId ReadRdbFile(string path)
+    private EntryId VerifyRdbFile(string path)
     {
         // A running node may replace the file meanwhile.
         using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);

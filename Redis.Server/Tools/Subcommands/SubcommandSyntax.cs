@@ -72,7 +72,7 @@ internal sealed class SubcommandSyntax
     public Lazy<bool> Flag(string name, string description)
     {
         Cli.Option<bool> option = new(name) { Description = description, Arity = Cli.ArgumentArity.Zero };
-        Declare(option, hasValue: false);
+        Declare(option, takesValue: false);
         return new(() => Result.GetResult(option) is { Implicit: false });
     }
 
@@ -116,7 +116,7 @@ internal sealed class SubcommandSyntax
             Arity = Cli.ArgumentArity.OneOrMore,
             CustomParser = result => Validate(result, $"{all[0]} ", parse),
         };
-        Declare(option, hasValue: true);
+        Declare(option, takesValue: true);
         return new(() => [.. (Result.GetValue(option) ?? []).Select(parse)]);
     }
 
@@ -134,7 +134,7 @@ internal sealed class SubcommandSyntax
     /// </summary>
     public Lazy<IReadOnlyList<string>> ServerArguments(string description)
     {
-        _invocation.PassesThrough = true;
+        _invocation.TakesServerOptions = true;
         return AddArgument("server options", description, Cli.ArgumentArity.ZeroOrMore, text => text);
     }
 
@@ -173,18 +173,18 @@ internal sealed class SubcommandSyntax
         {
             string argument = arguments[i];
             bool hasNext = i + 1 < arguments.Count;
-            if (invocation.HasValue.GetValueOrDefault(argument) && hasNext)
+            if (invocation.TakesValue(argument) && hasNext)
             {
                 // An option and its value become "option=value". Only an empty value stays a separate argument.
                 string value = arguments[++i];
                 toolArguments.AddRange(value is "" ? [argument, ""] : [$"{argument}={value}"]);
             }
-            else if (argument.Split('=', 2) is [var name, ""] && invocation.HasValue.GetValueOrDefault(name))
+            else if (argument.Split('=', 2) is [var name, ""] && invocation.TakesValue(name))
             {
                 // "option=" has an empty value too.
                 toolArguments.AddRange([name, ""]);
             }
-            else if (!invocation.PassesThrough || invocation.HasValue.ContainsKey(argument.Split('=')[0]))
+            else if (!invocation.TakesServerOptions || invocation.IsDeclared(argument.Split('=')[0]))
             {
                 toolArguments.Add(argument);
             }
@@ -212,25 +212,30 @@ internal sealed class SubcommandSyntax
         return new(() => [.. (Result.GetValue(argument) ?? []).Select(parse)]);
     }
 
-    private void Declare(Cli.Option option, bool hasValue)
+    private void Declare(Cli.Option option, bool takesValue)
     {
         _command.Add(option);
         foreach (string name in option.Aliases.Append(option.Name))
-            _invocation.HasValue[name] = hasValue;
+            _invocation.Declare(name, takesValue);
     }
 
     /// <summary>The state that a subcommand shares with its nested subcommands.</summary>
     private sealed class Invocation(ToolContext context)
     {
+        private readonly Dictionary<string, bool> _takesValue = new() { ["--help"] = false, ["-h"] = false };
+
         public ToolContext Context => context;
 
-        /// <summary>For each declared option, whether it takes a value.</summary>
-        public Dictionary<string, bool> HasValue { get; } = new() { ["--help"] = false, ["-h"] = false };
-
         /// <summary>Whether undeclared arguments are server options (<see cref="ServerArguments"/>).</summary>
-        public bool PassesThrough { get; set; }
+        public bool TakesServerOptions { get; set; }
 
         public Cli.ParseResult? Result { get; set; }
+
+        public void Declare(string option, bool takesValue) => _takesValue[option] = takesValue;
+
+        public bool IsDeclared(string option) => _takesValue.ContainsKey(option);
+
+        public bool TakesValue(string option) => _takesValue.GetValueOrDefault(option);
 
         /// <summary>
         /// Creates a usage error. Its message does not repeat the arguments, which may contain a password.
