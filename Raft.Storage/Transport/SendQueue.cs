@@ -47,14 +47,14 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
 
     private readonly Lock _lock = new();
 
-    // The unsent bytes are in three places, oldest first: the buffer being sent (_sending[_sent.._toSend]), the blocks
-    // in _full, and the buffer being appended to (_filling[.._filled]).
-    private readonly Queue<Block> _full = new(0);
+    // The unsent bytes are in three places, oldest first: _sending[_sendingOffset.._sendingLength], the sealed blocks,
+    // which take no more bytes, and _filling[.._filled], to which bytes are appended.
+    private readonly Queue<Block> _sealedBlocks = new(0);
     private byte[] _filling = [];
     private byte[] _sending = [];
     private int _filled;
-    private int _sent;
-    private int _toSend;
+    private int _sendingOffset;
+    private int _sendingLength;
     private long _queuedBytes;
     private long _capacity;
     private long _appended;
@@ -125,7 +125,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             if (_filled > 0)
                 SealBlockLocked();
 
-            _full.Enqueue(new Block(buffer, length));
+            _sealedBlocks.Enqueue(new Block(buffer, length));
             _capacity += buffer.Length;
             _queuedBytes += length;
             _appended += length;
@@ -165,7 +165,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             part = NextPartLocked();
         }
 
-        _ = PumpAsync(part);
+        _ = RunSendLoopAsync(part);
     }
 
     /// <summary>Completes when the queue is empty or closed.</summary>
@@ -209,11 +209,10 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             if (_isSending || _filled > 0 || _capacity == 0)
                 return;
 
-            foreach (byte[] buffer in new ReadOnlySpan<byte[]>([_filling, _sending]))
-            {
-                if (buffer.Length > 0)
-                    ReleaseLocked(buffer);
-            }
+            if (_filling.Length > 0)
+                ReleaseLocked(_filling);
+            if (_sending.Length > 0)
+                ReleaseLocked(_sending);
 
             _filling = [];
             _sending = [];
@@ -228,14 +227,14 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             _isClosed = true;
             _filled = 0;
             _queuedBytes = 0;
-            while (_full.TryDequeue(out Block block))
+            while (_sealedBlocks.TryDequeue(out Block block))
                 ReleaseLocked(block.Buffer);
 
             SignalEmptyLocked();
         }
     }
 
-    private async Task PumpAsync(ReadOnlyMemory<byte> part)
+    private async Task RunSendLoopAsync(ReadOnlyMemory<byte> part)
     {
         int sentWithoutYield = 0;
         try
@@ -271,13 +270,13 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     }
 
     /// <summary>Records a finished send. Returns the next part or, if there is none, whether to shut down.</summary>
-    private (ReadOnlyMemory<byte> Next, bool Ends) OnSent(int length)
+    private (ReadOnlyMemory<byte> Next, bool ShouldShutDown) OnSent(int length)
     {
         lock (_lock)
         {
             BytesSent += length;
             Sends++;
-            _sent += length;
+            _sendingOffset += length;
             _queuedBytes = Math.Max(0, _queuedBytes - length); // already 0 if the queue was closed during the send
             if (_queuedBytes > 0)
                 return (NextPartLocked(), false);
@@ -299,29 +298,30 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
     /// <summary>Returns the next part to send. The queue must not be empty.</summary>
     private ReadOnlyMemory<byte> NextPartLocked()
     {
-        if (_sent == _toSend)
+        if (_sendingOffset == _sendingLength)
+            TakeNextSendBufferLocked();
+
+        return _sending.AsMemory(_sendingOffset, Math.Min(BlockSize, _sendingLength - _sendingOffset));
+    }
+
+    private void TakeNextSendBufferLocked()
+    {
+        _sendingOffset = 0;
+        if (_sealedBlocks.TryDequeue(out Block block))
         {
-            _sent = 0;
-            if (_full.TryDequeue(out Block block))
-            {
-                if (_sending.Length > 0)
-                    ReleaseLocked(_sending);
+            if (_sending.Length > 0)
+                ReleaseLocked(_sending);
 
-                _sending = block.Buffer;
-                _toSend = block.Length;
-            }
-            else
-            {
-                ReleaseLargeSendBufferLocked();
-
-                // Send what has been appended, and let further appends reuse the buffer that was just sent.
-                (_filling, _sending) = (_sending, _filling);
-                _toSend = _filled;
-                _filled = 0;
-            }
+            _sending = block.Buffer;
+            _sendingLength = block.Length;
+            return;
         }
 
-        return _sending.AsMemory(_sent, Math.Min(BlockSize, _toSend - _sent));
+        // Send what has been appended. Further appends reuse the buffer that was just sent, unless it is large.
+        ReleaseLargeSendBufferLocked();
+        (_filling, _sending) = (_sending, _filling);
+        _sendingLength = _filled;
+        _filled = 0;
     }
 
     private Span<byte> ReserveLocked(int length)
@@ -346,7 +346,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
             needed = length;
         }
 
-        int predicted = Math.Clamp(_toSend, InitialCapacity, MaxPredictedCapacity);
+        int predicted = Math.Clamp(_sendingLength, InitialCapacity, MaxPredictedCapacity);
         int capacity = Math.Min(BlockSize, Math.Max(predicted, _filling.Length * 2));
         byte[] larger = BufferPool.Rent((int)Math.Max(needed, capacity));
         _capacity += larger.Length;
@@ -359,7 +359,7 @@ public sealed class SendQueue(ISendTarget transport, Action<Exception> onFailure
 
     private void SealBlockLocked()
     {
-        _full.Enqueue(new Block(_filling, _filled));
+        _sealedBlocks.Enqueue(new Block(_filling, _filled));
         _filling = [];
         _filled = 0;
     }

@@ -44,11 +44,10 @@ public sealed class TransportReader
 
     private readonly Transport _transport;
     private readonly EpollTransport? _epoll;
-    private int _minCapacity = InitialCapacity;
+    private int _minCapacity = InitialCapacity; // of the next buffer
     private int _maxReusedCapacity = 64 * 1024;
-    private bool _readsPeerFrames; // if so, _needed is a message's full length, not just a lower bound
+    private bool _readsPeerFrames; // or else a client's requests
     private byte[] _buffer = [];
-    private byte[]? _filled; // the buffer that a read has rented, until Accept
 
     // The unread bytes are _window[_start.._end]. The window is the pipe's segment while _segmentEnd is set, and
     // otherwise the buffer.
@@ -57,11 +56,16 @@ public sealed class TransportReader
     private int _end;
     private SequencePosition? _segmentEnd;
 
-    private ReadOnlySequence<byte> _received; // what a read from the pipe has returned, for Accept
-    private int _needed; // the minimum length of the incomplete message
+    // A read leaves its bytes for Accept in one of three places: in the pipe or, with epoll, in a buffer that the read
+    // has rented, or directly in _buffer.
+    private ReadOnlySequence<byte> _receivedFromPipe;
+    private byte[]? _rentedByRead;
+    private bool _readsIntoBuffer;
+
+    // The length of the incomplete message: exact for a peer's frame, but only a lower bound for a client's request.
+    private int _messageLength;
     private Task<int>? _readAhead;
-    private bool _readsIntoBuffer; // whether the latest read receives directly into _buffer
-    private TimeSlice _slice;
+    private TimeSlice _timeSlice;
 
     internal TransportReader(Transport transport)
     {
@@ -107,7 +111,7 @@ public sealed class TransportReader
     public ValueTask<int> ReceiveAsync(int needed)
     {
         if (_readAhead is not { } started)
-            return _slice.Track(StartRead(needed, isAhead: false));
+            return _timeSlice.Track(StartRead(needed, isAhead: false));
 
         // If a client's input has been consumed since the read began, free its buffer, unless the read is using it.
         if (_start == _end && !_readsIntoBuffer && !_readsPeerFrames)
@@ -117,15 +121,15 @@ public sealed class TransportReader
         }
 
         _readAhead = null;
-        return _slice.Track(new ValueTask<int>(started));
+        return _timeSlice.Track(new ValueTask<int>(started));
     }
 
     /// <summary>Appends the received bytes to <see cref="Unread"/>; false at the end of the stream.</summary>
     /// <param name="received">The result of <see cref="ReceiveAsync"/>.</param>
     public bool Accept(int received)
     {
-        if (_filled is { } filled)
-            AcceptRented(filled, received);
+        if (_rentedByRead is { } rented)
+            AcceptRented(rented, received);
         else if (_epoll is not null)
             _end += received;
         else if (received > 0)
@@ -145,10 +149,10 @@ public sealed class TransportReader
     /// Moves to another thread if this connection has used up its time slice. One thread serves many connections, so
     /// call this before each batch of parsing.
     /// </summary>
-    public ValueTask YieldIfBusyAsync() => _slice.YieldIfExpiredAsync(Length);
+    public ValueTask YieldIfBusyAsync() => _timeSlice.YieldIfExpiredAsync(Length);
 
     /// <summary>Starts a new time slice. Call this before waiting for something other than input.</summary>
-    public void ResetTimeSlice() => _slice = default;
+    public void ResetTimeSlice() => _timeSlice = default;
 
     /// <summary>Releases the memory for input after the last read. Idempotent.</summary>
     public void Complete()
@@ -159,7 +163,7 @@ public sealed class TransportReader
         _start = 0;
         _end = 0;
         _segmentEnd = null;
-        _received = default;
+        _receivedFromPipe = default;
         ReplaceBuffer([]);
         _transport.OnReaderCompleted();
     }
@@ -185,34 +189,22 @@ public sealed class TransportReader
             return false;
 
         _buffer = [];
-        _needed = 0;
+        _messageLength = 0;
         MoveUnreadToBuffer();
         return true;
     }
 
-    /// <summary>
-    /// Releases the input memory that is no longer needed, and starts one of three reads: from the pipe, into a buffer
-    /// that is rented when bytes arrive, or into the current buffer. Accept has a branch for each.
-    /// </summary>
     private ValueTask<int> StartRead(int needed, bool isAhead)
     {
-        _needed = needed;
+        _messageLength = needed;
         _readsIntoBuffer = false;
         GrowNextBufferIfFilled();
         ReturnPipeSegment();
         if (_start == _end)
         {
-            _start = _end = 0;
-
-            // The next buffer is as large as this one, unless this one has grown for a single large message.
-            int capacity = _buffer.Length > _maxReusedCapacity ? _minCapacity : Math.Max(_buffer.Length, _minCapacity);
-
-            // Between messages, a peer keeps its buffer, and a client only the smallest one.
-            bool keepsBuffer = _readsPeerFrames || (_epoll is not null && capacity == InitialCapacity);
-            if (!keepsBuffer || _buffer.Length != capacity)
-                ReplaceBuffer([]);
-
-            if (!keepsBuffer && _epoll is not null)
+            int capacity = CapacityForNextMessage();
+            ResetBuffer(capacity);
+            if (_epoll is not null && !MayHoldBetweenMessages(capacity))
                 return RentAndReceiveAsync(_epoll, capacity);
         }
 
@@ -226,6 +218,22 @@ public sealed class TransportReader
         Reserve(1);
         _readsIntoBuffer = true;
         return _epoll.ReceiveAsync(_buffer.AsMemory(_end));
+    }
+
+    /// <summary>The next buffer is as large as this one, unless this one has grown for a large message.</summary>
+    private int CapacityForNextMessage() =>
+        _buffer.Length > _maxReusedCapacity ? _minCapacity : Math.Max(_buffer.Length, _minCapacity);
+
+    /// <summary>A client holds only the smallest buffer, and none if it receives into the pipe.</summary>
+    private bool MayHoldBetweenMessages(int capacity) =>
+        _readsPeerFrames || (_epoll is not null && capacity == InitialCapacity);
+
+    private void ResetBuffer(int nextCapacity)
+    {
+        _start = _end = 0;
+        bool isReusable = MayHoldBetweenMessages(nextCapacity) && _buffer.Length == nextCapacity;
+        if (!isReusable)
+            ReplaceBuffer([]);
     }
 
     private void GrowNextBufferIfFilled()
@@ -254,7 +262,7 @@ public sealed class TransportReader
             byte[] buffer = BufferPool.Rent(capacity);
             if (epoll.TryReceive(buffer, out int received))
             {
-                _filled = buffer;
+                _rentedByRead = buffer;
                 return received;
             }
 
@@ -271,49 +279,50 @@ public sealed class TransportReader
             if (result.IsCanceled)
                 throw new IOException("the connection was closed");
 
-            _received = result.Buffer.Length > MaxPipeRead ? result.Buffer.Slice(0, MaxPipeRead) : result.Buffer;
-            if (!_received.IsEmpty)
-                return (int)_received.Length;
+            _receivedFromPipe =
+                result.Buffer.Length > MaxPipeRead ? result.Buffer.Slice(0, MaxPipeRead) : result.Buffer;
+            if (!_receivedFromPipe.IsEmpty)
+                return (int)_receivedFromPipe.Length;
 
-            _transport.Input.AdvanceTo(_received.End);
+            _transport.Input.AdvanceTo(_receivedFromPipe.End);
             if (result.IsCompleted)
                 return 0;
         }
     }
 
-    private void AcceptRented(byte[] filled, int length)
+    private void AcceptRented(byte[] rented, int length)
     {
-        _filled = null;
+        _rentedByRead = null;
         if (_start == _end)
         {
-            ReplaceBuffer(filled);
+            ReplaceBuffer(rented);
             _start = 0;
             _end = length;
             return;
         }
 
         Reserve(length);
-        filled.AsSpan(0, length).CopyTo(_buffer.AsSpan(_end));
+        rented.AsSpan(0, length).CopyTo(_buffer.AsSpan(_end));
         _end += length;
-        BufferPool.Return(filled);
+        BufferPool.Return(rented);
     }
 
     private void AcceptFromPipe()
     {
-        if (_start == _end && _received.IsSingleSegment)
+        if (_start == _end && _receivedFromPipe.IsSingleSegment)
         {
-            _window = _received.First;
+            _window = _receivedFromPipe.First;
             _start = 0;
-            _end = _received.First.Length;
-            _segmentEnd = _received.End;
+            _end = _receivedFromPipe.First.Length;
+            _segmentEnd = _receivedFromPipe.End;
             return;
         }
 
-        int length = (int)_received.Length;
+        int length = (int)_receivedFromPipe.Length;
         Reserve(length);
-        _received.CopyTo(_buffer.AsSpan(_end));
+        _receivedFromPipe.CopyTo(_buffer.AsSpan(_end));
         _end += length;
-        _transport.Input.AdvanceTo(_received.End);
+        _transport.Input.AdvanceTo(_receivedFromPipe.End);
     }
 
     /// <summary>Copies the unread bytes from a window that is about to become invalid.</summary>
@@ -339,23 +348,24 @@ public sealed class TransportReader
         Invariant.Check(_segmentEnd is null, "The unread bytes must be in the buffer.");
         long length = _end - _start;
         // Also reserve space for the missing part of the message, but only a bounded amount before it has arrived.
-        long speculative = _readsPeerFrames ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, length);
-        long wanted = Math.Max(count, Math.Min(_needed - length, speculative));
-        if (wanted <= _buffer.Length - _end)
+        long missing = _messageLength - length;
+        long maxInAdvance = _readsPeerFrames ? MaxSpeculativeBytes : Math.Max(MaxSpeculativeBytes, length);
+        long freeNeeded = Math.Max(count, Math.Min(missing, maxInAdvance));
+        if (freeNeeded <= _buffer.Length - _end)
             return;
 
         // If the message's full length is unknown, as for a request with many arguments, a little more space is needed
         // after each read. Compacting each time would be quadratic, so a buffer that is more than half full grows
         // instead.
         ReadOnlySpan<byte> unread = Unread.Span;
-        bool isLargeEnough = length + wanted <= _buffer.Length && _buffer.Length >= _minCapacity;
+        bool isLargeEnough = length + freeNeeded <= _buffer.Length && _buffer.Length >= _minCapacity;
         if (isLargeEnough && (_readsPeerFrames || length <= _buffer.Length / 2))
         {
             unread.CopyTo(_buffer);
         }
         else
         {
-            byte[] larger = BufferPool.Rent(GrownCapacity(length, wanted));
+            byte[] larger = BufferPool.Rent(GrownCapacity(length, freeNeeded));
             unread.CopyTo(larger);
             ReplaceBuffer(larger);
         }
@@ -364,15 +374,16 @@ public sealed class TransportReader
         _end = (int)length;
     }
 
-    private int GrownCapacity(long length, long wanted)
+    private int GrownCapacity(long length, long freeNeeded)
     {
-        // The read that completes a large message may also bring the start of the next message. Leave space for that,
-        // to avoid another copy.
-        long message = _needed + (_epoll is null && _needed > MaxPipeRead ? MaxPipeRead : 0L);
+        // The read from the pipe that completes a large message may also bring the start of the next message. Leave
+        // space for that, to avoid another copy.
+        bool isLargeFromPipe = _epoll is null && _messageLength > MaxPipeRead;
+        long message = _messageLength + (isLargeFromPipe ? MaxPipeRead : 0L);
 
         // At least double the unread length, unless the message's exact length is known.
-        bool knowsExactLength = _readsPeerFrames && _needed > length;
-        long least = Math.Max(length + wanted, knowsExactLength ? 0 : 2 * length);
+        bool knowsExactLength = _readsPeerFrames && _messageLength > length;
+        long least = Math.Max(length + freeNeeded, knowsExactLength ? 0 : 2 * length);
 
         // Grow towards the whole message, but to no more than about four times the bytes received.
         long capacity = Math.Max(least, Math.Min(message, (4 * length) + MaxSpeculativeBytes));

@@ -11,7 +11,8 @@ namespace Raft.Storage.LowLevel;
 /// is at each of them.
 /// </summary>
 /// <remarks>
-/// Large frames use a second connection (a lane), so that they do not delay the heartbeats on the main connection.
+/// Frames are sent on the outbound connection, which this link dials, or else on the inbound one, which the peer has
+/// dialed. Large frames use a further connection (a lane), so that they do not delay the heartbeats.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
@@ -21,7 +22,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
     // reached only if the peer does not read and Raft's flow control fails.
     private const int MaxQueuedBytes = 256 * 1024 * 1024;
 
-    // An entry of at least this size uses the second connection. Raft's send window cannot split it.
+    // An entry of at least this size uses a lane. Raft's send window cannot split it.
     private const int LongAppendBytes = 256 * 1024;
 
     // The time that a peer may need to restart. During this time only the addresses from SetAddresses are tried.
@@ -34,7 +35,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
     private readonly ReconnectLoop _reconnect;
     private readonly LongAppends _appends;
     private readonly CancellationTokenSource _stop = new();
-    private volatile CancellationTokenSource _attempt = new();
+    private volatile CancellationTokenSource _currentAttempt = new();
     private volatile IReadOnlyList<string> _addresses = [];
     private volatile SendQueue? _outbound;
     private volatile SendQueue? _inbound;
@@ -42,8 +43,8 @@ public sealed class PeerLink : IPeerLink, IDisposable
     private volatile bool _isReconnectRequested;
     private long _stateChangedAt;
     // The tick count at the first attempt to connect in the current outage; 0 while connected.
-    private long _disconnectedAt;
-    private long _attempts;
+    private long _outageStartedAt;
+    private long _addressesTried;
 
     internal PeerLink(int nodeId, IPeerHost host, PeerMesh mesh, RaftTracing tracing, ILogger logger)
     {
@@ -76,7 +77,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
             if (IsConnected)
                 return false;
 
-            long since = Volatile.Read(ref _disconnectedAt);
+            long since = Volatile.Read(ref _outageStartedAt);
             return since > 0 && Platform.TickCount - since > RestartMilliseconds;
         }
     }
@@ -104,8 +105,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
     internal string LastFailure => _reconnect.LastFailure;
 
     /// <summary>
-    /// The send queue of the connection that the peer opened, if the protocol is two-way. Frames are sent on it while
-    /// there is no outbound connection.
+    /// The send queue of the inbound connection; null if there is none, or if its protocol lets only the peer send.
     /// </summary>
     internal SendQueue? Inbound
     {
@@ -125,7 +125,7 @@ public sealed class PeerLink : IPeerLink, IDisposable
     void IDisposable.Dispose()
     {
         _stop.Cancel();
-        _attempt.Cancel();
+        _currentAttempt.Cancel();
         _appends.Dispose();
     }
 
@@ -146,8 +146,8 @@ public sealed class PeerLink : IPeerLink, IDisposable
 
         bool isFirst = _addresses.Count == 0;
         _addresses = addresses;
-        _attempts = 0;
-        _attempt.Cancel(); // the current attempt may be waiting for an outdated address to answer
+        _addressesTried = 0;
+        _currentAttempt.Cancel(); // it may be waiting for an outdated address to answer
         if (isFirst)
         {
             _reconnect.Address = addresses[0];
@@ -169,10 +169,13 @@ public sealed class PeerLink : IPeerLink, IDisposable
     {
         Transport? transport = null;
         CancellationTokenSource attempt = new();
-        _attempt = attempt;
+        _currentAttempt = attempt;
         try
         {
             _stop.Token.ThrowIfCancellationRequested(); // Dispose may have cancelled the previous attempt instead
+            if (_outageStartedAt == 0)
+                Volatile.Write(ref _outageStartedAt, Platform.TickCount);
+
             _reconnect.Address = NextAddress();
             _reconnect.IsSearching = !_addresses.Contains(Address);
             _isReconnectRequested = false;
@@ -183,10 +186,9 @@ public sealed class PeerLink : IPeerLink, IDisposable
             Version = connection.Version;
             await UseConnectionAsync(transport, connection.Receiver).ConfigureAwait(false);
         }
-        catch (Exception exception) when (exception is not NodeRemovedException
-            && (_isReconnectRequested || (attempt.IsCancellationRequested && transport is null)))
+        catch (Exception exception) when (exception is not NodeRemovedException && IsEndedOnPurpose(attempt, transport))
         {
-            // This node ended the attempt on purpose, so it does not count as a failure.
+            // This does not count as a failure.
         }
         catch (Exception exception)
         {
@@ -206,6 +208,10 @@ public sealed class PeerLink : IPeerLink, IDisposable
         }
     }
 
+    // Cancelling an attempt has no effect once it has connected.
+    private bool IsEndedOnPurpose(CancellationTokenSource attempt, Transport? connected) =>
+        _isReconnectRequested || (attempt.IsCancellationRequested && connected is null);
+
     private async Task<Transport> ConnectLaneAsync(CancellationToken cancellation) => (await _host.ConnectAsync(
         NodeId, Address, PeerLane.Long, cancellation).ConfigureAwait(false)).Transport;
 
@@ -219,8 +225,8 @@ public sealed class PeerLink : IPeerLink, IDisposable
         ConnectionsMade++;
         _tracing.Write(RaftTrace.Connection, $"connected to node {NodeId} at {Address} (connection {ConnectionsMade})");
         _stateChangedAt = Platform.TickCount;
-        Volatile.Write(ref _disconnectedAt, 0);
-        _attempts = 0;
+        Volatile.Write(ref _outageStartedAt, 0);
+        _addressesTried = 0;
         _reconnect.OnConnected();
         _logger.LogInformation("Connected to node {NodeId} at {Address}", NodeId, Address);
         _transport = transport;
@@ -245,13 +251,10 @@ public sealed class PeerLink : IPeerLink, IDisposable
     /// </summary>
     private string NextAddress()
     {
-        if (_disconnectedAt == 0)
-            Volatile.Write(ref _disconnectedAt, Platform.TickCount);
-
         IReadOnlyList<string> candidates = _addresses;
         if (IsDown)
             candidates = [.. candidates, .. _mesh.FallbackAddresses(this).Except(candidates)];
 
-        return candidates[(int)(_attempts++ % candidates.Count)];
+        return candidates[(int)(_addressesTried++ % candidates.Count)];
     }
 }

@@ -56,6 +56,7 @@ public sealed class SocketLoop
     private long _generation;
     private long _iterations;
     private long _busyTicks;
+    // A batch begins with each iteration, and again whenever TryDefer finds it older than MaxDeferral.
     private long _batchStartedAt;
     // The Stopwatch timestamp at which the running inline work began; 0 if there is none.
     private long _inlineSince;
@@ -93,6 +94,8 @@ public sealed class SocketLoop
 
     // A simulated node has no part in the loops of its process.
     private static SocketLoop[] Running => All.IsValueCreated && !Platform.IsSimulated ? All.Value : [];
+
+    private bool IsOwnedByThisThread => _current == this;
 
     /// <summary>
     /// Marks the start of inline work that may take long. Disposing the result marks the end. Meanwhile
@@ -153,9 +156,9 @@ public sealed class SocketLoop
     }
 
     /// <summary>
-    /// Defers work to the end of the current iteration. Returns false if this thread is not running an iteration, or if
-    /// the batch is already too old. The caller must then do the work immediately. That one run also serves the earlier
-    /// callers that deferred the same work, so their delay stays bounded.
+    /// Defers work to the end of the current iteration. Returns false if this thread is not handling a loop's events,
+    /// or if the batch is already too old. The caller must then do the work immediately. That one run also serves the
+    /// earlier callers that deferred the same work, so their delay stays bounded.
     /// </summary>
     internal static bool TryDefer(IDeferredWork work)
     {
@@ -259,7 +262,7 @@ public sealed class SocketLoop
     /// </summary>
     private bool TryFinishIteration()
     {
-        while (_current == this && _nextEvent < _eventCount)
+        while (IsOwnedByThisThread && _nextEvent < _eventCount)
         {
             int next = _nextEvent++;
             if (UsesEpoll)
@@ -268,13 +271,13 @@ public sealed class SocketLoop
                 Completions.RunNext();
         }
 
-        while (_current == this && _deferred.TryDequeue(out IDeferredWork? work))
+        while (IsOwnedByThisThread && _deferred.TryDequeue(out IDeferredWork? work))
         {
             _isRunningDeferred = true;
             work.RunDeferred();
         }
 
-        if (_current != this)
+        if (!IsOwnedByThisThread)
             return false;
 
         _isRunningDeferred = false;

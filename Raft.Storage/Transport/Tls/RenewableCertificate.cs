@@ -26,12 +26,11 @@ public sealed class RenewableCertificate
     private volatile SslStreamCertificateContext _current;
     private volatile string? _refusal;
 
-    // The digests of the content that is loaded, and of what the previous poll found.
-    private string _loaded;
-    private string _seen;
+    private string _loadedDigest;
+    private string _lastPolledDigest;
 
     // The digest and the fault that the last warning was for, so that it is not repeated.
-    private string _refused = "";
+    private string _lastWarningKey = "";
 
     /// <summary>Loads a pair, whether it is valid at present or not.</summary>
     /// <param name="certificateFile">The certificate, followed by its intermediate certificates if it has any.</param>
@@ -48,7 +47,7 @@ public sealed class RenewableCertificate
         _passphrase = passphrase;
         Content content = Read();
         _current = Parse(content, authorities);
-        _loaded = _seen = content.Digest;
+        _loadedDigest = _lastPolledDigest = content.Digest;
     }
 
     /// <summary>A copy that is renewed independently, and begins with another context for the same files.</summary>
@@ -58,8 +57,8 @@ public sealed class RenewableCertificate
         _keyFile = origin._keyFile;
         _passphrase = origin._passphrase;
         _current = current;
-        _loaded = origin._loaded;
-        _seen = origin._loaded;
+        _loadedDigest = origin._loadedDigest;
+        _lastPolledDigest = origin._loadedDigest;
     }
 
     /// <summary>How often to call <see cref="Poll"/>. A renewal takes two polls.</summary>
@@ -90,7 +89,7 @@ public sealed class RenewableCertificate
 
         try
         {
-            Examine(authorities, findFault, logger, isImmediate);
+            PollLocked(authorities, findFault, logger, isImmediate);
         }
         finally
         {
@@ -98,8 +97,8 @@ public sealed class RenewableCertificate
         }
     }
 
-    private void Examine(X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault,
-        ILogger logger, bool isImmediate)
+    private void PollLocked(X509Certificate2Collection authorities,
+        Func<SslStreamCertificateContext, string?> findFault, ILogger logger, bool isImmediate)
     {
         Content? content = null;
         string? fault = null;
@@ -113,12 +112,12 @@ public sealed class RenewableCertificate
         }
 
         string digest = content?.Digest ?? "unreadable";
-        bool isSettled = digest == _seen;
-        bool isNew = digest != _loaded;
-        _seen = digest;
+        bool isSettled = digest == _lastPolledDigest;
+        bool isNew = digest != _loadedDigest;
+        _lastPolledDigest = digest;
         if (!isNew)
         {
-            _refused = "";
+            _lastWarningKey = "";
             _refusal = null;
         }
 
@@ -127,7 +126,7 @@ public sealed class RenewableCertificate
             return;
 
         if (content is not null)
-            fault = TryLoad(content, authorities, findFault);
+            fault = LoadUnlessFaulty(content, authorities, findFault);
 
         _refusal = isNew ? fault : null;
         if (isNew)
@@ -142,16 +141,16 @@ public sealed class RenewableCertificate
             logger.LogInformation("Loaded the renewed certificate '{Subject}' from {File}, valid until {End:u}",
                 loaded.Subject, _certificateFile, loaded.NotAfter.ToUniversalTime());
         }
-        else if (_refused != digest + fault)
+        else if (_lastWarningKey != digest + fault)
         {
-            _refused = digest + fault;
+            _lastWarningKey = digest + fault;
             logger.LogWarning("The certificate in {File} is not loaded, and the present one stays in use: {Reason}",
                 _certificateFile, fault);
         }
     }
 
     /// <summary>Returns why the content cannot replace the present pair, or null after loading it.</summary>
-    private string? TryLoad(
+    private string? LoadUnlessFaulty(
         Content content, X509Certificate2Collection authorities, Func<SslStreamCertificateContext, string?> findFault)
     {
         if (content.IsCutShort)
@@ -177,7 +176,7 @@ public sealed class RenewableCertificate
 
         // Handshakes may still use the previous pair, so it is left to the garbage collector.
         _current = candidate;
-        _loaded = content.Digest;
+        _loadedDigest = content.Digest;
         return null;
     }
 
