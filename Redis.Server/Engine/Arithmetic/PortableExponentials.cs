@@ -38,10 +38,10 @@ internal static class PortableExponentials
     public static double Log(double x)
     {
         if (x > 0 && double.IsFinite(x))
-            return WideLog(x).High;
+            return ExtendedLog(x).High;
         if (x == 0)
             return double.NegativeInfinity;
-        if (x > 0)
+        if (double.IsPositiveInfinity(x))
             return x;
         return double.NaN;
     }
@@ -49,14 +49,14 @@ internal static class PortableExponentials
     public static double Log10(double x)
     {
         const double InverseLn10 = 0.4342944819032518;
-        const double Log2High = 0.30102999566361177, Log2Low = 3.694239077158931e-13;
+        const double Log10Of2High = 0.30102999566361177, Log10Of2Low = 3.694239077158931e-13;
         if (!(x > 0 && double.IsFinite(x)))
             return Log(x);
 
-        // log10(2^n * m) = n * log10(2) + log(m) / ln(10), where log10(2) is Log2High + Log2Low.
+        // log10(2^n * m) = n * log10(2) + log(m) / ln(10).
         // n is rounded towards zero, so that both terms have the same sign and do not cancel.
         int exponent = Math.ILogB(x) + (x < 1 ? 1 : 0);
-        return (exponent * Log2Low) + (InverseLn10 * Log(Math.ScaleB(x, -exponent))) + (exponent * Log2High);
+        return (exponent * Log10Of2Low) + (InverseLn10 * Log(Math.ScaleB(x, -exponent))) + (exponent * Log10Of2High);
     }
 
     /// <summary>Computes x to the power of y, with the special cases of C99's pow.</summary>
@@ -125,10 +125,10 @@ internal static class PortableExponentials
         if (double.IsPow2(x) && double.IsInteger(y))
             return Math.ScaleB(1, (int)Math.Clamp(Math.ILogB(x) * y, -2000, 2000));
 
-        return RoundedExp(WideLog(x) * y);
+        return RoundedExp(ExtendedLog(x) * y);
     }
 
-    /// <summary>e^x * 2^scale.</summary>
+    /// <summary>e^x * 2^scale. A scale of -1 gives e^x / 2 even where e^x itself would overflow.</summary>
     private static double RoundedExp(DoubleDouble x, int scale = 0)
     {
         if (Math.Abs(x.High) > ExponentLimit)
@@ -171,10 +171,10 @@ internal static class PortableExponentials
     }
 
     /// <summary>
-    /// The logarithm in extended precision. With x = 2^n * m, and c the table point nearest to m: log x = n log 2 + log
-    /// c + 2 atanh((m - c) / (m + c)).
+    /// The logarithm in extended precision. With x = 2^n * m for an m from 0.75 to 1.5, and c the table point nearest
+    /// to m: log x = n log 2 + log c + 2 atanh((m - c) / (m + c)).
     /// </summary>
-    private static DoubleDouble WideLog(double x)
+    private static DoubleDouble ExtendedLog(double x)
     {
         int exponent = Math.ILogB(x);
         double m = Math.ScaleB(x, -exponent);

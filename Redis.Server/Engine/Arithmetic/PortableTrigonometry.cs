@@ -5,8 +5,8 @@ namespace Redis.Server.Engine.Arithmetic;
 /// <summary>
 /// Trigonometric functions whose results are bit-identical on every processor and operating system, so that replicas
 /// compute the same values. They work with about 65 bits, using <see cref="DoubleDouble"/> (a number stored as the sum
-/// of two doubles), and round once at the end. Each function reduces its argument to a small range, looks up the
-/// nearest table entry, and corrects that value with a short Taylor series.
+/// of two doubles, High and Low), and round once at the end, by taking High. Each function reduces its argument to a
+/// small range, looks up the nearest table entry, and corrects that value with a short Taylor series.
 /// </summary>
 internal static class PortableTrigonometry
 {
@@ -32,8 +32,8 @@ internal static class PortableTrigonometry
     // pi/2 * 2^PiBits, by Machin's formula: pi/4 = 4 atan(1/5) - atan(1/239).
     private static readonly Lazy<BigInteger> ScaledHalfPi = new(() => (8 * ScaledArcCot(5)) - (2 * ScaledArcCot(239)));
 
-    private static readonly DoubleDouble[] Sines = Table(x => SineSeries(x, firstPower: 1) * x);
-    private static readonly DoubleDouble[] Cosines = Table(x => SineSeries(x, firstPower: 0));
+    private static readonly DoubleDouble[] Sines = Table(x => SineOrCosineSeries(x, firstPower: 1) * x);
+    private static readonly DoubleDouble[] Cosines = Table(x => SineOrCosineSeries(x, firstPower: 0));
     private static readonly DoubleDouble[] ArcTangents = Table(ArcTangentSeries);
 
     public static double Sin(double x)
@@ -41,12 +41,13 @@ internal static class PortableTrigonometry
         if (Math.Abs(x) < Tiny)
             return x;
         if (double.IsFinite(x))
-            return Sine(Reduce(x, out int quadrant), quadrant).High;
+            return SinOfReduced(Reduce(x, out int quadrant), quadrant).High;
         return double.NaN;
     }
 
+    // cos x = sin(x + pi/2), which is the sine in the next quadrant.
     public static double Cos(double x) =>
-        double.IsFinite(x) ? Sine(Reduce(x, out int quadrant), quadrant + 1).High : double.NaN;
+        double.IsFinite(x) ? SinOfReduced(Reduce(x, out int quadrant), quadrant + 1).High : double.NaN;
 
     public static double Tan(double x)
     {
@@ -54,7 +55,7 @@ internal static class PortableTrigonometry
             return Sin(x); // x itself, or NaN
 
         DoubleDouble angle = Reduce(x, out int quadrant);
-        return (Sine(angle, quadrant) / Sine(angle, quadrant + 1)).High;
+        return (SinOfReduced(angle, quadrant) / SinOfReduced(angle, quadrant + 1)).High;
     }
 
     public static double Asin(double x)
@@ -62,7 +63,7 @@ internal static class PortableTrigonometry
         if (Math.Abs(x) < Tiny)
             return x;
         if (Math.Abs(x) <= 1)
-            return Math.CopySign(Angle(Math.Abs(x), SqrtOneMinusSquare(x)).High, x);
+            return Math.CopySign(AtanOfRatio(Math.Abs(x), SqrtOneMinusSquare(x)).High, x);
         return double.NaN;
     }
 
@@ -71,7 +72,7 @@ internal static class PortableTrigonometry
         if (!(Math.Abs(x) <= 1))
             return double.NaN;
 
-        DoubleDouble angle = Angle(SqrtOneMinusSquare(x), Math.Abs(x));
+        DoubleDouble angle = AtanOfRatio(SqrtOneMinusSquare(x), Math.Abs(x));
         return (x < 0 ? Pi - angle : angle).High;
     }
 
@@ -102,7 +103,7 @@ internal static class PortableTrigonometry
         else if (slope > 1 / Negligible)
             angle = HalfPi;
         else
-            angle = Angle(Math.ScaleB(rise, -Math.ILogB(run)), Math.ScaleB(run, -Math.ILogB(run)));
+            angle = AtanOfRatio(Math.ScaleB(rise, -Math.ILogB(run)), Math.ScaleB(run, -Math.ILogB(run)));
 
         return Math.CopySign((double.IsNegative(x) ? Pi - angle : angle).High, y);
     }
@@ -139,7 +140,7 @@ internal static class PortableTrigonometry
     }
 
     /// <summary>sin(quadrant * pi/2 + angle), by the addition formula at the nearest table point.</summary>
-    private static DoubleDouble Sine(DoubleDouble angle, int quadrant)
+    private static DoubleDouble SinOfReduced(DoubleDouble angle, int quadrant)
     {
         double point = Math.Round(angle.High * Steps);
         int index = (int)Math.Abs(point);
@@ -164,10 +165,10 @@ internal static class PortableTrigonometry
     /// <summary>
     /// Computes atan(rise / run) in the first quadrant, as the nearest table value plus a small correction.
     /// </summary>
-    private static DoubleDouble Angle(DoubleDouble rise, DoubleDouble run)
+    private static DoubleDouble AtanOfRatio(DoubleDouble rise, DoubleDouble run)
     {
         if (rise.High > run.High)
-            return HalfPi - Angle(run, rise);
+            return HalfPi - AtanOfRatio(run, rise);
 
         int index = (int)Math.Round(rise.High / run.High * Steps);
         double point = (double)index / Steps;
@@ -184,7 +185,7 @@ internal static class PortableTrigonometry
         [.. Enumerable.Range(0, Steps + 1).Select(i => function((double)i / Steps))];
 
     /// <summary>The Taylor series of cos x (first power 0), or of sin x / x (first power 1).</summary>
-    private static DoubleDouble SineSeries(double x, int firstPower)
+    private static DoubleDouble SineOrCosineSeries(double x, int firstPower)
     {
         DoubleDouble sum = 1;
         for (int n = 30 + firstPower; n > 1; n -= 2)

@@ -12,14 +12,11 @@ internal static class FunctionCommands
 
     public static IReadOnlyList<Command> Rows { get; } =
     [
-        // The second lambda decides whether a call is a read: it is if the function has the no-writes flag.
         new ScriptCommand("fcall", CommandFlags.Logged | CommandFlags.MayReplicate,
-            static (context, args) => Call(context, args, isReadOnly: false),
-            static (scripts, args) => scripts.Libraries.Find(args[1]) is { } found
-                && (found.Function.Flags & ScriptFlags.NoWrites) != 0,
+            static (context, args) => Call(context, args, isReadOnly: false), isRead: CallsNoWritesFunction,
             KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update) { IsReadStateDependent = true },
         new ScriptCommand("fcall_ro", CommandFlags.ReadOnly,
-            static (context, args) => Call(context, args, isReadOnly: true), static (_, _) => true,
+            static (context, args) => Call(context, args, isReadOnly: true), isRead: static (_, _) => true,
             KeyFlags.ReadOnly | KeyFlags.Access),
         new("function", -2, CommandFlags.None, AclCategories.None,
         [
@@ -40,9 +37,12 @@ internal static class FunctionCommands
         ]),
     ];
 
+    private static bool CallsNoWritesFunction(Scripts scripts, CommandArgs args) =>
+        scripts.Libraries.FindFunction(args[1]) is { } found && (found.Function.Flags & ScriptFlags.NoWrites) != 0;
+
     private static void Call(CommandContext context, CommandArgs args, bool isReadOnly)
     {
-        if (Scripts.Of(context).Libraries.Find(args[1]) is not { } found)
+        if (Scripts.Of(context).Libraries.FindFunction(args[1]) is not { } found)
         {
             context.Reply.Error("ERR Function not found"u8);
             return;
@@ -58,7 +58,7 @@ internal static class FunctionCommands
         // members must switch together, because they must count the same number of Lua instructions.
         bool isPart = context.Version >= GroupVersion.LibraryParts;
         FunctionLibraries libraries = Scripts.Of(context).Libraries;
-        int code = isPart ? libraries.PartFor(found.Library, name) : libraries.Whole(found.Library);
+        int code = isPart ? libraries.CompiledPartFor(found.Library, name) : libraries.CompiledWhole(found.Library);
         Scripts.Of(context).Engine.RunFunction(code, isPart, name, run, args, keys);
     }
 
@@ -100,7 +100,7 @@ internal static class FunctionCommands
     /// </summary>
     private static FunctionLibrary? ConsumeRepeatedLoad(CommandContext context, byte[] code)
     {
-        if (Scripts.Of(context).Libraries.Find(code) is not { } same)
+        if (Scripts.Of(context).Libraries.FindByCode(code) is not { } same)
             return null;
 
         bool? isRepeat = context.State.SharedItemObserver?.TryConsumeExpectedRepeat(SharedItemKind.Library, same.Name);
@@ -194,7 +194,7 @@ internal static class FunctionCommands
 
         context.Reply.Ok();
         NotifyChanged(context, before.Union(
-            codes.Select(code => Scripts.Of(context).Libraries.Find(code)?.Name).OfType<string>()));
+            codes.Select(code => Scripts.Of(context).Libraries.FindByCode(code)?.Name).OfType<string>()));
     }
 
     // Twice the charge of a script, because finding a function's part of a library also keeps all Lua tokens.

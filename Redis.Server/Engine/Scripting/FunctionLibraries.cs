@@ -61,21 +61,20 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     public long Bytes => Volatile.Read(ref _bytes);
 
     /// <summary>Finds a function and its library by function name. Thread-safe.</summary>
-    public (FunctionLibrary Library, RegisteredFunction Function)? Find(ReadOnlySpan<byte> function) =>
+    public (FunctionLibrary Library, RegisteredFunction Function)? FindFunction(ReadOnlySpan<byte> function) =>
         _functions.TryGetValue(Encoding.Latin1.GetString(function), out (FunctionLibrary, RegisteredFunction) found)
             ? found : null;
 
-    /// <summary>Finds the library whose source equals <paramref name="code"/>.</summary>
-    public FunctionLibrary? Find(byte[] code) =>
+    public FunctionLibrary? FindByCode(byte[] code) =>
         _libraries.Values.FirstOrDefault(library => library.Code.AsSpan().SequenceEqual(code));
 
     /// <summary>
     /// Returns the Lua registry reference of the part of the library that a function needs, compiling it on first use.
     /// If the library cannot be reduced, the part is the whole library.
     /// </summary>
-    public int PartFor(FunctionLibrary library, string function)
+    public int CompiledPartFor(FunctionLibrary library, string function)
     {
-        int whole = Whole(library);
+        int whole = CompiledWhole(library); // first, because it may clear Parts
         if (library.Parts.TryGetValue(function, out int part))
             return part;
 
@@ -94,7 +93,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     }
 
     /// <summary>Returns the Lua registry reference of the whole library.</summary>
-    public int Whole(FunctionLibrary library)
+    public int CompiledWhole(FunctionLibrary library)
     {
         // Get the engine first: that may replace the Lua state, and so clear Compiled.
         ScriptEngine engine = scripts.Engine;
@@ -126,7 +125,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
     public FunctionLibrary? Load(byte[] code, bool replaces, out string error, out string? conflictingLibrary) =>
         Load(code, replaces, isRequested: true, out error, out conflictingLibrary);
 
-    // isRequested is true if a client's command loads the library. It is false for a library that is being restored:
+    // isRequested is true if a client's command loads the library. It is false for one from a snapshot or a rollback:
     // that code has loaded before, so the busy-script monitor does not supervise it.
     private FunctionLibrary? Load(byte[] code, bool replaces, bool isRequested, out string error,
         out string? conflictingLibrary)
@@ -179,7 +178,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         Volatile.Write(ref _bytes, 0);
     }
 
-    /// <summary>Loads the libraries atomically: on error, the previous libraries are restored.</summary>
+    /// <summary>Loads all of the libraries or, on an error, none, as FUNCTION RESTORE does.</summary>
     public bool TryRestore(List<byte[]> codes, bool flushes, bool replaces, out string error)
     {
         FunctionLibrary[] before = [.. All];
@@ -190,9 +189,7 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
             if (Load(code, replaces, out error) is not null)
                 continue;
             error = error.Replace("'", "", StringComparison.Ordinal); // Redis omits the quotes in FUNCTION RESTORE
-            Clear();
-            foreach (FunctionLibrary library in before)
-                Load(library.Code, replaces: false, isRequested: false, out _, out _);
+            RollBackTo(before);
             return false;
         }
 
@@ -214,6 +211,13 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
             if (Load(code, replaces: false, isRequested: false, out string error, out _) is null)
                 throw new FormatException(error);
         }
+    }
+
+    private void RollBackTo(FunctionLibrary[] libraries)
+    {
+        Clear();
+        foreach (FunctionLibrary library in libraries)
+            Load(library.Code, replaces: false, isRequested: false, out _, out _);
     }
 
     private bool IsInOtherLibrary(string function, FunctionLibrary? replaced) =>
@@ -262,12 +266,11 @@ internal sealed class FunctionLibraries(Scripts scripts) : ISnapshotPart
         if (library is not null || isRequested)
             return library;
 
-        // A restored library has loaded before, but perhaps in the other kind of engine (before or after
+        // The library has loaded before, but perhaps in the other kind of engine (before or after
         // GroupVersion.ScriptCosts), which counts instructions differently. Nothing records which, so try that one too.
-        // Its compiled code is disposed with it.
         using ScriptEngine other = scripts.CreateEngine(!engine.IsMetered);
         library = Build(other, name, code, codeStart, isRequested, out error);
-        library?.Compiled = null;
+        library?.Compiled = null; // the reference ends with the other engine
         return library;
     }
 

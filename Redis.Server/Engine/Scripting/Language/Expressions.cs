@@ -5,7 +5,8 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// <summary>
 /// Translates Lua 5.1 expressions to Lua 5.4. Number literals and the result of '#' become floats, because Lua 5.1 has
 /// no integers. Operands of '..' are wrapped in a function that formats numbers as Lua 5.1 does. The operators '%' and
-/// '^' become function calls, and names that Lua 5.4 reserves are renamed.
+/// '^' become function calls, and names that Lua 5.4 reserves are renamed. An operand is written before its operator
+/// is known, so it keeps its start in the output, where a call can be inserted later.
 /// </summary>
 /// <param name="tokens">The source. Each Parse method consumes tokens and writes their translation at once.</param>
 /// <param name="statements">Translates the bodies of function expressions.</param>
@@ -54,7 +55,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         Parse();
         while (tokens.Current.Is(","))
         {
-            Copy();
+            CopyToken();
             Parse();
         }
     }
@@ -85,9 +86,9 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         }
         else if (tokens.Current.Is("("))
         {
-            Copy();
+            CopyToken();
             Parse();
-            TakeClosing(")", "(", line);
+            CopyClosing(")", "(", line);
             operand = new LuaOperand(OperandKind.Other, start);
         }
         else
@@ -103,7 +104,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     }
 
     /// <summary>Copies the current token to the output, and advances.</summary>
-    public void Copy()
+    public void CopyToken()
     {
         Output.Write(tokens.Current.Text, tokens.Current.Line);
         tokens.Advance();
@@ -120,19 +121,18 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return name;
     }
 
-    /// <summary>Copies the current token, which must be the given symbol.</summary>
-    public void Take(string symbol)
+    public void CopyExpected(string symbol)
     {
         if (!tokens.Current.Is(symbol))
             throw tokens.Expected(symbol);
-        Copy();
+        CopyToken();
     }
 
-    public void TakeClosing(string closing, string opening, int line)
+    public void CopyClosing(string closing, string opening, int line)
     {
         if (!tokens.Current.Is(closing) && line != tokens.Current.Line)
             throw tokens.Error($"'{closing}' expected (to close '{opening}' at line {line})");
-        Take(closing);
+        CopyExpected(closing);
     }
 
     /// <summary>Renames "goto", a keyword in Lua 5.4, and names that could collide with generated names.</summary>
@@ -167,8 +167,9 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     /// <summary>Translates an expression up to the first operator whose priority is at most the limit.</summary>
     private LuaOperand Parse(int limit)
     {
-        tokens.Enter();
-        int line = tokens.Current.Line, start = Output.PositionOn(line);
+        tokens.Enter(); // bounds the nesting
+        int line = tokens.Current.Line;
+        int start = Output.PositionOn(line);
         LuaOperand left = ParseUnary(start);
         while (tokens.Current.Kind == TokenKind.Symbol
             && Priorities.TryGetValue(tokens.Current.Text, out (int Left, int Right) priority) && priority.Left > limit)
@@ -181,11 +182,11 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
             }
 
             if (isConcat)
-                ConvertForConcat(left);
-            Copy();
+                WrapLastOperandForConcat(left);
+            CopyToken();
             LuaOperand right = Parse(priority.Right);
             if (isConcat)
-                ConvertForConcat(right);
+                WrapLastOperandForConcat(right);
             left = new LuaOperand(isConcat ? OperandKind.Concat : OperandKind.Other, start);
         }
 
@@ -198,7 +199,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         if (tokens.Current.Is("#"))
         {
             Output.Append(" (");
-            Copy();
+            CopyToken();
             Parse(UnaryPriority);
             Output.Append("+0.0)");
             return new LuaOperand(OperandKind.Number, start);
@@ -206,7 +207,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
 
         if (!tokens.Current.Is("-") && !tokens.Current.Is("not"))
             return ParseSimple(start);
-        Copy();
+        CopyToken();
         LuaOperand operand = Parse(UnaryPriority);
         return new LuaOperand(operand.Kind == OperandKind.Number ? OperandKind.Number : OperandKind.Other, start);
     }
@@ -224,19 +225,19 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
                 CopyString();
                 return new LuaOperand(OperandKind.String, start);
             case TokenKind.Symbol when token.Text is "nil" or "true" or "false":
-                Copy();
+                CopyToken();
                 return new LuaOperand(OperandKind.Other, start);
             case TokenKind.Symbol when token.Text == "...":
                 if (!Scope.IsVariadic)
                     throw tokens.Error("cannot use '...' outside a vararg function");
                 Scope.UsesVarargs = true;
-                Copy();
+                CopyToken();
                 return new LuaOperand(OperandKind.Other, start);
             case TokenKind.Symbol when token.Text == "{":
                 ParseTable();
                 return new LuaOperand(OperandKind.Other, start);
             case TokenKind.Symbol when token.Text == "function":
-                Copy();
+                CopyToken();
                 statements.FunctionBody(hasSelf: false, token.Line);
                 return new LuaOperand(OperandKind.Other, start);
             default:
@@ -253,27 +254,27 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     private void ParseTable()
     {
         int line = tokens.Current.Line;
-        Copy(); // "{"
+        CopyExpected("{");
         while (!tokens.Current.Is("}"))
         {
             if (tokens.Current.Is("["))
             {
                 ParseIndex();
-                Take("=");
+                CopyExpected("=");
             }
             else if (tokens.Current.Kind == TokenKind.Name && tokens.PeekNext().Is("="))
             {
                 CopyFieldKey();
-                Copy(); // "="
+                CopyExpected("=");
             }
 
             Parse();
             if (!tokens.Current.Is(",") && !tokens.Current.Is(";"))
                 break;
-            Copy();
+            CopyToken();
         }
 
-        TakeClosing("}", "{", line);
+        CopyClosing("}", "{", line);
     }
 
     // Lua 5.4 reserves "goto", so a field of that name is written as a string key, here and in ParseField.
@@ -287,7 +288,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
     /// <summary>Translates an index in square brackets.</summary>
     private LuaOperand ParseIndex()
     {
-        Copy();
+        CopyExpected("[");
         LuaToken token = tokens.Current;
         LuaOperand key;
         bool isPlainInteger = token.Kind == TokenKind.Number && tokens.PeekNext().Is("]")
@@ -304,7 +305,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
             key = Parse() with { Name = token.Kind == TokenKind.String ? token.Value : "" };
         }
 
-        Take("]");
+        CopyExpected("]");
         return key;
     }
 
@@ -336,7 +337,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
 
         if (!token.Is(":"))
             return false;
-        Copy();
+        CopyToken();
         CopyName();
         ParseArguments();
         operand = new LuaOperand(OperandKind.Call, start);
@@ -374,10 +375,10 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
             throw tokens.Error("function arguments expected");
         if (token.Line != tokens.LastLine)
             throw tokens.Error("ambiguous syntax (function call x new statement)");
-        Copy();
+        CopyToken();
         if (!tokens.Current.Is(")"))
             ParseList();
-        TakeClosing(")", "(", token.Line);
+        CopyClosing(")", "(", token.Line);
     }
 
     /// <summary>
@@ -408,8 +409,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return new LuaOperand(OperandKind.Other, left.Start);
     }
 
-    // Wraps the operand that was written last in the function that formats numbers.
-    private void ConvertForConcat(in LuaOperand operand)
+    private void WrapLastOperandForConcat(in LuaOperand operand)
     {
         if (operand.Kind is OperandKind.String or OperandKind.Concat)
             return;

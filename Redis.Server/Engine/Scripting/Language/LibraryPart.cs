@@ -14,7 +14,7 @@ internal sealed class LibraryPart
 
     private readonly string _source;
     private readonly List<LuaToken> _tokens = [];
-    private readonly List<int> _ends = []; // the offset just past each token
+    private readonly List<int> _tokenEnds = []; // the offset just past each token
     private readonly Dictionary<int, int> _closings = []; // opening token index to closing token index
     private readonly List<Statement> _statements = [];
 
@@ -25,7 +25,7 @@ internal sealed class LibraryPart
         for (LuaToken token = lexer.Next(); token.Kind != TokenKind.End; token = lexer.Next())
         {
             _tokens.Add(token);
-            _ends.Add(lexer.Position);
+            _tokenEnds.Add(lexer.Position);
         }
     }
 
@@ -141,11 +141,11 @@ internal sealed class LibraryPart
                 return Is(at + 1, ",") && IsCallFree(at + 2, last) ? _tokens[at].Value : null;
         }
 
-        return Is(at, "{") && ClosesAt(at, last) && IsCallFree(at, last) ? NameIn(at, last) : null;
+        return Is(at, "{") && ClosesAt(at, last) && IsCallFree(at, last) ? FunctionNameIn(at, last) : null;
     }
 
     /// <summary>Returns the "function_name" field of a table constructor if it is a single string literal.</summary>
-    private string? NameIn(int first, int last)
+    private string? FunctionNameIn(int first, int last)
     {
         string? name = null;
         for (int i = first + 1; i < last; i++)
@@ -169,7 +169,10 @@ internal sealed class LibraryPart
         return name;
     }
 
-    /// <summary>Whether the expression yields a constant or a new object, which no other variable can alias.</summary>
+    /// <summary>
+    /// Whether the expression yields a constant or a new object. If x were an alias of y, "x.field = value" would
+    /// change y too, and could not be removed with x.
+    /// </summary>
     private bool IsUnaliased(int first, int last)
     {
         if (Is(first, "function"))
@@ -187,7 +190,7 @@ internal sealed class LibraryPart
         return true;
     }
 
-    /// <summary>Whether the expression contains no function call.</summary>
+    /// <summary>Whether the expression is not empty, and calls nothing outside the bodies of functions.</summary>
     private bool IsCallFree(int first, int last)
     {
         for (int i = first; i <= last; i++)
@@ -273,8 +276,8 @@ internal sealed class LibraryPart
         char[] part = _source.ToCharArray();
         foreach (Statement statement in statements)
         {
-            int endOfPrevious = statement.Start > 0 ? _ends[statement.Start - 1] : 0;
-            for (int i = endOfPrevious; i < _ends[statement.End - 1]; i++)
+            int endOfPrevious = statement.Start > 0 ? _tokenEnds[statement.Start - 1] : 0;
+            for (int i = endOfPrevious; i < _tokenEnds[statement.End - 1]; i++)
             {
                 if (part[i] is not ('\n' or '\r'))
                     part[i] = ' ';

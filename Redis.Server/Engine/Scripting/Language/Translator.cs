@@ -59,7 +59,7 @@ internal sealed class Translator
         Emitter output = translator.Output;
         output.Append($"local {ConcatFunction},{BoundFunction},{ArgFunction},{ReturnFunction},{ModuloFunction}");
         output.Append($"{(isPortable ? "," + PowerFunction : "")}=... return function(...)");
-        translator.Block(new FunctionScope(null, isVariadic: true));
+        translator.FunctionBlock(new FunctionScope(null, isVariadic: true));
         if (translator.Tokens.Current.Kind != TokenKind.End)
             throw translator.Tokens.Expected("<eof>");
         output.Append("\nend");
@@ -72,15 +72,15 @@ internal sealed class Translator
     /// </summary>
     public void FunctionBody(bool hasSelf, int line)
     {
-        Tokens.Enter();
+        Tokens.Enter(); // bounds the nesting
         List<string> names = hasSelf ? ["self"] : [];
-        Take("(");
+        CopyExpected("(");
         bool isVariadic = false;
         while (!Tokens.Current.Is(")"))
         {
             if (Tokens.Current.Is("..."))
             {
-                Copy();
+                CopyToken();
                 isVariadic = true;
                 break;
             }
@@ -90,25 +90,25 @@ internal sealed class Translator
             names.Add(CopyName());
             if (!Tokens.Current.Is(","))
                 break;
-            Copy();
+            CopyToken();
             if (Tokens.Current.Is(")"))
                 throw Tokens.Error("<name> or '...' expected");
         }
 
-        Take(")");
+        CopyExpected(")");
         int bodyAt = Output.Position;
         FunctionScope scope = new(Scope, isVariadic);
         names.ForEach(scope.Declare);
-        Block(scope);
+        FunctionBlock(scope);
 
         // Lua 5.1 provides 'arg' only if the body does not use '...'.
         if (isVariadic && scope is { UsesArg: true, UsesVarargs: false })
             Output.InsertAt(bodyAt, ArgTable);
-        TakeClosing("end", "function", line);
+        CopyClosing("end", "function", line);
         Tokens.Leave();
     }
 
-    private void Block(FunctionScope scope)
+    private void FunctionBlock(FunctionScope scope)
     {
         FunctionScope outer = Scope;
         _expressions.Scope = scope;
@@ -123,7 +123,7 @@ internal sealed class Translator
         Scope.CloseBlock(mark);
     }
 
-    private void Loop()
+    private void LoopBody()
     {
         Scope.LoopDepth++;
         Block();
@@ -137,7 +137,7 @@ internal sealed class Translator
         {
             bool isLast = Statement();
             if (Tokens.Current.Is(";"))
-                Copy();
+                CopyToken();
             if (isLast)
                 break;
         }
@@ -158,16 +158,16 @@ internal sealed class Translator
                 If(line);
                 return false;
             case "while":
-                Copy();
+                CopyToken();
                 _expressions.Parse();
-                Take("do");
-                Loop();
-                TakeClosing("end", "while", line);
+                CopyExpected("do");
+                LoopBody();
+                CopyClosing("end", "while", line);
                 return false;
             case "do":
-                Copy();
+                CopyToken();
                 Block();
-                TakeClosing("end", "do", line);
+                CopyClosing("end", "do", line);
                 return false;
             case "for":
                 For(line);
@@ -185,7 +185,7 @@ internal sealed class Translator
                 Return();
                 return true;
             case "break":
-                Copy();
+                CopyToken();
                 if (Scope.LoopDepth <= 0)
                     throw Tokens.Error("no loop to break");
                 return true;
@@ -197,41 +197,41 @@ internal sealed class Translator
 
     private void If(int line)
     {
-        Copy();
+        CopyToken();
         _expressions.Parse();
-        Take("then");
+        CopyExpected("then");
         Block();
         while (Tokens.Current.Is("elseif"))
         {
-            Copy();
+            CopyToken();
             _expressions.Parse();
-            Take("then");
+            CopyExpected("then");
             Block();
         }
 
         if (Tokens.Current.Is("else"))
         {
-            Copy();
+            CopyToken();
             Block();
         }
 
-        TakeClosing("end", "if", line);
+        CopyClosing("end", "if", line);
     }
 
     private void For(int line)
     {
-        Copy();
+        CopyToken();
         int mark = Scope.OpenBlock();
         List<string> names = [CopyName()];
         if (Tokens.Current.Is("="))
         {
-            Copy();
+            CopyToken();
             _expressions.ParseBound();
-            Take(",");
+            CopyExpected(",");
             _expressions.ParseBound();
             if (Tokens.Current.Is(","))
             {
-                Copy();
+                CopyToken();
                 _expressions.ParseBound(isStep: true);
             }
         }
@@ -239,11 +239,11 @@ internal sealed class Translator
         {
             while (Tokens.Current.Is(","))
             {
-                Copy();
+                CopyToken();
                 names.Add(CopyName());
             }
 
-            Take("in");
+            CopyExpected("in");
             _expressions.ParseList();
         }
         else
@@ -251,34 +251,34 @@ internal sealed class Translator
             throw Tokens.Error("'=' or 'in' expected");
         }
 
-        Take("do");
+        CopyExpected("do");
         names.ForEach(Scope.Declare);
-        Loop();
+        LoopBody();
         Scope.CloseBlock(mark);
-        TakeClosing("end", "for", line);
+        CopyClosing("end", "for", line);
     }
 
     private void Repeat(int line)
     {
-        Copy();
+        CopyToken();
         int mark = Scope.OpenBlock();
         Scope.LoopDepth++;
         Statements();
         Scope.LoopDepth--;
-        TakeClosing("until", "repeat", line);
-        _expressions.Parse();
+        CopyClosing("until", "repeat", line);
+        _expressions.Parse(); // the condition still sees the body's locals
         Scope.CloseBlock(mark);
     }
 
     private void Function(int line)
     {
-        Copy();
+        CopyToken();
         CopyName();
         bool hasSelf = false;
         while (!hasSelf && (Tokens.Current.Is(".") || Tokens.Current.Is(":")))
         {
             hasSelf = Tokens.Current.Is(":");
-            Copy();
+            CopyToken();
             CopyName();
         }
 
@@ -287,10 +287,10 @@ internal sealed class Translator
 
     private void Local(int line)
     {
-        Copy();
+        CopyToken();
         if (Tokens.Current.Is("function"))
         {
-            Copy();
+            CopyToken();
             Scope.DeclareFunction(CopyName());
             FunctionBody(hasSelf: false, line);
             return;
@@ -299,13 +299,13 @@ internal sealed class Translator
         List<string> names = [CopyName()];
         while (Tokens.Current.Is(","))
         {
-            Copy();
+            CopyToken();
             names.Add(CopyName());
         }
 
         if (Tokens.Current.Is("="))
         {
-            Copy();
+            CopyToken();
             _expressions.ParseList();
         }
 
@@ -315,14 +315,14 @@ internal sealed class Translator
 
     private void Return()
     {
-        Copy();
+        CopyToken();
         if (IsBlockEnd(Tokens.Current) || Tokens.Current.Is(";"))
             return;
         int start = Output.PositionOn(Tokens.Current.Line);
         LuaOperand first = _expressions.Parse();
         if (Tokens.Current.Is(","))
         {
-            Copy();
+            CopyToken();
             _expressions.ParseList();
         }
         else if (first.Kind == OperandKind.Call && !first.IsSourceFunction)
@@ -348,24 +348,23 @@ internal sealed class Translator
             throw Tokens.Error("syntax error");
         while (Tokens.Current.Is(","))
         {
-            Copy();
+            CopyToken();
             if (!_expressions.ParsePrimary().IsAssignable)
                 throw Tokens.Error("syntax error");
         }
 
-        Take("=");
+        CopyExpected("=");
         _expressions.ParseList();
         Output.Append(";");
     }
 
     /// <summary>Copies the current token to the output and advances.</summary>
-    private void Copy() => _expressions.Copy();
+    private void CopyToken() => _expressions.CopyToken();
 
     private string CopyName() => _expressions.CopyName();
 
-    /// <summary>Copies the given symbol, or throws a syntax error if another token comes next.</summary>
-    private void Take(string symbol) => _expressions.Take(symbol);
+    private void CopyExpected(string symbol) => _expressions.CopyExpected(symbol);
 
-    private void TakeClosing(string closing, string opening, int line) =>
-        _expressions.TakeClosing(closing, opening, line);
+    private void CopyClosing(string closing, string opening, int line) =>
+        _expressions.CopyClosing(closing, opening, line);
 }

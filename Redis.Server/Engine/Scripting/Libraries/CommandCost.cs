@@ -14,20 +14,21 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 /// <remarks>
 /// The figures are in instructions, and a divisor is the number of bytes or elements for one instruction. They decide
-/// where a script stops, so a change needs a group version.
+/// where a script stops, so a change needs a group version. The named rates, such as SetElement and Lookup, are those
+/// of <c>WorkCost</c>.
 /// </remarks>
 internal sealed class CommandCost(CommandContext context)
 {
     private readonly List<KeyPosition> _keys = [];
-    private long _lengthBefore;
+    private long _stringLengthBefore;
 
-    // If set, it counts instead of the work that the handler reports.
+    // If set, it counts instead of the initial charge and the work that the handler reports.
     private long? _fixedCost;
 
     /// <summary>Call before the command runs.</summary>
     public void Begin(Command command, CommandArgs args)
     {
-        _lengthBefore = MayGrowString(command) ? BytesOf(context.Keyspace.Peek(args[1])) : 0;
+        _stringLengthBefore = MayGrowString(command) ? BytesOf(context.Keyspace.Peek(args[1])) : 0;
         if (context.Version < GroupVersion.ActualWork)
             _fixedCost = WorstCase(command, args);
         else if (SubtractsItself(command, args))
@@ -35,31 +36,34 @@ internal sealed class CommandCost(CommandContext context)
         else
             _fixedCost = null;
 
-        // The handler adds the work that it reports to this initial charge, and End reads the sum.
-        context.Request.Work = command.Name switch
-        {
-            "bitop" or "digest" => OfStrings(command, args) * 2,
-            "delex" when args.Count > 3 && IsDigestCondition(args, 2) => OfStrings(command, args),
-            "set" when args.Count > 4 && IsDigestCondition(args, 3) => OfStrings(command, args),
-            "keys" => context.Keyspace.Count * (4L + args[1].Length / 4),
-            "scan" => OfScan(args, firstOption: 2, context.Keyspace.Count),
-            "hscan" or "sscan" or "zscan" => OfScan(args, firstOption: 3, CountOf(context.Keyspace.Peek(args[1]))),
-            "lindex" or "lset" or "lrange" => OfSeek(args),
-            "pfadd" or "incrbyfloat" or "hincrbyfloat" => 200,
-            "pfdebug" => (args.Count - 1L) * Registers,
-            "pfselftest" => 100_000_000,
-            "flushall" or "flushdb" or "swapdb" => 1000,
-            _ => 0,
-        };
+        context.Request.Work = InitialCharge(command, args); // the handler adds the work that it reports
     }
 
     /// <summary>Returns the cost of the command that has just run.</summary>
-    public long End(Command command, CommandArgs args)
+    public long End(Command command, CommandArgs args) =>
+        (_fixedCost ?? context.Request.Work) + OfStoredResult(command, args);
+
+    private long InitialCharge(Command command, CommandArgs args) => command.Name switch
     {
-        long cost = _fixedCost ?? context.Request.Work;
+        "bitop" or "digest" => OfStrings(command, args) * 2,
+        "delex" when args.Count > 3 && IsDigestCondition(args, 2) => OfStrings(command, args),
+        "set" when args.Count > 4 && IsDigestCondition(args, 3) => OfStrings(command, args),
+        "keys" => context.Keyspace.Count * (4L + args[1].Length / 4),
+        "scan" => OfScan(args, firstOption: 2, context.Keyspace.Count),
+        "hscan" or "sscan" or "zscan" => OfScan(args, firstOption: 3, CountOf(context.Keyspace.Peek(args[1]))),
+        "lindex" or "lset" or "lrange" => OfSeek(args),
+        "pfadd" or "incrbyfloat" or "hincrbyfloat" => 200,
+        "pfdebug" => (args.Count - 1L) * Registers,
+        "pfselftest" => 100_000_000,
+        "flushall" or "flushdb" or "swapdb" => 1000,
+        _ => 0,
+    };
+
+    private long OfStoredResult(Command command, CommandArgs args)
+    {
         if (MayGrowString(command))
-            return cost + (BytesOf(context.Keyspace.Peek(args[1])) - _lengthBefore) / 8;
-        return command.Name is "zrangestore" ? cost + OfValue(context.Keyspace.Peek(args[1]), SortedElement) : cost;
+            return (BytesOf(context.Keyspace.Peek(args[1])) - _stringLengthBefore) / 8;
+        return command.Name is "zrangestore" ? OfValue(context.Keyspace.Peek(args[1]), SortedElement) : 0;
     }
 
     private static bool IsDigestCondition(CommandArgs args, int position) =>
@@ -78,10 +82,10 @@ internal sealed class CommandCost(CommandContext context)
     {
         "sunion" or "sunionstore" => OfSources(command, args, SetElement),
         "zunion" or "zunionstore" => OfSources(command, args, SortedElement),
-        "sinter" or "sinterstore" or "sintercard" => OfFilter(command, args, SetElement, isDifference: false),
-        "zinter" or "zinterstore" or "zintercard" => OfFilter(command, args, SortedElement, isDifference: false),
-        "sdiff" or "sdiffstore" => OfFilter(command, args, SetElement, isDifference: true),
-        "zdiff" or "zdiffstore" => OfFilter(command, args, SortedElement, isDifference: true),
+        "sinter" or "sinterstore" or "sintercard" => OfLookups(command, args, SetElement, isDifference: false),
+        "zinter" or "zinterstore" or "zintercard" => OfLookups(command, args, SortedElement, isDifference: false),
+        "sdiff" or "sdiffstore" => OfLookups(command, args, SetElement, isDifference: true),
+        "zdiff" or "zdiffstore" => OfLookups(command, args, SortedElement, isDifference: true),
         "sort" or "sort_ro" => OfSort(args),
         "copy" or "dump" => OfValue(context.Keyspace.Peek(args[1]), SetElement) * 2,
         "restore" or "restore-asking" => args[3].Length * 4L,
@@ -134,7 +138,7 @@ internal sealed class CommandCost(CommandContext context)
     /// The cost of a difference or an intersection, which looks up the elements of its first or smallest source in the
     /// other sources.
     /// </summary>
-    private long OfFilter(Command command, CommandArgs args, int perElement, bool isDifference)
+    private long OfLookups(Command command, CommandArgs args, int perElement, bool isDifference)
     {
         FindSources(command, args);
         RedisValue walked = default;

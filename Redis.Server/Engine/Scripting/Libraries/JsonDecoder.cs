@@ -11,11 +11,12 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
 {
-    // A script is charged one instruction for this many bytes that are searched for NUL, or parsed. Before
-    // GroupVersion.ActualWork, LegacyBytes covers both steps.
-    private const int SearchedBytes = 256;
-    private const int ParsedBytes = 5;
-    private const int LegacyBytes = 4;
+    // A script is charged for searching the text for NUL, and for the part that is parsed. Before
+    // GroupVersion.ActualWork, the legacy rate covers both steps, and never costs less. Charge counts at every group
+    // version, and Spend only from GroupVersion.ScriptCosts on.
+    private const int SearchedBytesPerInstruction = 256;
+    private const int ParsedBytesPerInstruction = 5;
+    private const int LegacyBytesPerInstruction = 4;
 
     // The instructions for each part of a string that ends at an escape or at the closing quote.
     private const int StringPartCost = 3;
@@ -33,7 +34,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         if (json is [0, _, ..] or [_, 0, ..])
             throw new LuaErrorException("JSON parser does not support UTF-16 or UTF-32");
 
-        machine.Charge(lua, json.Length / (machine.ChargesActualWork ? SearchedBytes : LegacyBytes));
+        int bytesPerInstruction = machine.ChargesActualWork ? SearchedBytesPerInstruction : LegacyBytesPerInstruction;
+        machine.Charge(lua, json.Length / bytesPerInstruction);
         Parser parser = new(LuaToReply.TruncateAtNul(json), machine, lua, options, _text);
         try
         {
@@ -41,9 +43,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         }
         finally
         {
-            // Charge only for the part that was parsed. Both charges together never exceed the one by LegacyBytes.
             if (machine.ChargesActualWork)
-                machine.Charge(lua, parser.Position / ParsedBytes);
+                machine.Charge(lua, parser.Position / ParsedBytesPerInstruction);
         }
 
         return 1;
@@ -63,14 +64,14 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         public void PushDocument()
         {
             PushValue(depth: 1);
-            if (Peek() != 0)
+            if (SkipSpaceAndPeek() != 0)
                 throw Unexpected("the end");
         }
 
         private void PushValue(int depth)
         {
             machine.Spend(LuaArguments.ValueCost);
-            char first = Peek();
+            char first = SkipSpaceAndPeek();
             if (first is '{' or '[')
                 PushTable(isArray: first == '[', depth);
             else if (first == '"')
@@ -97,7 +98,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                 lua.SetMetatable(-2);
             }
 
-            for (long index = 1; Peek() != (isArray ? ']' : '}'); index++)
+            char closingBracket = isArray ? ']' : '}';
+            for (long index = 1; SkipSpaceAndPeek() != closingBracket; index++)
             {
                 if (index > 1)
                     Skip(',', isArray ? "comma or array end" : "comma or object end");
@@ -108,7 +110,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
                     continue;
                 }
 
-                if (Peek() != '"')
+                if (SkipSpaceAndPeek() != '"')
                     throw Unexpected("object key string");
 
                 lua.Push(ReadString("object key string"));
@@ -210,8 +212,8 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
             throw Error(expected, "invalid number", Position);
         }
 
-        /// <summary>Skips white space and returns the next character, or zero at the end.</summary>
-        private char Peek()
+        /// <summary>Returns zero at the end.</summary>
+        private char SkipSpaceAndPeek()
         {
             while (_rest is [(byte)' ' or (byte)'\t' or (byte)'\n' or (byte)'\r', ..])
                 _rest = _rest[1..];
@@ -219,7 +221,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         }
 
         private void Skip(char punctuation, string expected) =>
-            _rest = Peek() == punctuation ? _rest[1..] : throw Unexpected(expected);
+            _rest = SkipSpaceAndPeek() == punctuation ? _rest[1..] : throw Unexpected(expected);
 
         private bool TrySkip(ReadOnlySpan<byte> word)
         {
@@ -236,7 +238,7 @@ internal sealed class JsonDecoder(LuaMachine machine, JsonOptions options)
         /// </summary>
         private LuaErrorException Unexpected(string expected)
         {
-            char first = Peek();
+            char first = SkipSpaceAndPeek();
             int start = Position;
             if (PunctuationName(first) is { } name)
                 return Error(expected, name, start);

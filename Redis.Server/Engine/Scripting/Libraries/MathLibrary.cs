@@ -20,16 +20,11 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     private const long Rand48Mask = (1L << 48) - 1;
     private const int Rand48DroppedBits = 17;
 
-    // math.random has three generators. It uses the entry's until the script calls math.randomseed, which sets either
-    // _rand48 or _random. A machine is "metered" from GroupVersion.ScriptCosts on. That version also introduced Redis's
-    // seeded sequence, and older log entries must still draw their original numbers.
-    private readonly DeterministicRandom _seededRandom = new();
-
-    // Refers to _seededRandom after math.randomseed at an older group version; otherwise null.
-    private DeterministicRandom? _random;
-
-    // The state of Redis's generator (POSIX lrand48) after math.randomseed in a metered machine; otherwise null.
-    private long? _rand48;
+    // math.random uses the entry's generator until the script calls math.randomseed. That starts Redis's generator,
+    // lrand48, in a "metered" machine (from GroupVersion.ScriptCosts on). In older entries it starts _legacyRandom.
+    private readonly DeterministicRandom _legacyRandom = new();
+    private bool _isLegacySeeded;
+    private long? _rand48State; // null unless it is seeded
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
         [("frexp", SplitExponent), ("cosh", CheckedUnary("cosh", Math.Cosh)), ("sinh", CheckedUnary("sinh", Math.Sinh)),
@@ -65,8 +60,8 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     /// <summary>Discards the previous script's math.randomseed.</summary>
     public void Begin()
     {
-        _random = null;
-        _rand48 = null;
+        _isLegacySeeded = false;
+        _rand48State = null;
     }
 
     /// <summary>
@@ -212,21 +207,21 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     {
         if (machine.IsMetered)
         {
-            _rand48 = (long)unchecked((uint)LuaNumbers.Truncate(lua.Number(1))) << 16 | Rand48LowSeed;
+            _rand48State = (long)unchecked((uint)LuaNumbers.Truncate(lua.Number(1))) << 16 | Rand48LowSeed;
             return 0;
         }
 
-        _seededRandom.Seed(0, LuaNumbers.Truncate(lua.Number(1)));
-        _random = _seededRandom;
+        _legacyRandom.Seed(0, LuaNumbers.Truncate(lua.Number(1)));
+        _isLegacySeeded = true;
         return 0;
     }
 
     private double Draw()
     {
-        if (_rand48 is not { } state)
-            return (_random ?? entryRandom()).NextDouble();
+        if (_rand48State is not { } state)
+            return (_isLegacySeeded ? _legacyRandom : entryRandom()).NextDouble();
         state = unchecked(state * Rand48Multiplier + Rand48Increment) & Rand48Mask;
-        _rand48 = state;
+        _rand48State = state;
         return (double)((state >> Rand48DroppedBits) % int.MaxValue) / int.MaxValue;
     }
 
@@ -237,7 +232,7 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     private double Bound(LuaThread lua, int index)
     {
         double bound = LuaArguments.Number(lua, index, "random");
-        return _rand48 is null ? Math.Floor(bound) : Math.Truncate(bound);
+        return _rand48State is null ? Math.Floor(bound) : Math.Truncate(bound);
     }
 
     /// <summary>Implements math.random([m [, n]]).</summary>

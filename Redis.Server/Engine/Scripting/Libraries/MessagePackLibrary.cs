@@ -10,7 +10,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 {
-    private const int MaxNesting = 16;
+    private const int MaxPackDepth = 16;
     private const int MaxUnpackDepth = 1000;
     private const int ResultBytesPerInstruction = 16;
     private const int CopiedBytesPerInstruction = 32;
@@ -18,7 +18,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     private readonly ResultBuffer _output = new(machine);
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
-        [("pack", Pack), ("unpack", lua => Unpack(lua, "unpack", int.MaxValue, 0, isAll: true)),
+        [("pack", Pack), ("unpack", lua => Unpack(lua, "unpack", limit: int.MaxValue, offset: 0, isAll: true)),
             ("unpack_one", UnpackOne), ("unpack_limit", UnpackLimit)];
 
     private int Pack(LuaThread lua)
@@ -41,7 +41,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     }
 
     /// <summary>Encodes the value on top of the stack.</summary>
-    private void Append(LuaThread lua, int level)
+    private void Append(LuaThread lua, int depth)
     {
         machine.Spend(LuaArguments.ValueCost);
         switch (lua.TypeOf(-1))
@@ -50,21 +50,21 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
                 AppendText(lua.Bytes(-1));
                 break;
             case LuaType.Boolean:
-                Byte(lua.IsTrue(-1) ? 0xC3 : 0xC2);
+                WriteByte(lua.IsTrue(-1) ? 0xC3 : 0xC2);
                 break;
             case LuaType.Number:
                 AppendNumber(lua.Number(-1));
                 break;
-            case LuaType.Table when level < MaxNesting:
-                AppendTable(lua, level);
+            case LuaType.Table when depth < MaxPackDepth:
+                AppendTable(lua, depth);
                 break;
             default:
-                Byte(0xC0); // nil, also for unsupported types and for tables that are nested too deeply
+                WriteByte(0xC0); // nil, also for unsupported types and for tables that are nested too deeply
                 break;
         }
     }
 
-    private void Byte(int value) => _output.Write([(byte)value]);
+    private void WriteByte(int value) => _output.Write([(byte)value]);
 
     /// <summary>
     /// Writes a format byte, followed by the low <paramref name="bytes"/> bytes of a value, big-endian.
@@ -82,7 +82,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     {
         machine.Spend(text.Length / CopiedBytesPerInstruction);
         if (text.Length < 32)
-            Byte(0xA0 | text.Length);
+            WriteByte(0xA0 | text.Length);
         else if (text.Length <= 0xFF)
             WriteHeader(0xD9, text.Length, 1);
         else if (text.Length <= 0xFFFF)
@@ -113,7 +113,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         switch (value)
         {
             case >= 0 and <= 127:
-                Byte((int)value);
+                WriteByte((int)value);
                 break;
             case >= 0 and <= 0xFF:
                 WriteHeader(0xCC, value, 1);
@@ -128,7 +128,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
                 WriteHeader(0xCF, value, 8);
                 break;
             case >= -32:
-                Byte((int)value);
+                WriteByte((int)value);
                 break;
             case >= sbyte.MinValue:
                 WriteHeader(0xD0, value, 1);
@@ -145,7 +145,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         }
     }
 
-    private void AppendTable(LuaThread lua, int level)
+    private void AppendTable(LuaThread lua, int depth)
     {
         lua.TryReserve(4);
         LuaArguments.ChargeTable(machine, lua, _output.Length);
@@ -165,15 +165,15 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         }
 
         if (isArray && max == count)
-            AppendArray(lua, level, count);
+            AppendArray(lua, depth, count);
         else
-            AppendMap(lua, level, count);
+            AppendMap(lua, depth, count);
     }
 
-    private void AppendArray(LuaThread lua, int level, int count)
+    private void AppendArray(LuaThread lua, int depth, int count)
     {
         if (count <= 15)
-            Byte(0x90 | count);
+            WriteByte(0x90 | count);
         else if (count <= 0xFFFF)
             WriteHeader(0xDC, count, 2);
         else
@@ -181,15 +181,15 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         for (int i = 1; i <= count; i++)
         {
             lua.GetRaw(-1, i);
-            Append(lua, level + 1);
+            Append(lua, depth + 1);
             lua.Pop();
         }
     }
 
-    private void AppendMap(LuaThread lua, int level, int count)
+    private void AppendMap(LuaThread lua, int depth, int count)
     {
         if (count <= 15)
-            Byte(0x80 | count);
+            WriteByte(0x80 | count);
         else if (count <= 0xFFFF)
             WriteHeader(0xDE, count, 2);
         else
@@ -198,9 +198,9 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         while (lua.Next(-2))
         {
             lua.PushCopy(-2);
-            Append(lua, level + 1);
+            Append(lua, depth + 1);
             lua.Pop();
-            Append(lua, level + 1);
+            Append(lua, depth + 1);
             lua.Pop();
         }
     }
@@ -208,7 +208,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     private int UnpackOne(LuaThread lua)
     {
         long offset = LuaArguments.Integer(lua, 2, "unpack_one", 0);
-        return Unpack(lua, "unpack_one", 1, offset, isAll: false);
+        return Unpack(lua, "unpack_one", limit: 1, offset, isAll: false);
     }
 
     private int UnpackLimit(LuaThread lua)
@@ -247,7 +247,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
         if (isAll)
             return count;
         lua.Push(position < data.Length ? (double)position : -1.0);
-        lua.Insert(2);
+        lua.Insert(2); // between the input and the decoded values
         return count + 1;
     }
 
@@ -293,7 +293,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
                 lua.Push((double)((long)ReadUnsigned(data, ref position, bits / 8) << (64 - bits) >> (64 - bits)));
                 break;
             case 0xD9 or 0xDA or 0xDB:
-                PushText(lua, data, ref position, 1 << (kind - 0xD9));
+                PushText(lua, data, ref position, lengthBytes: 1 << (kind - 0xD9));
                 break;
             case 0xDC or 0xDD:
                 PushArray(lua, data, ref position, (long)ReadUnsigned(data, ref position, kind == 0xDC ? 2 : 4), depth);

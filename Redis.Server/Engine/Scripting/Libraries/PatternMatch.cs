@@ -10,9 +10,10 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 /// <remarks>
 /// Steps count toward the instruction limit, which stops catastrophic backtracking. Old log entries must stop at the
-/// same point, so the costs are fixed: one step for an item, for each length tried of '*', '+' and '-', and for 16
-/// bytes of a greedy run. From GroupVersion.ScriptCosts on (a "metered" machine), a step is charged for the bytes of
-/// the pattern and the text that it reads. Spend charges only a metered machine. Any other is charged through Charge.
+/// same point, so there are two fixed ways of counting. A "metered" machine (from GroupVersion.ScriptCosts on) counts
+/// each step and the bytes that it reads through <c>Spend</c>, which throws at the limit. An older machine ignores
+/// <c>Spend</c>. It counts a step for an item, for each length tried of '*', '+' and '-', and for 16 bytes of a greedy
+/// run, and sets <c>IsAborted</c> at the limit.
 /// </remarks>
 internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> pattern)
 {
@@ -25,6 +26,8 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     // The length of the capture "()".
     private const int NoText = -1;
 
+    private const int NoMatch = -1;
+
     private readonly ReadOnlySpan<byte> _text = text;
 
     // A zero byte ends a pattern in Lua 5.1.
@@ -34,7 +37,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     private CaptureList _captures;
     private State _state;
     private int _choiceCount;
-    private int _unchargedSteps;
+    private int _unchargedSteps; // an older machine is charged in batches
 
     /// <summary>Whether the script has reached its instruction limit, so that matching should be abandoned.</summary>
     public bool IsAborted { get; private set; }
@@ -64,7 +67,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
                 break;
         }
 
-        return -1;
+        return NoMatch;
     }
 
     /// <summary>
@@ -87,7 +90,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         switch (item.Kind)
         {
             case PatternItemKind.One:
-                return TryConsume(RunLength(item, rest, max: 1) == 1 ? 1 : -1);
+                return TryConsume(RunLength(item, rest, max: 1) == 1 ? 1 : NoMatch);
             case PatternItemKind.Optional:
                 if (RunLength(item, rest, max: 1) != 0)
                     PushChoice(item, ref choices, first: 1, last: 0);
@@ -106,7 +109,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
                 PushChoice(item, ref choices, first: 0, last: rest.Length);
                 return true;
             case PatternItemKind.Open or PatternItemKind.Close or PatternItemKind.Position:
-                Mark(item.Kind);
+                MarkCapture(item.Kind);
                 return true;
             case PatternItemKind.BackReference:
                 return TryConsume(BackReferenceLength(rest, item.Operand[0] - '1'));
@@ -136,7 +139,8 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     {
         for (; _choiceCount > 0; _choiceCount--)
         {
-            (_state, PatternItemKind kind, int itemStart, int limit) = choices[_choiceCount - 1];
+            (State afterRepetition, PatternItemKind kind, int itemStart, int limit) = choices[_choiceCount - 1];
+            _state = afterRepetition;
             bool isLazy = kind == PatternItemKind.Lazy;
             int itemLength = _state.Pattern - itemStart;
             machine.Spend(isLazy ? itemLength : 1);
@@ -160,7 +164,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     }
 
     /// <summary>Opens or closes a capture, or captures the current position.</summary>
-    private void Mark(PatternItemKind kind)
+    private void MarkCapture(PatternItemKind kind)
     {
         if (kind == PatternItemKind.Close)
         {
@@ -205,7 +209,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         return length >= 0;
     }
 
-    /// <summary>Counts a step toward the instruction limit, in batches. False if the limit is reached.</summary>
+    /// <summary>Counts a step toward the instruction limit. False if the match is aborted.</summary>
     private bool TryChargeStep()
     {
         if (machine.IsMetered)
@@ -236,7 +240,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         (int start, int length) = _captures[capture];
         int common = length == NoText ? 0 : rest.CommonPrefixLength(_text.Slice(start, length));
         machine.Spend((machine.ChargesActualWork ? common : length) / ScannedBytesPerInstruction);
-        return common == length ? length : -1;
+        return common == length ? length : NoMatch;
     }
 
     private static ReadOnlySpan<byte> BeforeZero(LuaMachine machine, ReadOnlySpan<byte> pattern)
@@ -256,7 +260,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     private readonly int BalancedLength(ReadOnlySpan<byte> rest, byte open, byte close)
     {
         if (!rest.StartsWith(open))
-            return -1;
+            return NoMatch;
         int length = 1, unclosed = 1;
         while (unclosed > 0 && rest[length..].IndexOfAny(open, close) is >= 0 and int skipped)
         {
@@ -266,7 +270,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         }
 
         machine.Spend(unclosed == 0 ? 0 : (rest.Length - length) / ScannedBytesPerInstruction);
-        return unclosed == 0 ? length : -1;
+        return unclosed == 0 ? length : NoMatch;
     }
 
     /// <param name="Text">The position in the text.</param>

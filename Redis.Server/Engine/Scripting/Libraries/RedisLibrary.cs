@@ -27,7 +27,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
     private const int SpareBytes = 64;
 
-    private readonly RespWriter _frame = new();
+    private readonly RespWriter _request = new();
     private readonly RespWriter _reply = new();
     private readonly CommandCost? _cost = machine.IsMetered ? new CommandCost(context) : null;
 
@@ -39,7 +39,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     [
         ("call", lua => Call(lua, raises: true)), ("pcall", lua => Call(lua, raises: false)), ("sha1hex", Sha1Hex),
         ("log", Log),
-        ("setresp", SetVersion), ("set_repl", SetReplication), ("acl_check_cmd", CheckPermission),
+        ("setresp", SetRespVersion), ("set_repl", SetReplication), ("acl_check_cmd", CheckPermission),
     ];
 
     /// <summary>The RESP version in which the script receives replies (redis.setresp).</summary>
@@ -57,14 +57,14 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         // not fail for that reason, because replicas would diverge.
         bool isRead = !context.Step.IsApplying;
         _reply.CanBeDropped = isRead;
-        _frame.CanBeDropped = isRead;
+        _request.CanBeDropped = isRead;
         _reply.MayGrowTo ??= length => context.Budget.MayBuffer(length - SpareBytes, _maxLength);
-        _frame.MayGrowTo = _reply.MayGrowTo;
+        _request.MayGrowTo = _reply.MayGrowTo;
     }
 
     public void Dispose()
     {
-        _frame.Dispose();
+        _request.Dispose();
         _reply.Dispose();
     }
 
@@ -73,16 +73,18 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         if (!TryReadArguments(lua, out string problem))
             return Fail(lua, problem, raises);
-        CommandArgs args = new(_frame.Written, _ranges.AsSpan(0, lua.Top));
+        CommandArgs args = new(_request.Written, _ranges.AsSpan(0, lua.Top));
         _reply.Clear();
-        if (AdmitCall(args, out Command? command) is { } refusal)
+        Command? command = FindCommand(args);
+        if (RefusalOf(command, args) is { } refusal)
             return Reject(lua, command, refusal, raises);
 
+        NoteIfWrite(command!);
         lua.Top = 0;
         _cost?.Begin(command!, args);
         Execute(command!, args);
         long work = _cost?.End(command!, args) ?? 0;
-        _frame.Clear(); // a long buffer must not outlive the call
+        _request.Clear(); // a long buffer must not outlive the call
         machine.Spend(work);
         return PushReply(lua, command!, raises);
     }
@@ -158,10 +160,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         }
     }
 
-    /// <summary>
-    /// Runs a command that asks about the node itself. Each node would answer differently, so a replicated script gets
-    /// the leader's reply on every replica.
-    /// </summary>
+    /// <summary>Runs a command about the node, such as INFO, whose handler is outside the engine.</summary>
     private void RunNodeLocal(NodeLocalHandler handler, CommandArgs args)
     {
         using RespWriter localReply = new() { Version = Version };
@@ -169,10 +168,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         WriteLeaderReply(localReply);
     }
 
-    /// <summary>
-    /// Runs an ordinary command whose reply differs between nodes. A replicated script gets the leader's reply on every
-    /// replica.
-    /// </summary>
+    /// <summary>Runs a command of the engine whose reply differs between nodes, such as OBJECT ENCODING.</summary>
     private void RunWithLeaderReply(Command command, CommandArgs args)
     {
         using RespWriter localReply = new() { Version = Version };
@@ -191,19 +187,23 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             _reply.Error(Abandoned);
     }
 
-    /// <summary>
-    /// Looks up the command. Returns the error if the script may not call it, or null if it may. If the call is an
-    /// allowed write, this also records that the script has written.
-    /// </summary>
-    private string? AdmitCall(CommandArgs args, out Command? command)
+    private Command? FindCommand(CommandArgs args)
     {
-        command = context.Table.Find(args[0]);
+        Command? command = context.Table.Find(args[0]);
         if (command is { Subcommands.Count: > 0 } && args.Count > 1)
-            command = context.Table.FindSubcommand(command, args[1]);
+            return context.Table.FindSubcommand(command, args[1]);
+        return command;
+    }
+
+    /// <summary>The error if the script may not call the command; null if it may.</summary>
+    private string? RefusalOf(Command? command, CommandArgs args)
+    {
         if (command == null || command.Since > context.Version)
             return "ERR Unknown Redis command called from script";
         if (!command.Accepts(args.Count))
             return "ERR Wrong number of args calling Redis command from script";
+
+        // Only blocking commands set InScriptsSince, and the option of DEBUG allows those at any version.
         bool isForScripts = !command.Has(CommandFlags.NoScript)
             && (context.Version >= command.InScriptsSince || context.Options.ScriptsMayBlock);
         if (!isForScripts || !HasImplementation(command))
@@ -218,11 +218,15 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return System.Text.Encoding.ASCII.GetString(Errors.ReadOnly);
         if (Run.IsOverMaxMemory && command.DeniesOom(context.Version) && !Run.HasWritten)
             return "OOM command not allowed when used memory > 'maxmemory'.";
+        return null;
+    }
+
+    private void NoteIfWrite(Command command)
+    {
         if (command.MayWrite)
             context.State.Once.OnScriptWrite();
         if (command.IsWrite)
             Run = Run with { HasWritten = true };
-        return null;
     }
 
     private bool HasImplementation(Command command) =>
@@ -240,8 +244,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         _maxLength = Math.Min(machine.MaxResultLength, context.Budget.MeasureBufferLimit());
         int count = lua.Top;
         problem = count == 0 ? "Please specify at least one argument for this redis lib call" : "";
-        _frame.Clear();
-        _frame.ArrayHeader(count);
+        _request.Clear();
+        _request.ArrayHeader(count);
         if (_ranges.Length < count)
             _ranges = new ArgRange[count * 2];
         for (int i = 0; i < count && problem.Length == 0; i++)
@@ -260,10 +264,10 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             }
         }
 
-        if (problem.Length == 0 && IsTooLong(_frame))
+        if (problem.Length == 0 && IsTooLong(_request))
         {
             problem = $"the arguments are longer than the {_maxLength} bytes that the script may hold";
-            _frame.Clear();
+            _request.Clear();
         }
 
         return problem.Length == 0;
@@ -279,8 +283,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     private void Append(int index, ReadOnlySpan<byte> text)
     {
         machine.Spend(LuaArguments.ValueCost * 2 + text.Length / 8);
-        _frame.BulkString(text);
-        _ranges[index] = new ArgRange(_frame.Length - text.Length - 2, text.Length);
+        _request.BulkString(text);
+        _ranges[index] = new ArgRange(_request.Length - text.Length - 2, text.Length); // before the CRLF
     }
 
     private void AppendNumber(int index, double value)
@@ -344,7 +348,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         return 0;
     }
 
-    private int SetVersion(LuaThread lua)
+    private int SetRespVersion(LuaThread lua)
     {
         if (lua.Top != 1)
             return Fail(lua, "redis.setresp() requires one argument.");
@@ -374,10 +378,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         if (!TryReadArguments(lua, out string problem))
             return Fail(lua, problem);
-        CommandArgs args = new(_frame.Written, _ranges.AsSpan(0, lua.Top));
-        Command? command = context.Table.Find(args[0]);
-        if (command is { Subcommands.Count: > 0 } && args.Count > 1)
-            command = context.Table.FindSubcommand(command, args[1]);
+        CommandArgs args = new(_request.Written, _ranges.AsSpan(0, lua.Top));
+        Command? command = FindCommand(args);
         if (command == null || command.Since > context.Version)
             return Fail(lua, "Invalid command passed to redis.acl_check_cmd()");
         if (context.Version >= GroupVersion.PermissionQueryArity && !command.Accepts(args.Count))
