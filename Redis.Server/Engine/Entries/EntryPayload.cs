@@ -142,6 +142,8 @@ internal static class EntryPayload
     // Setting this bit turns an ASCII letter into lower case.
     private const int LowerCaseBit = 0x20;
 
+    private const int CrLfLength = 2;
+
     /// <summary>The complete payload of a <see cref="Tick"/> entry.</summary>
     public static readonly byte[] TickBytes = [Tick];
 
@@ -159,18 +161,19 @@ internal static class EntryPayload
             return default;
 
         // Skip the array header. Search for CR, not LF: like Redis, the parser accepts any byte after the CR.
-        ReadOnlySpan<byte> name = Bulk(payload[(payload.IndexOf((byte)'\r') + 2)..], out ReadOnlySpan<byte> rest);
+        int nameAt = payload.IndexOf((byte)'\r') + CrLfLength;
+        ReadOnlySpan<byte> name = ReadBulk(payload[nameAt..], out ReadOnlySpan<byte> rest);
         if (IsOnceCommand(name) && !rest.IsEmpty)
         {
-            token = Bulk(rest, out rest);
-            name = rest.IsEmpty ? default : Bulk(rest, out rest);
+            token = ReadBulk(rest, out rest);
+            name = rest.IsEmpty ? default : ReadBulk(rest, out rest);
         }
 
         // In a script command, the script and the number of keys precede the first key.
         for (int skipped = RunsScript(name) ? 2 : 0; skipped > 0 && !rest.IsEmpty; skipped--)
-            Bulk(rest, out rest);
+            ReadBulk(rest, out rest);
 
-        return name.IsEmpty || rest.IsEmpty ? default : Bulk(rest, out _);
+        return name.IsEmpty || rest.IsEmpty ? default : ReadBulk(rest, out _);
     }
 
     /// <summary>Recognizes RAFT.ONCE. No other write command has a nine-letter name that begins with "ra".</summary>
@@ -182,14 +185,14 @@ internal static class EntryPayload
         name.Length >= 4 && ((name[0] | LowerCaseBit, name[1] | LowerCaseBit) is ('e', 'v') or ('f', 'c'));
 
     /// <summary>Reads the RESP bulk string at the start of <paramref name="from"/>.</summary>
-    private static ReadOnlySpan<byte> Bulk(ReadOnlySpan<byte> from, out ReadOnlySpan<byte> rest)
+    private static ReadOnlySpan<byte> ReadBulk(ReadOnlySpan<byte> from, out ReadOnlySpan<byte> rest)
     {
         int length = 0;
         int at = 1; // after the '$'
         for (; from[at] != '\r'; at++)
             length = (length * 10) + from[at] - '0';
 
-        rest = from[(at + 2 + length + 2)..];
-        return from.Slice(at + 2, length);
+        rest = from[(at + CrLfLength + length + CrLfLength)..];
+        return from.Slice(at + CrLfLength, length);
     }
 }

@@ -6,12 +6,19 @@ namespace Redis.Server.Engine.Formats;
 /// <remarks>
 /// During a rolling upgrade, old and new nodes apply the same log and must not diverge. New behavior therefore stays
 /// disabled until every member has reported support for it (<see cref="Commands.Command.Since"/>). The version is
-/// raised by a log entry, and never decreases. Each constant is the first version that has the feature.
+/// raised by a log entry, and never decreases. After the three bounds, each constant is the first version that has a
+/// feature.
 /// </remarks>
 internal static class GroupVersion
 {
     /// <summary>Release 0.1.0.</summary>
     public const int Oldest = 1;
+
+    /// <summary>Release 0.3.0. Older nodes are refused as peers, although their files still open.</summary>
+    public const int OldestPeer = 4;
+
+    /// <summary>The highest version that this release supports, as 0.8.0 does.</summary>
+    public const int Newest = 9;
 
     /// <summary>
     /// Streams, and hash field TTLs stored in auxiliary fields of snapshots (<see cref="Rdb.HashFieldExpiries"/>).
@@ -29,12 +36,6 @@ internal static class GroupVersion
 
     /// <summary>RESTORE accepts DUMP payloads of Valkey 9 and Redis 8.6.</summary>
     public const int NewerPayloads = 2;
-
-    /// <summary>An RDB file may have the empty records of modules that were loaded but not used.</summary>
-    public const int UnusedModules = 6;
-
-    /// <summary>A blocked command records its user, whose replicated rights decide whether it is served.</summary>
-    public const int UsersOfWaiters = 6;
 
     /// <summary>A set's encoding is chosen up front when many members are added at once.</summary>
     public const int PresizedSets = 2;
@@ -104,15 +105,6 @@ internal static class GroupVersion
     /// </summary>
     public const int LibraryParts = 3;
 
-    /// <summary>TIME in scripts and transactions counts microseconds (<see cref="Commands.ScriptClock"/>).</summary>
-    public const int ScriptMicroseconds = 8;
-
-    /// <summary>At most 200 writes share a millisecond of TIME, and its last digits vary.</summary>
-    public const int SpacedScriptTime = 9;
-
-    /// <summary>Key events can be appended to a stream (<see cref="Commands.ChangeStream"/>).</summary>
-    public const int ChangeStream = 9;
-
     /// <summary>Scripts may call node-local commands (INFO). The leader's reply is replicated as an entry.</summary>
     public const int ScriptNodeQueries = 3;
 
@@ -139,9 +131,6 @@ internal static class GroupVersion
     /// and replies to them. Blocked commands survive a leader change.
     /// </summary>
     public const int ProposalIds = 3;
-
-    /// <summary>Release 0.3.0. Older nodes are refused as peers, although their files still open.</summary>
-    public const int OldestPeer = 4;
 
     /// <summary>
     /// Behavior that was corrected to match Redis 8.8 and Valkey 9.1: ACL rules for commands that this server lacks,
@@ -205,9 +194,6 @@ internal static class GroupVersion
     /// <summary>Members exchange digests of their state (<see cref="Store.DigestView"/>).</summary>
     public const int Digests = 4;
 
-    /// <summary>Members exchange echoes, to find one that is slow.</summary>
-    public const int Echoes = 9;
-
     /// <summary>A connection's consecutive writes share an entry (<see cref="Entries.PipelinePayload"/>).</summary>
     public const int Pipelines = 5;
 
@@ -241,9 +227,6 @@ internal static class GroupVersion
     /// <summary>Nodes reach each other's clients (RAFT.NODE CLIENTS).</summary>
     public const int GroupClients = 5;
 
-    /// <summary>A node fetches redirected invalidations before it answers PING (FLUSH of RAFT.NODE CLIENTS).</summary>
-    public const int InvalidationFlush = 6;
-
     /// <summary>A follower commits its forwarded writes once it and the leader have synced them.</summary>
     public const int FollowerCommit = 5;
 
@@ -256,6 +239,21 @@ internal static class GroupVersion
     /// <summary>What a blocked command pops is put back unless the client's node claims it.</summary>
     public const int Reservations = 5;
 
+    /// <summary>
+    /// Common library functions take fewer Lua instructions (Shortcuts.lua). Release 0.4.0 also wants a third byte in
+    /// the entry that raises the version, and a field in snapshots. Both are written for it, and never read.
+    /// </summary>
+    public const int ScriptShortcuts = 5;
+
+    /// <summary>An RDB file may have the empty records of modules that were loaded but not used.</summary>
+    public const int UnusedModules = 6;
+
+    /// <summary>A blocked command records its user, whose replicated rights decide whether it is served.</summary>
+    public const int UsersOfWaiters = 6;
+
+    /// <summary>A node fetches redirected invalidations before it answers PING (FLUSH of RAFT.NODE CLIENTS).</summary>
+    public const int InvalidationFlush = 6;
+
     /// <summary>Reserved elements follow their key (<see cref="Commands.ReservedKeys"/>).</summary>
     public const int ReservedKeys = 6;
 
@@ -263,22 +261,10 @@ internal static class GroupVersion
     public const int PopReplies = 6;
 
     /// <summary>
-    /// Common library functions take fewer Lua instructions (Shortcuts.lua). Release 0.4.0 also wants a third byte in
-    /// the entry that raises the version, and a field in snapshots. Both are written for it, and never read.
-    /// </summary>
-    public const int ScriptShortcuts = 5;
-
-    /// <summary>
     /// Scripts run in a metered Lua state, which charges each operation by its cost, and collects garbage at the same
     /// points on all nodes. The default limit of scripts is higher, and math.randomseed starts Redis's sequence.
     /// </summary>
     public const int ScriptCosts = 6;
-
-    /// <summary>Commands and library functions that can end early cost a script only the work that they did.</summary>
-    public const int ActualWork = 7;
-
-    /// <summary>Temporary memory may take the free heap, and a transaction's arguments are judged together.</summary>
-    public const int TemporaryMemory = 7;
 
     /// <summary>
     /// Entries can be skipped (<see cref="Entries.EntryPayload.Skip"/>). All members must have announced this version,
@@ -299,17 +285,35 @@ internal static class GroupVersion
     public const int Eviction = 6;
 
     /// <summary>
-    /// Eviction may go below maxmemory, and a write evicts keys itself if the leader has not evicted enough.
-    /// </summary>
-    public const int EvictionForWrites = 7;
-
-    /// <summary>
     /// The last change of a group-wide option wins, even if it comes from an edited configuration or from a backup.
     /// </summary>
     public const int OptionChanges = 6;
 
+    /// <summary>Redis replicas get DEL for an expired key before a write that has read it as absent.</summary>
+    public const int ExpiredSources = 6;
+
+    /// <summary>Commands and library functions that can end early cost a script only the work that they did.</summary>
+    public const int ActualWork = 7;
+
+    /// <summary>Temporary memory may take the free heap, and a transaction's arguments are judged together.</summary>
+    public const int TemporaryMemory = 7;
+
+    /// <summary>
+    /// Eviction may go below maxmemory, and a write evicts keys itself if the leader has not evicted enough.
+    /// </summary>
+    public const int EvictionForWrites = 7;
+
     /// <summary>A change of leader changes no option.</summary>
     public const int StableOptions = 7;
+
+    /// <summary>The memory of a majority of the voters sets the limits, not that of the smallest member.</summary>
+    public const int MajorityMemory = 7;
+
+    /// <summary>A lexicographic range over unequal scores does not depend on how the sorted set was built.</summary>
+    public const int LexicalSearchByRank = 7;
+
+    /// <summary>TIME in scripts and transactions counts microseconds (<see cref="Commands.ScriptClock"/>).</summary>
+    public const int ScriptMicroseconds = 8;
 
     /// <summary>The announced options and the applied proposals of a removed member leave the state.</summary>
     public const int ForgottenMembers = 8;
@@ -317,18 +321,15 @@ internal static class GroupVersion
     /// <summary>Shard groups forget the old tombstones of users and libraries.</summary>
     public const int ForgottenTombstones = 8;
 
-    /// <summary>The memory of a majority of the voters sets the limits, not that of the smallest member.</summary>
-    public const int MajorityMemory = 7;
-
     /// <summary>Data gets a larger share of the heap, and members announce their larger share of a container.</summary>
     public const int LargerShares = 8;
 
-    /// <summary>Redis replicas get DEL for an expired key before a write that has read it as absent.</summary>
-    public const int ExpiredSources = 6;
+    /// <summary>At most 200 writes share a millisecond of TIME, and its last digits vary.</summary>
+    public const int SpacedScriptTime = 9;
 
-    /// <summary>A lexicographic range over unequal scores does not depend on how the sorted set was built.</summary>
-    public const int LexicalSearchByRank = 7;
+    /// <summary>Key events can be appended to a stream (<see cref="Commands.ChangeStream"/>).</summary>
+    public const int ChangeStream = 9;
 
-    /// <summary>The highest version that this release supports, as 0.8.0 does.</summary>
-    public const int Newest = 9;
+    /// <summary>Members exchange echoes, to find one that is slow.</summary>
+    public const int Echoes = 9;
 }

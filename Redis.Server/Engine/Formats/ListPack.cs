@@ -8,12 +8,18 @@ namespace Redis.Server.Engine.Formats;
 /// positions of the later ones. This is a mutable struct over an array or a slice of one, to save an object per
 /// collection; copy the struct only to transfer ownership.
 /// </summary>
+/// <remarks>
+/// A header is followed by one entry for each element, and a terminating byte. An entry is the encoded element and then
+/// its size, the "back length", which allows walking backwards.
+/// </remarks>
 internal struct ListPack
 {
     public const int None = -1;
     public const int HeaderSize = 6; // the total size (4 bytes) and the element count (2 bytes)
     private const int EmptySize = HeaderSize + 1;
     private const int CountAt = 4;
+    private const int HeapAlignment = 8;
+    private const int MaxEncodingLength = 5;
     private const int MaxUntrimmedBytes = 512;
     private const int ShrinkSlackBytes = 64;
     private const int CountUnknown = ushort.MaxValue; // the header's count if the real one does not fit
@@ -49,7 +55,6 @@ internal struct ListPack
 
     public readonly bool IsEmpty => Size == EmptySize;
 
-    /// <summary>The backing array.</summary>
     public readonly byte[] BackingArray => _array;
 
     /// <summary>Whether the listpack is a slice of a shared array.</summary>
@@ -67,7 +72,9 @@ internal struct ListPack
 
     public readonly int First => Storage[HeaderSize] == ListPackCodec.End ? None : HeaderSize;
 
-    public readonly int Last => Before(Size - 1);
+    public readonly int Last => Before(TerminatorAt);
+
+    private readonly int TerminatorAt => Size - 1;
 
     private readonly int HeaderCount => BinaryPrimitives.ReadUInt16LittleEndian(Storage[CountAt..]);
 
@@ -101,8 +108,7 @@ internal struct ListPack
         int end = bytes.Length - 1;
         while (position < end)
         {
-            // An entry's size is encoded in up to 5 bytes, which must not extend past the end.
-            if (end - position < 5 && !HasCompleteEncoding(bytes[position..end]))
+            if (end - position < MaxEncodingLength && !HasCompleteEncoding(bytes[position..end]))
                 return false;
             int size = ListPackCodec.SizeAt(bytes[position..]);
             if (size <= 0 || size > end - position)
@@ -124,11 +130,11 @@ internal struct ListPack
 
     public readonly PackedElement this[int position] => ListPackCodec.Read(Storage[position..]);
 
-    /// <summary>Reads an element that is known to be an integer. A first byte below Text6 is the value.</summary>
+    /// <summary>Reads an element that is known to be an integer.</summary>
     public readonly long IntegerAt(int position)
     {
         byte first = Storage[position];
-        return first < ListPackCodec.Text6 ? first : this[position].Integer;
+        return IsOneByteInteger(first) ? first : this[position].Integer;
     }
 
     public readonly int Next(int position)
@@ -149,7 +155,7 @@ internal struct ListPack
                 index += count;
             if (index < 0 || index >= count)
                 return None;
-            // Walk from the nearer end.
+            // Walk from the nearer end: a negative index walks backwards.
             if (index > count / 2)
                 index -= count;
         }
@@ -196,7 +202,7 @@ internal struct ListPack
         return None;
     }
 
-    public void Append(in PackedElement element) => Splice(Size - 1, 0, element);
+    public void Append(in PackedElement element) => Splice(TerminatorAt, 0, element);
 
     public void Prepend(in PackedElement element) => Splice(HeaderSize, 0, element);
 
@@ -204,7 +210,7 @@ internal struct ListPack
     /// Inserts an element at a position, shifting the rest, or appends it if the position is <see cref="None"/>.
     /// </summary>
     public void InsertBefore(int position, in PackedElement element) =>
-        Splice(position == None ? Size - 1 : position, 0, element);
+        Splice(position == None ? TerminatorAt : position, 0, element);
 
     public void InsertAfter(int position, in PackedElement element) =>
         Splice(position + EntrySize(position), 0, element);
@@ -238,22 +244,22 @@ internal struct ListPack
     {
         // Three reversals rotate the bytes in place.
         Storage[position..tail].Reverse();
-        Storage[tail..(Size - 1)].Reverse();
-        Storage[position..(Size - 1)].Reverse();
+        Storage[tail..TerminatorAt].Reverse();
+        Storage[position..TerminatorAt].Reverse();
     }
 
     /// <summary>Adds all elements of <paramref name="other"/> at the end.</summary>
     public void AppendAll(in ListPack other)
     {
         int count = Math.Min(Count + other.Count, CountUnknown);
-        int at = Size - 1;
+        int at = TerminatorAt;
         ReadOnlySpan<byte> entries = other.Bytes[HeaderSize..^1];
         Resize(at, 0, entries.Length);
         entries.CopyTo(Storage[at..]);
         SetHeaderCount(count);
     }
 
-    /// <summary>Returns the encoded size of an element with this text.</summary>
+    /// <summary>Returns the size of the entry for an element with this text.</summary>
     public static int SizeOf(ReadOnlySpan<byte> text)
     {
         if (Numbers.TryParseInteger(text, out long integer))
@@ -262,9 +268,7 @@ internal struct ListPack
         return size + ListPackCodec.BackLengthSize(size);
     }
 
-    /// <summary>
-    /// Returns the encoded size of an integer, including the trailing length byte that allows iterating backwards.
-    /// </summary>
+    /// <summary>Returns the size of an integer's entry, whose back length takes one byte.</summary>
     public static int SizeOf(long integer) => ListPackCodec.SizeOf(integer) + 1;
 
     /// <summary>Reserves capacity for more bytes of elements, to avoid repeated reallocation.</summary>
@@ -272,7 +276,7 @@ internal struct ListPack
     {
         int needed = checked(Size + bytes);
         if (needed > _capacity)
-            MoveTo(IsEmpty ? needed : CapacityFor(needed));
+            MoveToOwnArray(IsEmpty ? needed : CapacityFor(needed));
     }
 
     /// <summary>
@@ -281,10 +285,10 @@ internal struct ListPack
     /// </summary>
     public Span<byte> Extend(int elements, int bytes, int capacity)
     {
-        int at = Size - 1;
+        int at = TerminatorAt;
         int size = checked(Size + bytes);
         if (size > _capacity)
-            MoveTo(Math.Max(CapacityFor(size), capacity));
+            MoveToOwnArray(Math.Max(CapacityFor(size), capacity));
         BinaryPrimitives.WriteInt32LittleEndian(Storage, size);
         SetHeaderCount(Math.Min(HeaderCount + elements, CountUnknown));
         Storage[size - 1] = ListPackCodec.End;
@@ -295,23 +299,24 @@ internal struct ListPack
     public void Detach()
     {
         if (IsSlice)
-            MoveTo(Size);
+            MoveToOwnArray(Size);
     }
 
-    /// <summary>Releases unused capacity.</summary>
+    /// <summary>Releases all unused capacity.</summary>
     public void Trim()
     {
-        if (_capacity - Size >= 8)
-            MoveTo(Size);
+        if (_capacity - Size >= HeapAlignment)
+            MoveToOwnArray(Size);
     }
 
     /// <summary>
-    /// Shrinks a listpack that has its own array, if clearly more capacity is unused than growth would reserve.
+    /// Unlike <c>Trim</c>, leaves some space to grow, and acts only if clearly more is unused than the eighth
+    /// that growth reserves.
     /// </summary>
     public void TrimExcess()
     {
         if (_capacity > MaxUntrimmedBytes && !IsSlice && _capacity - Size > Size / 5)
-            MoveTo(Size + (Size / 16));
+            MoveToOwnArray(Size + (Size / 16));
     }
 
     /// <summary>
@@ -319,15 +324,16 @@ internal struct ListPack
     /// </summary>
     public int ShrinkSlice()
     {
-        _capacity = Math.Min((Size + 7) & ~7, _capacity);
+        int alignedSize = (Size + HeapAlignment - 1) & ~(HeapAlignment - 1);
+        _capacity = Math.Min(alignedSize, _capacity);
         return _start + _capacity;
     }
 
     private readonly int EntrySize(int position)
     {
         ReadOnlySpan<byte> entry = Storage[position..];
-        if (entry[0] < ListPackCodec.Text6)
-            return 2; // the common case: a small integer
+        if (IsOneByteInteger(entry[0]))
+            return 2; // with its back length
         int size = ListPackCodec.SizeAt(entry);
         return size + ListPackCodec.BackLengthSize(size);
     }
@@ -358,7 +364,7 @@ internal struct ListPack
     private readonly void SetHeaderCount(int count) =>
         BinaryPrimitives.WriteUInt16LittleEndian(Storage[CountAt..], (ushort)count);
 
-    private void MoveTo(int capacity)
+    private void MoveToOwnArray(int capacity)
     {
         byte[] own = GC.AllocateUninitializedArray<byte>(capacity);
         Bytes.CopyTo(own);
@@ -402,13 +408,16 @@ internal struct ListPack
     /// </summary>
     private static int CapacityFor(int size) => (int)Math.Min(((long)size + size / 8 + 7) & ~7L, Array.MaxLength);
 
-    // For an entry within the last 4 bytes: whether the bytes that state its size lie inside the listpack.
+    private static bool IsOneByteInteger(byte first) => first < ListPackCodec.Text6;
+
+    /// <summary>
+    /// Whether the last 1 to 4 bytes hold the encoding of an entry, which gives its kind and size. That takes 5 bytes
+    /// for Text32, 2 from Integer13 to below Text32, and otherwise 1.
+    /// </summary>
     private static bool HasCompleteEncoding(ReadOnlySpan<byte> rest)
     {
         byte encoding = rest[0];
-        // The first byte determines how many bytes state the size. Values below 0xC0 or above 0xF0 need 1 byte, 0xF0 (a
-        // long string) needs 5, and the other values need at most 2.
-        // So 0xF0 never fits, and 0xC0 to 0xEF fit if a second byte remains.
-        return encoding < 0xC0 || (encoding < 0xF0 ? rest.Length >= 2 : encoding != 0xF0);
+        return encoding < ListPackCodec.Integer13
+            || (encoding < ListPackCodec.Text32 ? rest.Length >= 2 : encoding != ListPackCodec.Text32);
     }
 }

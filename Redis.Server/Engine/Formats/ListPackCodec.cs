@@ -18,9 +18,9 @@ internal static class ListPackCodec
     public const byte Text6 = 0x80;
 
     // The other encoding bytes. The number in a name is the width in bits of the integer, or of the string's length.
-    private const byte Integer13 = 0xC0;
+    public const byte Integer13 = 0xC0;
     private const byte Text12 = 0xE0;
-    private const byte Text32 = 0xF0;
+    public const byte Text32 = 0xF0;
     private const byte Integer16 = 0xF1;
     private const byte Integer24 = 0xF2;
     private const byte Integer32 = 0xF3;

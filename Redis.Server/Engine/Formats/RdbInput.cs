@@ -48,8 +48,8 @@ internal sealed class RdbInput
     public Action<long>? Allocating { get; set; }
 
     /// <summary>
-    /// Called with the memory that an element or an expanded string takes beyond its bytes in the input. Unlike
-    /// <see cref="Allocating"/>, the sizes depend only on those bytes. It may throw.
+    /// Charges a command's memory budget with what an element or an expanded string takes beyond its bytes in the
+    /// input. Unlike those of <see cref="Allocating"/>, the sizes are the same on all nodes. It may throw.
     /// </summary>
     public Action<long>? Charge { get; init; }
 
@@ -158,7 +158,7 @@ internal sealed class RdbInput
     {
         ChargeElement();
         byte first = ReadByte();
-        if (first < RdbFormat.EncodedInt8)
+        if (BeginsLength(first))
             return ReadBytes(CheckStringLength(ReadLength(first)));
 
         if (first == RdbFormat.EncodedLzf)
@@ -179,7 +179,7 @@ internal sealed class RdbInput
             _ = ReadLength(); // the uncompressed length
             Skip(length);
         }
-        else if (first < RdbFormat.EncodedInt8)
+        else if (BeginsLength(first))
         {
             Skip(ReadLength(first));
         }
@@ -188,6 +188,9 @@ internal sealed class RdbInput
             _ = ReadEncodedInteger(first);
         }
     }
+
+    // The higher values begin a string that is stored as an integer, or compressed.
+    private static bool BeginsLength(byte first) => first < RdbFormat.EncodedInt8;
 
     private void Skip(ulong count)
     {
@@ -274,7 +277,7 @@ internal sealed class RdbInput
             compressed = ReadBytes(compressedLength);
         }
 
-        Charge?.Invoke(2L * length); // the value may copy it
+        Charge?.Invoke(2L * length); // the expanded string, and the copy that the loaded value may make
         Allocating?.Invoke(length);
         byte[] result = GC.AllocateUninitializedArray<byte>(length);
         return Lzf.TryDecompress(compressed, result) ? result : throw CorruptionError("Damaged LZF string");

@@ -18,10 +18,11 @@ internal interface IRdbChunkSink
 internal sealed class RdbOutput : IDisposable
 {
     private const int InitialCapacity = 4096;
-    private const int MinCompressedLength = 21;
+    private const int MaxInt32Characters = 11;
+    private const int MinLengthToCompress = 21;
 
     // Longer strings are not compressed, because the result must be buffered whole before its length can be written.
-    private const int MaxCompressedLength = 16 << 20;
+    private const int MaxLengthToCompress = 16 << 20;
 
     private readonly IRdbChunkSink? _sink;
     private readonly int _chunkSize;
@@ -153,15 +154,14 @@ internal sealed class RdbOutput : IDisposable
     /// <summary>Writes a string in its smallest form: as a 32-bit integer, compressed, or raw.</summary>
     public void String(ReadOnlySpan<byte> value)
     {
-        // A 32-bit integer has at most 11 characters.
-        if (value.Length <= 11 && TryInteger(value, out int integer))
+        if (value.Length <= MaxInt32Characters && TryParseCanonicalInt32(value, out int integer))
         {
             Integer(integer);
             return;
         }
 
-        if (_compressor is not null && value.Length is >= MinCompressedLength and <= MaxCompressedLength
-            && TryCompressed(value))
+        if (_compressor is not null && value.Length is >= MinLengthToCompress and <= MaxLengthToCompress
+            && TryWriteCompressed(value))
         {
             return;
         }
@@ -223,18 +223,17 @@ internal sealed class RdbOutput : IDisposable
         }
     }
 
-    /// <summary>Whether the text is the canonical decimal form of a 32-bit integer.</summary>
-    private static bool TryInteger(ReadOnlySpan<byte> text, out int value)
+    private static bool TryParseCanonicalInt32(ReadOnlySpan<byte> text, out int value)
     {
         value = 0;
         if (text.IsEmpty || !Utf8Parser.TryParse(text, out value, out int consumed) || consumed != text.Length)
             return false;
 
-        Span<byte> digits = stackalloc byte[11];
+        Span<byte> digits = stackalloc byte[MaxInt32Characters];
         return Utf8Formatter.TryFormat(value, digits, out int length) && digits[..length].SequenceEqual(text);
     }
 
-    private bool TryCompressed(ReadOnlySpan<byte> value)
+    private bool TryWriteCompressed(ReadOnlySpan<byte> value)
     {
         byte[] scratch = BufferPool.Rent(value.Length);
         // Compression must save at least 4 bytes, as in Redis. The result is 0 if the output does not fit.
