@@ -5,7 +5,8 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Acl;
 
 /// <summary>
-/// Applies ACL rules to an <see cref="AclRights"/> under construction. See
+/// Applies ACL rules to an <see cref="AclRights"/> under construction. A selector is a set of permitted commands, keys
+/// and channels. A user's first selector gets the rules outside parentheses, and each "(...)" adds another. See
 /// https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
 /// </summary>
 /// <param name="table">The commands under their original names: rename-command does not affect the ACL.</param>
@@ -81,21 +82,27 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
         List<string> words = [];
         foreach (string word in text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
         {
-            // Releases before 0.3.0 stored %RW~* as ~*. The parser rejects any key pattern after ~*, so if one follows,
-            // change the ~* back to %RW~*.
-            if (words is [.., "~*" or "(~*"] && word.TrimStart('"') is ['~' or '%', ..])
-                words[^1] = words[^1].Replace("~*", KeyPattern.ReadWriteAll, StringComparison.Ordinal);
+            string previous = words.Count > 0 ? words[^1] : "";
+            if (StandsForReadWriteAll(previous, word))
+                words[^1] = previous.Replace("~*", KeyPattern.ReadWriteAll, StringComparison.Ordinal);
 
-            // Release 0.1.0 did not escape spaces in a rule that allows a specific first argument, as in "+select|a b".
-            // Only command rules and selectors can follow such a rule, so any other word is part of the argument.
-            if (words is [.., ['+', ..] last] && last.Contains('|') && word[0] is not ('+' or '-' or '(' or '"'))
-                words[^1] = $"{last} {word}";
+            if (ContinuesFirstArgument(previous, word))
+                words[^1] = $"{previous} {word}";
             else
                 words.Add(word);
         }
 
         return words;
     }
+
+    // Releases before 0.3.0 stored %RW~* as ~*. No key pattern may follow a real ~*, which tells the two apart.
+    private static bool StandsForReadWriteAll(string rule, string next) =>
+        (rule is "~*" or "(~*") && next.TrimStart('"') is ['~' or '%', ..];
+
+    // Release 0.1.0 did not escape spaces in a rule that allows a specific first argument, as in "+select|a b".
+    // Only command rules and selectors can follow such a rule, so any other word is part of the argument.
+    private static bool ContinuesFirstArgument(string rule, string next) =>
+        rule is ['+', ..] && rule.Contains('|') && next[0] is not ('+' or '-' or '(' or '"');
 
     /// <summary>
     /// Joins the words of each parenthesized selector into one rule. If a selector is not closed, returns false and its
@@ -105,26 +112,30 @@ internal sealed class AclRules(CommandTable table, bool allChannelsByDefault, in
     {
         merged = [];
         unmatched = "";
-        string? pending = null;
+        string? openSelector = null;
         foreach (string rule in rules)
         {
-            if (pending is null && rule.StartsWith('(') && !rule.EndsWith(')'))
+            if (openSelector is not null)
             {
-                pending = unmatched = rule;
-                continue;
+                openSelector = $"{openSelector} {rule}";
+                if (rule.EndsWith(')'))
+                {
+                    merged.Add(openSelector);
+                    openSelector = null;
+                }
             }
-
-            bool isSingleWord = pending is null;
-            pending = pending is null ? rule : $"{pending} {rule}";
-            // A rule is complete at a selector's closing parenthesis, or at once if the word is outside any selector.
-            if (rule.EndsWith(')') || isSingleWord)
+            else if (rule.StartsWith('(') && !rule.EndsWith(')'))
             {
-                merged.Add(pending);
-                pending = null;
+                openSelector = rule;
+                unmatched = rule;
+            }
+            else
+            {
+                merged.Add(rule);
             }
         }
 
-        return pending is null;
+        return openSelector is null;
     }
 
     private static string Unquoted(string rule) =>

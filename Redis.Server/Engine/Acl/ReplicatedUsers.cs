@@ -25,8 +25,6 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         ImmutableSortedDictionary.Create<string, ReplicatedUser>(StringComparer.Ordinal);
 
     private long _revision;
-
-    // The timestamp of the entry with which the default user began to require authentication; 0 while it requires none.
     private long _lockedAt;
 
     public bool IsUserData => true;
@@ -46,25 +44,24 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         set => Volatile.Write(ref _revision, value);
     }
 
+    /// <summary>
+    /// The time of the entry that made the default user require authentication; 0 if it requires none.
+    /// </summary>
+    public long LockedAt => Volatile.Read(ref _lockedAt);
+
     public static ReplicatedUsers Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new ReplicatedUsers(owner.Table, static _ => { }));
 
     /// <summary>
     /// Whether to reject a connection that was admitted without a password at <paramref name="admittedAt"/> (leader's
-    /// clock). The connection is rejected if the default user already required a password at that time. Such a
-    /// connection got in only because its node had not applied that change yet. Connections that were admitted before
-    /// the change stay authenticated, as in Redis. Thread-safe.
+    /// clock). One that was admitted after <see cref="LockedAt"/> got in only because its node lagged. Earlier ones
+    /// stay authenticated, as in Redis. Thread-safe.
     /// </summary>
     public bool LocksOut(long admittedAt)
     {
         long lockedAt = LockedAt;
         return lockedAt > 0 && admittedAt > lockedAt;
     }
-
-    /// <summary>
-    /// The time of the entry that made the default user require authentication; 0 if it requires none.
-    /// </summary>
-    public long LockedAt => Volatile.Read(ref _lockedAt);
 
     /// <summary>
     /// Resets <see cref="Revision"/> and <see cref="LockedAt"/> at the entry that enables
@@ -120,8 +117,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     public void Forget(string name)
     {
         _users = _users.Remove(name);
-        changed(name);
-        CountChange();
+        PublishChange(name);
     }
 
     /// <summary>Creates or replaces a replicated user.</summary>
@@ -132,9 +128,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     {
         bool hidesLocal = wasLocal || (_users.TryGetValue(name, out ReplicatedUser? known) && known.HidesLocal);
         _users = _users.SetItem(name, new ReplicatedUser(rights, hidesLocal));
-
-        changed(name);
-        CountChange();
+        PublishChange(name);
     }
 
     /// <summary>Deletes a user. Returns false if it does not exist.</summary>
@@ -154,8 +148,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         else
             _users = _users.Remove(name);
 
-        changed(name);
-        CountChange();
+        PublishChange(name);
         return true;
     }
 
@@ -192,7 +185,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public void Restore(RdbExtras extras)
     {
-        Replace(extras);
+        ReplaceAllUsers(extras);
         Volatile.Write(ref _lockedAt, Number(LockedAtField));
         Revision = Number(RevisionField);
 
@@ -201,8 +194,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     public void RestoreBackup(RdbExtras extras)
     {
-        Replace(extras);
-        CountChange();
+        ReplaceAllUsers(extras);
+        UpdateLockedAtAndRevision();
     }
 
     private static char MarkerOf(ReplicatedUser user) =>
@@ -210,12 +203,16 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         : user.HidesLocal ? '='
         : '+';
 
-    /// <summary>Increments the revision, and updates <see cref="LockedAt"/> from the default user's rights.</summary>
-    /// <remarks>Call it last, after the new rights have been published.</remarks>
-    private void CountChange()
+    private void PublishChange(string name)
+    {
+        changed(name);
+        UpdateLockedAtAndRevision(); // last, see Revision
+    }
+
+    private void UpdateLockedAtAndRevision()
     {
         bool isLocked = TryFind(AclUser.DefaultName, out AclRights? rights)
-            && rights is { NeedsNoPassword: false } or { IsEnabled: false };
+            && (rights is { NeedsNoPassword: false } or { IsEnabled: false });
         if (!isLocked)
             Volatile.Write(ref _lockedAt, 0);
         else if (_lockedAt <= 0)
@@ -223,7 +220,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         Revision++;
     }
 
-    private void Replace(RdbExtras extras)
+    private void ReplaceAllUsers(RdbExtras extras)
     {
         AclRules rules = new(table, allChannelsByDefault: false);
         HashSet<string> names = [.. _users.Keys];

@@ -22,8 +22,8 @@ namespace Redis.Server.Engine.Changes;
 /// </remarks>
 internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, ISnapshotPart
 {
-    private const string Field = "raft-change-stream";
-    private const byte Format = 1;
+    private const string SnapshotField = "raft-change-stream";
+    private const byte SnapshotFormat = 1;
 
     // The events may take an eighth of maxmemory, and the key of one event an eighth of that.
     private const int ShareDivisor = 8;
@@ -37,22 +37,22 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     // (blocks of entries), which is cheap.
     private const int LengthSlackDivisor = 100;
 
-    // A consumer group may have this many more pending entries than the stream has events. The extra entries show the
-    // group that it has lost events.
-    private const int PendingSlack = 1000;
+    // A consumer group may have this many more unacknowledged entries than the stream has events. The extra entries
+    // show the group that it has lost events.
+    private const int UnacknowledgedSlack = 1000;
 
     // These limits replace the configured ones, so that the stream's nodes nearly fill the arrays that they reuse.
     private static readonly DataOptions NodeLimits = new() { StreamNodeMaxBytes = 4000, StreamNodeMaxEntries = 0 };
 
     private readonly PendingChanges _pending = new();
-    private ChangeStreamOptions? _options;
+    private ChangeStreamOptions? _options; // null while the stream is off
     private byte[] _key = [];
     private byte[][] _patterns = [];
-    private StreamId _last; // the id of the last event that was appended
-    private bool _hasExpiry; // whether the stream's key has one
+    private StreamId _lastEventId;
+    private bool _keyHasExpiry;
 
-    // Whether something else may have changed the stream's key since events were last appended.
-    private bool _isTouched;
+    // The options have changed, or the key may have, so AppendPending must check and trim it even without new events.
+    private bool _needsReopen;
 
     // False between entries: a command that bypasses the log runs on one node only, and must not be recorded.
     private bool _isInEntry;
@@ -70,7 +70,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
 
     /// <summary>How many of the keys in a policy's scope are pinned. Thread-safe.</summary>
     public int CountPinned(EvictionScope scope) =>
-        IsRecording && (scope == EvictionScope.AllKeys || _hasExpiry) ? 1 : 0;
+        IsRecording && (scope == EvictionScope.AllKeys || _keyHasExpiry) ? 1 : 0;
 
     /// <summary>Called by an entry that sets the group's options.</summary>
     public void Configure(ChangeStreamOptions? options)
@@ -79,39 +79,42 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         if (options is null && former is null)
             return;
 
-        // If the key changes, the old stream ends with "stop" and the new one begins with "start". Any other change
-        // except that of the maximum length is recorded as "selection".
-        bool keepsKey = options?.Key == former?.Key;
-        if (!keepsKey)
+        if (options?.Key == former?.Key)
         {
-            Reset("stop"u8);
-            AppendPending();
-            IsStalled = _hasExpiry = false;
+            UseOptions(options);
+            _needsReopen = true;
+            if (DiffersBeyondLength(options!, former!))
+                Reset("selection"u8);
+
+            return;
         }
 
-        Adopt(options);
-        _isTouched = options is not null; // makes AppendPending trim, in case a limit was lowered
-        if (!keepsKey)
-            Reset("start"u8);
-        else if (DiffersBeyondLength(options!, former!))
-            Reset("selection"u8);
+        Reset("stop"u8);
+        AppendPending();
+        IsStalled = _keyHasExpiry = false;
+
+        UseOptions(options);
+        _needsReopen = options is not null;
+        Reset("start"u8);
     }
 
-    /// <summary>Records that keys may have changed without an event. The stream may have been replaced too.</summary>
+    /// <summary>
+    /// Adds the event "reset", if the stream is on: any key may have changed without an event, even the stream's own.
+    /// </summary>
     public void Reset(ReadOnlySpan<byte> cause)
     {
         if (!_isInEntry || _options is null)
             return;
 
         _pending.AddReset(cause);
-        _isTouched = true;
+        _needsReopen = true;
     }
 
     public void BeginEntry(long index)
     {
         _isInEntry = true;
 
-        // If a stream already exists at the first entry, it was imported or recovered. Its consumers may have seen
+        // If the stream is already on at the first entry, it was imported or recovered. Its consumers may have seen
         // later events.
         if (index == 1)
             Reset("copy"u8);
@@ -140,7 +143,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     /// <summary>Appends the collected events, and returns whether the stream has changed.</summary>
     public bool AppendPending()
     {
-        if (_options is null || (_pending.Length == 0 && !_isTouched && !IsStalled))
+        if (_options is null || (_pending.Length == 0 && !_needsReopen && !IsStalled))
             return false;
 
         if (_pending.Length > BatchBytes)
@@ -148,7 +151,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
 
         Keyspace keyspace = context.Databases[0];
         StreamValue? stream = null;
-        if (!_isTouched && !IsStalled)
+        if (!_needsReopen && !IsStalled)
             stream = keyspace.FindForWrite(_key).Object as StreamValue;
         stream ??= Reopen(keyspace);
 
@@ -166,7 +169,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         }
 
         _pending.Clear();
-        _isTouched = false;
+        _needsReopen = false;
         return hasChanged;
     }
 
@@ -202,24 +205,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             return;
 
         if (IsStream(database, key))
-        {
-            _isTouched = true;
-        }
+            _needsReopen = true;
         else if ((kind & _options!.Events) != 0 && IsSelected(key))
-        {
-            // Events that would be trimmed at once must not fill the heap first. In both conditions below, the first
-            // comparison only saves computing ByteLimit.
-            if (_pending.Length > BatchBytes && _pending.Length > BatchBytes + ByteLimit)
-            {
-                _pending.Clear();
-                Reset("size"u8);
-            }
-
-            if (key.Length > MinBytes / ShareDivisor && key.Length > ByteLimit / ShareDivisor)
-                Reset("size"u8);
-            else
-                _pending.Add(database, name, key);
-        }
+            Collect(database, name, key);
     }
 
     public void OnModified(ReadOnlySpan<byte> key)
@@ -233,35 +221,36 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
 
     public void Save(RdbExtras extras)
     {
-        if (_last != StreamId.Min || IsStalled)
+        if (_lastEventId != StreamId.Min || IsStalled)
         {
-            extras.Add(Field, new ByteBuilder().Put(Format).Put(_last.Milliseconds).Put(_last.Sequence)
-                .PutFlag(IsStalled).PutFlag(_hasExpiry).ToArray());
+            extras.Add(SnapshotField, new ByteBuilder().Put(SnapshotFormat)
+                .Put(_lastEventId.Milliseconds).Put(_lastEventId.Sequence)
+                .PutFlag(IsStalled).PutFlag(_keyHasExpiry).ToArray());
         }
     }
 
     /// <summary>The options must have been restored before.</summary>
     public void Restore(RdbExtras extras)
     {
-        Adopt(context.Options.ChangeStream);
-        _last = StreamId.Min;
+        UseOptions(context.Options.ChangeStream);
+        _lastEventId = StreamId.Min;
         IsStalled = false;
-        _hasExpiry = false;
-        _isTouched = false;
-        if (extras.Find(Field) is not { } bytes)
+        _keyHasExpiry = false;
+        _needsReopen = false;
+        if (extras.Find(SnapshotField) is not { } bytes)
             return;
 
         ByteReader reader = new(new ReadOnlySpan<byte>(bytes), 0);
-        if (reader.Byte() != Format)
-            throw new FormatException($"{Field} has an unknown format");
+        if (reader.Byte() != SnapshotFormat)
+            throw new FormatException($"{SnapshotField} has an unknown format");
 
-        _last = unchecked(new StreamId((ulong)reader.Long(), (ulong)reader.Long()));
+        _lastEventId = unchecked(new StreamId((ulong)reader.Long(), (ulong)reader.Long()));
         IsStalled = reader.Byte() != 0;
-        _hasExpiry = reader.Byte() != 0;
+        _keyHasExpiry = reader.Byte() != 0;
     }
 
     /// <summary>Observes the keys only while the stream is on, so that it costs nothing otherwise.</summary>
-    private void Adopt(ChangeStreamOptions? options)
+    private void UseOptions(ChangeStreamOptions? options)
     {
         if (_options is null && options is not null)
             context.Databases.AddObserver(this);
@@ -294,6 +283,24 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         return _patterns.Length == 0;
     }
 
+    private void Collect(int database, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
+    {
+        // Events that would be trimmed at once must not fill the heap first. In both conditions, the first comparison
+        // only saves computing ByteLimit.
+        bool hasTooManyEvents = _pending.Length > BatchBytes && _pending.Length > BatchBytes + ByteLimit;
+        if (hasTooManyEvents)
+        {
+            _pending.Clear();
+            Reset("size"u8);
+        }
+
+        bool isKeyTooLong = key.Length > MinBytes / ShareDivisor && key.Length > ByteLimit / ShareDivisor;
+        if (isKeyTooLong)
+            Reset("size"u8);
+        else
+            _pending.Add(database, name, key);
+    }
+
     /// <summary>How a command uses the stream's key; null if it does not name it.</summary>
     private KeyFlags? FlagsOfStreamIn(Command command, CommandArgs args)
     {
@@ -320,7 +327,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     {
         RedisValue value = keyspace.Peek(_key);
         StreamValue? stream = value.Object as StreamValue;
-        bool isIntact = !IsStalled && stream?.LastId == _last;
+        bool isIntact = !IsStalled && stream?.LastId == _lastEventId;
         IsStalled = !isIntact && !value.IsNone && !CanAppendTo(stream);
         if (IsStalled)
             return null;
@@ -338,7 +345,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         if (!isIntact && !_pending.HasReset)
             _pending.AddReset("stream"u8);
 
-        _hasExpiry = keyspace.ExpiryOf(_key) >= 0;
+        _keyHasExpiry = keyspace.ExpiryOf(_key) >= 0;
         return stream;
     }
 
@@ -346,8 +353,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     {
         // Ids must increase. An entry that a client has added may have a higher sequence number than the next event, so
         // the event's id then needs a later time.
-        ulong time = Math.Max((ulong)context.Now, _last.Milliseconds);
-        if (stream.LastId != _last)
+        ulong time = Math.Max((ulong)context.Now, _lastEventId.Milliseconds);
+        if (stream.LastId != _lastEventId)
             time = Math.Max(time, stream.LastId.Milliseconds + 1);
 
         stream.ReuseNodes();
@@ -355,9 +362,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         for (int count = _pending.ReadNext(words); count > 0; count = _pending.ReadNext(words))
         {
             CommandArgs fields = new(_pending.Frame, words[..count]);
-            _last = new StreamId(time, _last.Sequence + 1);
-            stream.Append(_last, fields, NodeLimits);
-            context.Step.Effects?.OnChangeAppended(_key, _last, fields);
+            _lastEventId = new StreamId(time, _lastEventId.Sequence + 1);
+            stream.Append(_lastEventId, fields, NodeLimits);
+            context.Step.Effects?.OnChangeAppended(_key, _lastEventId, fields);
         }
 
         return _pending.Length > 0;
@@ -382,8 +389,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     }
 
     /// <summary>
-    /// Drops the oldest pending entries of consumer groups. The stream is never evicted, so a group that acknowledges
-    /// nothing would fill the memory.
+    /// Drops the oldest unacknowledged entries of consumer groups. The stream is never evicted, so a group that
+    /// acknowledges nothing would fill the memory.
     /// </summary>
     private void TrimGroups(StreamValue stream)
     {
@@ -392,7 +399,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         for (int i = 0; i < stream.Groups.Count; i++)
         {
             StreamGroup group = stream.Groups[i];
-            while (group.PendingCount - stream.Count > PendingSlack && group.FirstPendingId < stream.FirstId)
+            while (group.PendingCount - stream.Count > UnacknowledgedSlack && group.FirstPendingId < stream.FirstId)
             {
                 StreamId id = group.FirstPendingId;
                 group.Acknowledge(id);

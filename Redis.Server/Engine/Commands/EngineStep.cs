@@ -4,6 +4,10 @@ using Redis.Server.Engine.Store;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>One step of the engine: a log entry, with the waiters and expiries that it triggers, or a read.</summary>
+/// <remarks>
+/// A step has two times, in milliseconds: cluster time (<c>context.Now</c>), which only entries advance, and
+/// <c>LeaderClockNow</c>, which may be later in a read.
+/// </remarks>
 internal sealed class EngineStep(CommandContext context)
 {
     // A request's ordinal enters the seed above the bits that a log index uses.
@@ -23,7 +27,7 @@ internal sealed class EngineStep(CommandContext context)
     /// <summary>Changes with each entry, also with one that is applied again after an earlier snapshot.</summary>
     public long EntriesBegun { get; private set; }
 
-    /// <summary>The value of TIME that this node has last counted for a read; 0 if there was none.</summary>
+    /// <summary>The last value of TIME that this node has generated for a read; 0 if there was none.</summary>
     public long MicrosecondsOfLastRead { get; private set; }
 
     /// <summary>True while an entry is applied, false during a read. Only entries may change state.</summary>
@@ -40,10 +44,7 @@ internal sealed class EngineStep(CommandContext context)
     /// </summary>
     public IEffects? Effects { get; set; }
 
-    /// <summary>
-    /// For an entry, <see cref="Databases.Now"/>. For a read, the leader's clock, which advances even while the log is
-    /// idle.
-    /// </summary>
+    /// <summary>For an entry, its timestamp. For a read, the leader's present time.</summary>
     public long LeaderClockNow => Math.Max(context.Now, _databases.Clock);
 
     /// <summary>
@@ -77,22 +78,20 @@ internal sealed class EngineStep(CommandContext context)
     }
 
     /// <summary>
-    /// Random numbers that affect only the reply. Normally only the client's node builds the reply. If that node drew
-    /// from <see cref="Random"/>, the entry's later commands would get different numbers on different nodes. The node
-    /// therefore draws from a generator of its own. The same applies to a reply to a script: an overlong reply is
-    /// dropped at a point that depends on the node's buffers, so nodes may draw different amounts of numbers.
+    /// Random numbers that affect only the reply. Nodes draw different amounts of them: most build no reply, and each
+    /// drops an overlong one at a point that depends on its buffers. So they must not come from <see cref="Random"/>,
+    /// or the entry's later commands would get different numbers on different nodes.
     /// </summary>
     public DeterministicRandom RandomForReply
     {
         get
         {
-            // Fork advances the entry's generator once, however much the reply draws. The other cases keep the results
-            // of older logs.
             if (context.Version >= GroupVersion.MemoryBudget)
-                return Random.Fork();
-            if (context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply))
-                return Random;
-            return Random.Copy();
+                return Random.Fork(); // advances the entry's generator once, however much the reply draws
+
+            // Older logs must keep their results.
+            bool allNodesDrawAlike = context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply);
+            return allNodesDrawAlike ? Random : Random.Copy();
         }
     }
 
@@ -108,7 +107,7 @@ internal sealed class EngineStep(CommandContext context)
             if (IsApplying)
                 _microseconds = _state.ScriptClock.Next(context.Now, context.Version);
             else
-                _microseconds = clockOfRead?.Invoke() ?? NextForRead();
+                _microseconds = clockOfRead?.Invoke() ?? NextMicrosecondsForRead();
         }
 
         return _microseconds;
@@ -131,7 +130,7 @@ internal sealed class EngineStep(CommandContext context)
         _microseconds = 0;
         _databases.RecentChanges.BeginEntry(entry.Index, time);
         _databases.ShrinksValues = context.Version >= GroupVersion.MemoryBudget;
-        _databases.StoredReplies.Uncount(time); // expired replies stop counting towards maxmemory
+        _databases.StoredReplies.StopCountingExpired(time); // towards maxmemory
         Effects?.BeginEntry();
         _state.Changes.BeginEntry(entry.Index);
         _state.Waiting.BeginEntry();
@@ -145,14 +144,14 @@ internal sealed class EngineStep(CommandContext context)
     {
         if (!IsAbandoned)
         {
-            _state.Waiting.EndEntry();
+            _state.Waiting.ServeReadyWaiters();
             _databases.RemoveExpired(maxExpiries);
             _databases.StoredReplies.ExpireDue(context.Now);
-            _state.Waiting.EndEntry(); // a blocked consumer's stream may have just expired, along with its group
+            _state.Waiting.ServeReadyWaiters(); // a blocked consumer's stream may have just expired, with its group
 
             // Appended events wake the readers of the stream of changes, and serving those may cause more events.
             while (_state.Changes.AppendPending())
-                _state.Waiting.EndEntry();
+                _state.Waiting.ServeReadyWaiters();
         }
 
         _state.Changes.EndEntry();
@@ -186,7 +185,7 @@ internal sealed class EngineStep(CommandContext context)
     /// reads. Once an entry has used TIME in this millisecond, reads repeat that entry's value, because the next
     /// microsecond belongs to the next entry.
     /// </summary>
-    private long NextForRead()
+    private long NextMicrosecondsForRead()
     {
         long now = LeaderClockNow;
         long valueOfLastEntry = _state.ScriptClock.LatestAt(now);

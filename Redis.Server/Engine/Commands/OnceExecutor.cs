@@ -30,15 +30,15 @@ internal sealed class OnceExecutor(CommandContext context)
     private const int SpareBytes = 64;
 
     private RespWriter? _clientReply; // set from Begin to End, while CapturedReply takes its place
-    private long _bufferLimit;
+    private long _bufferLimit; // the same on all nodes; unlimited while the group has no memory budget
     private long _changedKeysAtBegin;
     private bool _hasScriptWritten;
 
-    /// <summary>Whether the reply being written will be stored on all nodes.</summary>
+    /// <summary>Whether the reply being written is captured, to be stored on all nodes.</summary>
     public bool IsRecording => _clientReply is not null;
 
     /// <summary>
-    /// The length of the reply that is being recorded. An overlong reply counts as the buffer's limit, whether or not
+    /// The length of the reply that is being captured. An overlong reply counts as the buffer's limit, whether or not
     /// this node has dropped it.
     /// </summary>
     public long CapturedBytes
@@ -61,21 +61,20 @@ internal sealed class OnceExecutor(CommandContext context)
 
     // Captures the reply that will be stored. A short request such as SRANDMEMBER can produce a reply of gigabytes. The
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
-    private RespWriter CapturedReply => field ??= new RespWriter { MayGrowTo = MayCapture };
+    private RespWriter CapturedReply => field ??= new RespWriter { MayGrowTo = MayGrowCapturedReply };
 
     private static ReadOnlySpan<byte> TooLong => "ERR it was done, but the answer is too long"u8;
 
     private StoredReplies Replies => context.Databases.StoredReplies;
 
     /// <summary>
-    /// Whether <paramref name="reply"/> is the capture buffer and may be truncated. MayCapture truncates at a length
-    /// that depends on a node's memory use, so one node may truncate a reply that another keeps. The nodes still agree:
-    /// that length exceeds <see cref="MaxStoredReplyBytes"/>, so every node records such a reply as too long.
+    /// Whether <paramref name="reply"/> is being captured, and may be dropped at a length that differs between nodes.
     /// </summary>
     public bool MayTruncate(RespWriter reply) => reply == CapturedReply && context.Version >= GroupVersion.StrictTokens;
 
     /// <summary>
-    /// Replies to a duplicate request or a misused token. Returns false if the request must be executed.
+    /// Replies to a duplicate request or a misused token. Returns false if the request must be executed, after ending
+    /// an earlier attempt that is still blocked.
     /// </summary>
     /// <param name="request">The request to look up.</param>
     /// <param name="repeated">The stored reply that was sent; empty if none was.</param>
@@ -160,7 +159,13 @@ internal sealed class OnceExecutor(CommandContext context)
             Replies.Add(request, [], context.Now + context.Options.OnceRetention);
             reply.Error(TooLong);
         }
-        else if (!context.State.Waiting.IsWaiting)
+        else if (context.State.Waiting.IsWaiting)
+        {
+            bool hasBlockedBefore = context.State.Waiting.IsServing;
+            if (!hasBlockedBefore)
+                context.Databases.Blocked.AttachToken(context.Step.Entry, new OnceWaiter(request));
+        }
+        else
         {
             // Reserved elements may still be put back, so their reply is stored only in OnClaimed.
             if (context.State.Waiting.Reserving is { Taken.Count: > 0 } reservation)
@@ -169,10 +174,6 @@ internal sealed class OnceExecutor(CommandContext context)
                 Store(request, CapturedReply.Written);
 
             Send(CapturedReply.Written, request.Version, reply);
-        }
-        else if (!context.State.Waiting.IsServing) // a command that blocks again already has its token attached
-        {
-            context.Databases.Blocked.AttachToken(context.Step.Entry, new OnceWaiter(request));
         }
 
         CapturedReply.Clear();
@@ -226,6 +227,7 @@ internal sealed class OnceExecutor(CommandContext context)
         }
     }
 
+    /// <summary>Writes a captured reply, translated if the client now speaks another version of RESP.</summary>
     private static void Send(ReadOnlySpan<byte> answer, int version, RespWriter reply)
     {
         reply.ErrorCount += answer.StartsWith("-"u8) ? 1 : 0;
@@ -235,11 +237,13 @@ internal sealed class OnceExecutor(CommandContext context)
             ReplyTranslation.Write(answer, reply);
     }
 
-    private bool MayCapture(long length)
+    private bool MayGrowCapturedReply(long length)
     {
         if (!context.Budget.MayBuffer(length - SpareBytes, _bufferLimit))
             return false;
 
+        // This bound holds even without a memory budget. It may differ between nodes, but they store the same, because
+        // a reply that exceeds it is too long to store anyway.
         return !MayTruncate(CapturedReply) || length <= MaxStoredReplyBytes + context.Databases.UsedMemory;
     }
 

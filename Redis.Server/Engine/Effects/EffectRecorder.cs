@@ -26,17 +26,17 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private readonly CommandContext _context;
     private readonly EffectStream _stream;
     private readonly List<KeyPosition> _keys = [];
-    private int _count;
+    private int _commandCount;
     private int _poppedCount;
     private int _removedCount;
     private byte[] _changedKey = new byte[64];
     private int _changedKeyLength;
 
-    // The number of changes that the current command has made.
-    private int _changes;
+    // The number of changes that the running command has made.
+    private int _changeCount;
 
     // The database that the recorded commands have selected.
-    private int _database;
+    private int _selectedDatabase;
     private bool _isCommandRunning;
 
     public EffectRecorder(CommandContext context, EffectStream stream)
@@ -49,7 +49,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public RespWriter Commands { get; } = new();
 
     /// <summary>The number of recorded commands.</summary>
-    public int Count => _count;
+    public int Count => _commandCount;
 
     /// <summary>The members that the current SPOP has removed.</summary>
     private RespWriter PoppedMembers { get; } = new();
@@ -58,7 +58,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private RespWriter RemovedIds { get; } = new();
 
     /// <summary>The first key that the current command changed.</summary>
-    private ReadOnlySpan<byte> ChangedKey => _changedKey.AsSpan(0, _changedKeyLength);
+    private ReadOnlySpan<byte> FirstChangedKey => _changedKey.AsSpan(0, _changedKeyLength);
 
     public void BeginEntry() => _stream.BeginEntry();
 
@@ -67,21 +67,21 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     /// <summary>
     /// Records SELECT 0 if necessary, because the commands of every log entry assume database 0 at first.
     /// </summary>
-    public void Finish() => Select(0);
+    public void Finish() => PrepareForCommand(database: 0);
 
     /// <summary>Discards the recorded commands.</summary>
     public void Clear()
     {
         Commands.Clear();
-        _count = 0;
-        _database = 0;
+        _commandCount = 0;
+        _selectedDatabase = 0;
     }
 
     /// <summary>Executes a command and records its effects.</summary>
     public void Run(Command command, CommandArgs args)
     {
         int errors = _context.Reply.ErrorCount;
-        _changes = 0;
+        _changeCount = 0;
         _isCommandRunning = true;
         try
         {
@@ -92,22 +92,12 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             _isCommandRunning = false;
         }
 
-        // There is nothing to record for a failed command, because it has changed nothing. A script makes its changes
-        // through nested calls, which have been recorded already. An internal command that stands for a client's
-        // command (Form is set) also makes its changes through nested calls.
-        if (_context.Reply.ErrorCount > errors || command is ScriptCommand || command.Form is not null)
+        bool hasFailed = _context.Reply.ErrorCount > errors; // and has therefore changed nothing
+        if (hasFailed || IsRecordedByNestedCalls(command))
             return;
 
-        // The stream must be the same on all nodes, so a form changes only with the group version.
-        EffectForm form = (command.Effect, IsOld: _context.Version < GroupVersion.RedisTieOrder) switch
-        {
-            (EffectForm.Stored, IsOld: true) => EffectForm.Verbatim,
-            (EffectForm.Persisted, IsOld: true) => EffectForm.None,
-            _ => command.Effect,
-        };
-
-        // These three forms are recorded even if no key was reported as modified.
-        if (_changes > 0 || form is EffectForm.AlwaysVerbatim or EffectForm.Group or EffectForm.Producers)
+        EffectForm form = EffectFormOf(command);
+        if (_changeCount > 0 || IsRecordedWithoutChangedKey(form))
             Record(form, command, args);
     }
 
@@ -140,7 +130,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         if (_context.Version < GroupVersion.Redis88Details)
             return;
 
-        _count++;
+        _commandCount++;
         StreamStateCommands.WriteReleased(Commands, key, group, [id], isLast: true);
     }
 
@@ -178,8 +168,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public void OnModified(ReadOnlySpan<byte> key)
     {
-        _changes++;
-        if (_changes == 1)
+        _changeCount++;
+        if (_changeCount == 1)
         {
             if (key.Length > _changedKey.Length)
                 _changedKey = new byte[key.Length * 2];
@@ -194,7 +184,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
     }
 
-    public void OnFlushed() => _changes++;
+    public void OnFlushed() => _changeCount++;
 
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
@@ -210,6 +200,27 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private static ReadOnlySpan<byte> NonBlockingName(Command command) =>
         command.FullNameIn(isLowerCase: false).AsSpan(1);
 
+    /// <summary>True for a script, and for an internal command that stands for a client's command.</summary>
+    private static bool IsRecordedByNestedCalls(Command command) =>
+        command is ScriptCommand || command.Form is not null;
+
+    private static bool IsRecordedWithoutChangedKey(EffectForm form) =>
+        form is EffectForm.AlwaysVerbatim or EffectForm.Group or EffectForm.Producers;
+
+    /// <summary>All nodes must record the same, so an older group keeps the forms of its own version.</summary>
+    private EffectForm EffectFormOf(Command command)
+    {
+        if (_context.Version >= GroupVersion.RedisTieOrder)
+            return command.Effect;
+
+        return command.Effect switch
+        {
+            EffectForm.Stored => EffectForm.Verbatim,
+            EffectForm.Persisted => EffectForm.None,
+            _ => command.Effect,
+        };
+    }
+
     private void Record(EffectForm form, Command command, CommandArgs args)
     {
         switch (form)
@@ -223,15 +234,13 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 break;
             case EffectForm.Verbatim or EffectForm.AlwaysVerbatim or EffectForm.BitOp or EffectForm.SortedSetStore:
                 DeleteExpiredSources(command, args);
-                Select(_context.Keyspace.Number);
-                Commands.Raw(args.CoversFrame ? args.Frame : FrameRewriting.ToFrame(args));
-                _count++;
+                RecordVerbatim(args);
                 break;
             case EffectForm.String:
                 RecordString(args[1]);
                 break;
             case EffectForm.ChangedString:
-                RecordString(ChangedKey);
+                RecordString(FirstChangedKey);
                 break;
             case EffectForm.Strings:
                 RecordStrings(args);
@@ -255,10 +264,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 RecordValue(_context.Keyspace.Number, args[1]);
                 break;
             case EffectForm.Stored:
-                RecordValue(_context.Keyspace.Number, ChangedKey);
+                RecordValue(_context.Keyspace.Number, FirstChangedKey);
                 break;
             case EffectForm.Pop:
-                Begin(2, NonBlockingName(command)).With(ChangedKey);
+                Begin(2, NonBlockingName(command)).With(FirstChangedKey);
                 break;
             case EffectForm.Move:
                 Begin(args.Count - 1, NonBlockingName(command));
@@ -271,10 +280,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 RecordStreamEntry(args);
                 break;
             case EffectForm.StreamRemovals:
-                RecordRemoved(args[1]);
+                RecordRemovedIds(args[1]);
                 break;
-            case EffectForm.StreamLength when _removedCount > 0:
-                RecordRemoved(args[1]);
+            case EffectForm.StreamLength when _removedCount > 0: // the trimmed entries may not be the oldest
+                RecordRemovedIds(args[1]);
                 break;
             case EffectForm.StreamLength:
                 Begin(5, "XTRIM"u8).With(args[1]).With("MAXLEN"u8).With("="u8).With(Find<StreamValue>(args[1])!.Count);
@@ -309,8 +318,15 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         foreach (KeyPosition key in _keys)
         {
             if (_context.Keyspace.HoldsExpired(args[key.Position]))
-                Delete(args[key.Position]);
+                RecordDelete(args[key.Position]);
         }
+    }
+
+    private void RecordVerbatim(CommandArgs args)
+    {
+        PrepareForCommand(_context.Keyspace.Number);
+        Commands.Raw(args.CoversFrame ? args.Frame : FrameRewriting.ToFrame(args));
+        _commandCount++;
     }
 
     /// <summary>Records a string's current value and expiry.</summary>
@@ -319,7 +335,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         RedisValue value = _context.Keyspace.Peek(key);
         if (value.IsNone)
         {
-            Delete(key);
+            RecordDelete(key);
             return;
         }
 
@@ -344,7 +360,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         if (_context.Keyspace.Peek(key).IsNone)
         {
-            Delete(key);
+            RecordDelete(key);
             return;
         }
 
@@ -372,8 +388,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     private void RecordFieldExpiry(ReadOnlySpan<byte> key, ReadOnlySpan<byte> field, long time)
     {
-        Select(_context.Keyspace.Number);
-        _count++;
+        PrepareForCommand(_context.Keyspace.Number);
+        _commandCount++;
         FieldExpiryCommand.Begin(Commands, key, fields: 1);
         FieldExpiryCommand.Add(Commands, field, time);
     }
@@ -382,7 +398,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         if (_context.Keyspace.Peek(key).IsNone)
         {
-            Delete(key);
+            RecordDelete(key);
         }
         else
         {
@@ -394,7 +410,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         _poppedCount = 0;
     }
 
-    private void RecordRemoved(ReadOnlySpan<byte> key)
+    private void RecordRemovedIds(ReadOnlySpan<byte> key)
     {
         if (_removedCount == 0)
             return;
@@ -444,11 +460,11 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         RedisValue value = keyspace.Peek(key);
         if (value.IsNone)
         {
-            Delete(key, database);
+            RecordDelete(key, database);
             return;
         }
 
-        long expiry = Math.Max(0, keyspace.ExpiryOf(key));
+        long expiry = Math.Max(0, keyspace.ExpiryOf(key)); // for RESTORE, 0 means none
 
         // Redis 7.0 cannot RESTORE a hash with field expiries, so such a hash is rebuilt with HSET below.
         if (value.Object is not HashValue { Expiry: not null } hash)
@@ -459,13 +475,13 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             return;
         }
 
-        Delete(key, database);
+        RecordDelete(key, database);
         Begin(2 + (hash.CountAt(_context.ExpiryCutoff) * 2), "HSET"u8, database).With(key);
         for (HashCursor at = hash.EnumerateFields(_context.ExpiryCutoff); at.MoveNext();)
             With(at.Field).With(at.Value);
 
         if (_context.Version >= GroupVersion.ReplicatedFieldExpiries)
-            _count += FieldExpiryCommand.Write(Commands, key, hash.Expiry);
+            _commandCount += FieldExpiryCommand.Write(Commands, key, hash.Expiry);
 
         if (expiry > 0)
             Begin(3, "PEXPIREAT"u8, database).With(key).With(expiry);
@@ -476,7 +492,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
         // The arguments are: name, timeout, numkeys, the keys, and then the options, which start at keysEnd.
         int keysEnd = 3 + (Numbers.TryParseInteger(args[2], out long keys) ? (int)keys : 0);
-        Begin(3 + args.Count - keysEnd, NonBlockingName(command)).With("1"u8).With(ChangedKey);
+        Begin(3 + args.Count - keysEnd, NonBlockingName(command)).With("1"u8).With(FirstChangedKey);
         With(args, keysEnd, args.Count);
     }
 
@@ -486,7 +502,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         StreamValue stream = Find<StreamValue>(args[1])!;
         int idIndex = SkipXAddOptions(args, out bool isTrimmed, out bool keepsUnacknowledged);
 
-        // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordRemoved records an XDEL instead.
+        // Trimming with ACKED may leave gaps, which MAXLEN cannot reproduce. RecordRemovedIds records an XDEL instead.
         isTrimmed &= !keepsUnacknowledged;
 
         Begin(2 + (isTrimmed ? 3 : 0) + args.Count - idIndex, "XADD"u8).With(args[1]);
@@ -504,7 +520,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             StreamStateCommands.Add(Commands, last.Producer, last.Id, stream.LastId);
         }
 
-        RecordRemoved(args[1]);
+        RecordRemovedIds(args[1]);
     }
 
     /// <summary>Returns the position of XADD's id argument, which follows the options.</summary>
@@ -553,8 +569,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         if (_context.Version < GroupVersion.Redis88Details)
             return false;
 
-        Select(_context.Keyspace.Number);
-        _count++;
+        PrepareForCommand(_context.Keyspace.Number);
+        _commandCount++;
         StreamStateCommands.BeginProducers(Commands, key, Find<StreamValue>(key)!.Producers!, ids);
         return true;
     }
@@ -571,9 +587,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         With("ENTRIESREAD"u8).With(group.EntriesRead);
     }
 
-    private void Delete(ReadOnlySpan<byte> key) => Delete(key, _context.Keyspace.Number);
+    private void RecordDelete(ReadOnlySpan<byte> key) => RecordDelete(key, _context.Keyspace.Number);
 
-    private void Delete(ReadOnlySpan<byte> key, int database) => Begin(2, "DEL"u8, database).With(key);
+    private void RecordDelete(ReadOnlySpan<byte> key, int database) => Begin(2, "DEL"u8, database).With(key);
 
     private T? Find<T>(ReadOnlySpan<byte> key)
         where T : RedisObject => _context.Keyspace.Peek(key).Object as T;
@@ -583,27 +599,33 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     private EffectRecorder Begin(int count, ReadOnlySpan<byte> name, int database)
     {
-        Select(database);
-        _count++;
+        PrepareForCommand(database);
+        _commandCount++;
         Commands.ArrayHeader(count);
         return With(name);
     }
 
-    /// <summary>
-    /// Records SELECT if the database changes. This is called before each command, when the buffer holds only whole
-    /// commands, so it also sends the buffer if that has grown too long.
-    /// </summary>
-    private void Select(int database)
+    private void PrepareForCommand(int database)
+    {
+        SendPartIfLong();
+        RecordSelect(database);
+    }
+
+    /// <summary>The buffer must hold only whole commands.</summary>
+    private void SendPartIfLong()
     {
         // ReplicaFeed wraps an entry in MULTI if it has several commands, and must know that at the first part.
-        bool hasSeveralCommands = _count > 1;
+        bool hasSeveralCommands = _commandCount > 1;
         if (Commands.Length > MaxBufferedBytes && hasSeveralCommands)
             _stream.SendPart();
+    }
 
-        if (database != _database)
+    private void RecordSelect(int database)
+    {
+        if (database != _selectedDatabase)
         {
-            _database = database;
-            _count++;
+            _selectedDatabase = database;
+            _commandCount++;
             Commands.ArrayHeader(2);
             With("SELECT"u8).With(database);
         }

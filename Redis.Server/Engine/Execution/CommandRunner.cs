@@ -17,6 +17,10 @@ namespace Redis.Server.Engine.Execution;
 /// payload format as entries. Call <c>Prepare</c> with a payload, and then <see cref="Apply"/> or
 /// <see cref="Read"/>. The reply is left in <see cref="CommandContext.Reply"/>. Not thread-safe.
 /// </summary>
+/// <remarks>
+/// A payload is one command, a transaction, or an internal entry. A prepared request has a <c>Command</c> only in the
+/// first case, and only if decoding has accepted it.
+/// </remarks>
 internal sealed class CommandRunner
 {
     // Keys that expire together are removed over several entries, so that no entry takes long.
@@ -31,8 +35,8 @@ internal sealed class CommandRunner
     private readonly ApplyTimeAclCheck _rights;
     private readonly RequestDecoder _decoder;
     private readonly TransactionRunner _transactions;
-    private readonly Predicate<Command> _deniesOom;
-    private ReadOnlyMemory<byte> _running;
+    private readonly Predicate<Command> _isRefusedWhenFull;
+    private ReadOnlyMemory<byte> _runningPayload;
     private bool _runningHasToken;
     private bool _isFull;
 
@@ -50,7 +54,7 @@ internal sealed class CommandRunner
         _once.ReplyInternalError = ReplyInternalError;
         _scripts = Scripts.Of(context);
         context.Budget.ScriptBytes = () => _scripts.Bytes;
-        _deniesOom = command => command.DeniesOom(context.Version) && command is not ScriptCommand;
+        _isRefusedWhenFull = command => command.DeniesOom(context.Version) && command is not ScriptCommand;
         _commands = new PayloadCommands(context.Table);
         _rights = new ApplyTimeAclCheck(context);
         context.State.Waiting.DenialOf =
@@ -172,15 +176,15 @@ internal sealed class CommandRunner
     public void BeginApply(
         in PreparedRequest request, EntryPosition entry, long time, EngineClient? client, int ordinal)
     {
-        Enter(request);
+        SetUpContextFor(request);
         _context.Step.BeginEntry(entry, time, ordinal);
 
         // A transaction with watched keys evicts later, in CheckWatchesAndEvict, because it may evict one of them.
         if (request.Watched.IsEmpty)
-            EvictFor(request);
+            EvictFor(request, watchedKeys: default, out _);
 
         UpdateIsFull();
-        Run(request, client);
+        RunObserved(request, client);
 
         // A command that has blocked keeps its user, whose permissions are checked again when it is served.
         if (_context.State.Waiting.IsWaiting && _context.Version >= GroupVersion.UsersOfWaiters)
@@ -225,7 +229,7 @@ internal sealed class CommandRunner
     public bool Read(in PreparedRequest request, EntryPosition at, long clusterTime, long now, bool isByClusterTime,
         EngineClient? client, bool skipsWriteBack = false)
     {
-        Enter(request);
+        SetUpContextFor(request);
         _context.Request.Watches = client?.Watches;
         _context.Request.SkipsWriteBack = skipsWriteBack;
         Databases databases = _context.Databases;
@@ -240,7 +244,7 @@ internal sealed class CommandRunner
         databases.LeaderClock = isByClusterTime ? 0 : now;
         databases.SawExpiredKey = false;
         Observers.Channels.Notifications?.BeginRead();
-        Run(request, client);
+        RunObserved(request, client);
         bool isRunAgain = _context.Step.WillRunAgain;
         databases.LeaderClock = 0;
         databases.Clock = 0;
@@ -268,11 +272,12 @@ internal sealed class CommandRunner
     public IReadOnlyList<byte[]> GetRunningArguments()
     {
         RequestParser parser = new() { MaxBulkLength = int.MaxValue };
-        if (_running.Span[0] != EntryPayload.Command || parser.Parse(_running.Span, out _) != ParseStatus.Complete)
+        ReadOnlySpan<byte> payload = _runningPayload.Span;
+        if (payload[0] != EntryPayload.Command || parser.Parse(payload, out _) != ParseStatus.Complete)
             return [];
 
         int first = _runningHasToken ? OnceCommand.PrefixArgumentCount : 0;
-        return parser.Args(_running.Span).From(first).ToList();
+        return parser.Args(payload).From(first).ToList();
     }
 
     /// <summary>Runs one data command of the current request.</summary>
@@ -315,9 +320,9 @@ internal sealed class CommandRunner
         _context.Reply.Error("ERR internal error, see the server's log"u8);
     }
 
-    private void Enter(in PreparedRequest request)
+    private void SetUpContextFor(in PreparedRequest request)
     {
-        if (request.Circumstances.HasValue)
+        if (request.Circumstances.HasValue) // from the payload's headers
             _context.Request = request.Circumstances.Value;
         else
             _context.Request.Reset();
@@ -325,9 +330,10 @@ internal sealed class CommandRunner
         _context.Select(request.Database);
     }
 
-    private void Run(in PreparedRequest request, EngineClient? client)
+    /// <summary>Runs the payload while this node's observers, such as client tracking, know its sender.</summary>
+    private void RunObserved(in PreparedRequest request, EngineClient? client)
     {
-        _running = request.Payload;
+        _runningPayload = request.Payload;
         _runningHasToken = request.HasToken;
         IsUndecided = false;
         Observers.Client = client;
@@ -381,17 +387,17 @@ internal sealed class CommandRunner
 
         if (request.HasToken && _context.Step.IsApplying)
         {
-            RunOnce(request, client); // checks slot and memory itself, unless the request is a duplicate
+            RunWithToken(request, client); // checks slot and memory itself, unless the request is a duplicate
             return;
         }
 
-        if (!IsAdmitted(request))
+        if (!AdmitOrRedirect(request))
             return;
 
-        if (_isFull && _context.Step.IsApplying && DeniesOom(request))
+        if (_isFull && _context.Step.IsApplying && IsRefusedWhenFull(request))
             RefuseForMemory(request, client);
         else
-            RunRequest(request, client);
+            Execute(request, client);
     }
 
     private void ApplyInternalEntry(ReadOnlySpan<byte> payload)
@@ -401,31 +407,19 @@ internal sealed class CommandRunner
             case EntryPayload.Tick:
                 break;
             case EntryPayload.Unblock:
-                (EntryPosition waiter, UnblockReason reason) = UnblockPayload.Read(payload);
-                if (reason == UnblockReason.Refused)
-                    _context.State.Waiting.Refuse(waiter, UnblockPayload.Error(payload));
-                else
-                    _context.State.Waiting.Unblock(waiter, reason);
-
+                ApplyUnblock(payload);
                 break;
             case EntryPayload.Claim:
                 BookkeepingEntries++;
                 ClaimPayload.Apply(payload, _context);
                 break;
-            // A node has left or restarted. Drop the blocked commands that came from its ended sessions. A session
-            // is one run of the node's process.
             case EntryPayload.SessionEnded:
-                (int node, long currentSession) = SessionEndedPayload.Read(payload);
-                _context.State.Waiting.EndSessions(
-                    node, currentSession, _context.State.Slots is { } guard ? guard.RefusalOf : null);
+                ApplySessionEnded(payload);
                 break;
             case EntryPayload.ScriptAnswer:
                 break; // the waiting script read this entry as soon as it was committed
             case EntryPayload.Options:
-                DataOptions options = DataOptionsCodec.Decode(payload[1..]);
-                _once.OnOptionsChanging(options);
-                _context.Options = options;
-                _context.State.Changes.Configure(options.ChangeStream);
+                ApplyOptions(DataOptionsCodec.Decode(payload[1..]));
                 break;
             case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
                 RaiseVersion(payload);
@@ -433,15 +427,39 @@ internal sealed class CommandRunner
             case EntryPayload.MemberMemory:
                 _context.Budget.Members.Apply(payload[1..]);
                 break;
-            case byte kind when _context.State.EntryKinds.TryGetValue(kind, out EntryKind? added):
+            case byte kind when _context.State.EntryKinds.TryGetValue(kind, out EntryKind? registered):
                 if (kind == EntryPayload.Subscribers)
                     BookkeepingEntries++;
 
-                added.Apply(payload);
+                registered.Apply(payload);
                 break;
             default:
                 throw new UnknownEntryException($"the kind {payload[0]}");
         }
+    }
+
+    private void ApplyUnblock(ReadOnlySpan<byte> payload)
+    {
+        (EntryPosition waiter, UnblockReason reason) = UnblockPayload.Read(payload);
+        if (reason == UnblockReason.Refused)
+            _context.State.Waiting.Refuse(waiter, UnblockPayload.Error(payload));
+        else
+            _context.State.Waiting.Unblock(waiter, reason);
+    }
+
+    /// <summary>Drops the blocked commands of a node's earlier sessions. A session is one run of its process.</summary>
+    private void ApplySessionEnded(ReadOnlySpan<byte> payload)
+    {
+        (int node, long currentSession) = SessionEndedPayload.Read(payload);
+        _context.State.Waiting.EndSessions(
+            node, currentSession, _context.State.Slots is { } guard ? guard.RefusalOf : null);
+    }
+
+    private void ApplyOptions(DataOptions options)
+    {
+        _once.OnOptionsChanging(options);
+        _context.Options = options;
+        _context.State.Changes.Configure(options.ChangeStream);
     }
 
     private void RaiseVersion(ReadOnlySpan<byte> payload)
@@ -468,8 +486,12 @@ internal sealed class CommandRunner
     {
         WatchClause clause = WatchedPayload.Read(request.Watched);
         WatchVerdict verdict = _context.State.ReplicatedWatches.Decide(clause);
-        if (verdict == WatchVerdict.Unchanged && EvictFor(request, clause.Keys.Span))
-            verdict = WatchVerdict.Changed; // a watched key was evicted
+        if (verdict == WatchVerdict.Unchanged)
+        {
+            EvictFor(request, clause.Keys.Span, out bool hasEvictedWatchedKey);
+            if (hasEvictedWatchedKey)
+                verdict = WatchVerdict.Changed;
+        }
 
         IsUndecided = verdict == WatchVerdict.Undecided;
         if (verdict == WatchVerdict.Changed)
@@ -479,7 +501,7 @@ internal sealed class CommandRunner
     }
 
     /// <summary>Runs a request with an idempotency token, or repeats its stored reply.</summary>
-    private void RunOnce(in PreparedRequest request, EngineClient? client)
+    private void RunWithToken(in PreparedRequest request, EngineClient? client)
     {
         ReadOnlySpan<byte> payload = request.Payload.Span;
         OnceRequest once = OnceRequestOf(request);
@@ -493,23 +515,21 @@ internal sealed class CommandRunner
         }
 
         // These checks follow the duplicate check, so that a request that has already run gets its stored reply even if
-        // the cluster has since become read-only or run out of memory. For the same reason, a full node marks such a
-        // request instead of refusing it on arrival. IsOutOfMemory covers both that mark and _isFull.
+        // the cluster has since become read-only or run out of memory.
         if (_context.State.WriteGuard is { IsReadOnly: true } guard && _commands.Any(payload, guard.Forbids))
         {
             _context.Reply.Error(Errors.ReadOnly);
         }
-        else if ((_context.Request.ScriptLimits.IsOutOfMemory && DeniesOom(request))
-            || !_context.Budget.HasSpaceForWrite) // for the stored reply
+        else if (LacksMemoryWithToken(request))
         {
             _context.Reply.Error(OutOfMemoryError);
         }
-        else if (IsAdmitted(request))
+        else if (AdmitOrRedirect(request))
         {
             _once.Begin(once.Version);
             try
             {
-                RunRequest(request, client);
+                Execute(request, client);
             }
             catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
             {
@@ -520,28 +540,37 @@ internal sealed class CommandRunner
         }
     }
 
-    /// <summary>
-    /// Evicts keys if the request needs the space. Returns true only if one of the watched keys was evicted.
-    /// </summary>
-    private bool EvictFor(in PreparedRequest request, ReadOnlySpan<byte> watchedKeys = default)
+    private bool LacksMemoryWithToken(in PreparedRequest request)
     {
+        // A full node cannot refuse such a request on arrival, because it may be a duplicate. It sets this flag in the
+        // entry instead, and UpdateIsFull sets it too.
+        bool isOrWasFull = _context.Request.ScriptLimits.IsOutOfMemory;
+        if (isOrWasFull && IsRefusedWhenFull(request))
+            return true;
+
+        return !_context.Budget.HasSpaceForWrite; // for the stored reply
+    }
+
+    /// <summary>Evicts keys if the request needs the space.</summary>
+    private void EvictFor(in PreparedRequest request, ReadOnlySpan<byte> watchedKeys, out bool hasEvictedWatchedKey)
+    {
+        hasEvictedWatchedKey = false;
         if (!_context.Budget.EvictsForWrites)
-            return false;
+            return;
 
         ReadOnlySpan<byte> payload = request.Payload.Span;
         long maxUsed = _context.Budget.MaxUsedFor(RequestSize.Of(payload, payload.Length));
         if (_context.Budget.UsedBytes <= maxUsed
             || !_commands.Any(payload, static command => command.MayAddData || command is ScriptCommand))
         {
-            return false;
+            return;
         }
 
         WatchSet watches = new(onChange: static () => { }); // belongs to no client
         watches.AddEncodedKeys(watchedKeys, _context.Databases);
         EvictionPayload.EvictDownTo(maxUsed, _context);
-        bool isChanged = watches.IsDirty;
+        hasEvictedWatchedKey = watches.IsDirty;
         _context.Databases.Unwatch(watches);
-        return isChanged;
     }
 
     /// <summary>
@@ -555,8 +584,10 @@ internal sealed class CommandRunner
             _context.Request.ScriptLimits = _context.Request.ScriptLimits with { IsOutOfMemory = true };
     }
 
-    private bool DeniesOom(in PreparedRequest request) =>
-        request.Command is { } command ? _deniesOom(command) : _commands.Any(request.Payload.Span, _deniesOom);
+    /// <summary>False for a script, which is judged when it runs, by the flag that UpdateIsFull sets.</summary>
+    private bool IsRefusedWhenFull(in PreparedRequest request) => request.Command is { } command
+        ? _isRefusedWhenFull(command)
+        : _commands.Any(request.Payload.Span, _isRefusedWhenFull);
 
     private void RefuseForMemory(in PreparedRequest request, EngineClient? client)
     {
@@ -570,14 +601,15 @@ internal sealed class CommandRunner
 
     private OnceRequest OnceRequestOf(in PreparedRequest request)
     {
+        const int NoSlot = -1;
         int version = Math.Max(2, request.StoredReplyVersion); // RESP2 by default
         if (request.Command is { } single)
         {
             CommandArgs innerArgs = request.Args;
             int slot = single.SingleKeyPosition > 0 ? KeySlot.Of(innerArgs[single.SingleKeyPosition])
-                : _commands.FirstSlot(single, innerArgs) ?? -1;
+                : _commands.FirstSlot(single, innerArgs) ?? NoSlot;
             RequestFingerprint fingerprint = OnceCommand.FingerprintOf(_context, single, innerArgs);
-            if (request.ResumedFingerprint is { } original)
+            if (request.ResumedFingerprint is { } original) // a blocked command that its node has proposed again
                 fingerprint = new RequestFingerprint(original, original);
             ReadOnlySpan<byte> token = request.Token.Span;
             return new OnceRequest(token, Prefetcher.HashOf(token, _context.Step.Entry), fingerprint, slot, version);
@@ -587,12 +619,12 @@ internal sealed class CommandRunner
         ReadOnlySpan<byte> frames = payload[TransactionPayload.Read(payload).FramesAt..];
         bool needsCallerRights = _commands.Any(payload, static command => command.NeedsCallerRights);
         return new OnceRequest(request.Token.Span, SipHash.Hash(request.Token.Span),
-            OnceCommand.FingerprintOf(_context, frames, needsCallerRights), _commands.FirstSlot(payload) ?? -1,
+            OnceCommand.FingerprintOf(_context, frames, needsCallerRights), _commands.FirstSlot(payload) ?? NoSlot,
             version);
     }
 
     /// <summary>Whether this shard group serves the request. Writes the redirection if not.</summary>
-    private bool IsAdmitted(in PreparedRequest request)
+    private bool AdmitOrRedirect(in PreparedRequest request)
     {
         if (_context.State.Slots is not { } slots)
             return true;
@@ -603,7 +635,7 @@ internal sealed class CommandRunner
         return slots.AdmitsAll(request.Payload.Span[TransactionPayload.Read(request.Payload.Span).FramesAt..]);
     }
 
-    private void RunRequest(in PreparedRequest request, EngineClient? client)
+    private void Execute(in PreparedRequest request, EngineClient? client)
     {
         if (request.IsSkipped)
             _context.Reply.Error(Errors.Skipped);

@@ -11,6 +11,7 @@ namespace Redis.Server.Engine.Generic;
 /// </summary>
 internal static class ExpireCommands
 {
+    private const long NoExpiry = -1;
     private const CommandFlags WriteFlags = CommandFlags.Write | CommandFlags.Fast;
     private const CommandFlags ReadFlags = CommandFlags.ReadOnly | CommandFlags.Fast;
     private const KeyFlags WriteKeyFlags = KeyFlags.ReadWrite | KeyFlags.Update;
@@ -38,8 +39,8 @@ internal static class ExpireCommands
     private enum Condition
     {
         None = 0,
-        IfNone = 1,
-        IfAny = 2,
+        IfNoExpiry = 1,
+        IfHasExpiry = 2,
         IfGreater = 4,
         IfLess = 8,
     }
@@ -59,7 +60,7 @@ internal static class ExpireCommands
     public static void Persist(CommandContext context, CommandArgs args)
     {
         // Elements that are reserved for blocked clients lose their expiry too, even if the key is now absent.
-        ReservedKeys.Of(context)?.OnExpirySet(args[1], at: -1);
+        ReservedKeys.Of(context)?.OnExpirySet(args[1], at: NoExpiry);
         bool persisted = !context.Keyspace.FindForWrite(args[1]).IsNone && context.Keyspace.ClearExpiry(args[1]);
         if (persisted)
             context.Keyspace.SignalModified(args[1], EventClass.Generic, "persist"u8);
@@ -81,21 +82,21 @@ internal static class ExpireCommands
     private static void SetExpiry(CommandContext context, CommandArgs args, string command, long baseTime,
         bool isSeconds)
     {
-        if (!TryParseCondition(context, args, out Condition condition) || !context.TryInteger(args[2], out long at))
+        if (!TryParseCondition(context, args, out Condition condition) || !context.TryInteger(args[2], out long given))
             return;
         long unit = isSeconds ? 1000 : 1;
-        bool overflowsMilliseconds = isSeconds && at is > long.MaxValue / 1000 or < long.MinValue / 1000;
-        if (overflowsMilliseconds || at * unit > long.MaxValue - baseTime)
+        bool overflowsMilliseconds = isSeconds && (given is > long.MaxValue / 1000 or < long.MinValue / 1000);
+        if (overflowsMilliseconds || given * unit > long.MaxValue - baseTime)
         {
             context.Reply.Error($"ERR invalid expire time in '{command}' command");
             return;
         }
 
-        at = (at * unit) + baseTime;
+        long at = (given * unit) + baseTime;
         ReadOnlySpan<byte> key = args[1];
         Keyspace keyspace = context.Keyspace;
         if (ReservedKeys.Of(context) is { } reserved)
-            SetExpiryOfReserved(reserved, keyspace, key, condition, Math.Max(at, 0));
+            SetExpiryOfReserved(reserved, keyspace, key, condition, Math.Max(at, 0)); // never NoExpiry
 
         if (keyspace.FindForWrite(key).IsNone || !IsConditionMet(condition, keyspace.ExpiryOf(key), at))
         {
@@ -131,19 +132,17 @@ internal static class ExpireCommands
         reserved.OnExpirySet(key, at, current => IsConditionMet(condition, ofKey ?? current, at));
     }
 
-    /// <summary>
-    /// Evaluates NX, XX, GT and LT. <paramref name="current"/> is -1 for a key without an expiry, which compares as
-    /// expiring later than any time.
-    /// </summary>
+    /// <summary>Evaluates NX, XX, GT and LT. A key without an expiry counts as expiring later than any time.</summary>
     private static bool IsConditionMet(Condition condition, long current, long at)
     {
-        if ((condition & Condition.IfNone) != 0 && current != -1)
+        bool hasExpiry = current != NoExpiry;
+        if ((condition & Condition.IfNoExpiry) != 0 && hasExpiry)
             return false;
-        if ((condition & Condition.IfAny) != 0 && current == -1)
+        if ((condition & Condition.IfHasExpiry) != 0 && !hasExpiry)
             return false;
-        if ((condition & Condition.IfGreater) != 0 && (current == -1 || at <= current))
+        if ((condition & Condition.IfGreater) != 0 && (!hasExpiry || at <= current))
             return false;
-        return (condition & Condition.IfLess) == 0 || current == -1 || at < current;
+        return (condition & Condition.IfLess) == 0 || !hasExpiry || at < current;
     }
 
     private static bool TryParseCondition(CommandContext context, CommandArgs args, out Condition condition)
@@ -161,7 +160,7 @@ internal static class ExpireCommands
             condition |= one;
         }
 
-        if ((condition & Condition.IfNone) != 0 && condition != Condition.IfNone)
+        if ((condition & Condition.IfNoExpiry) != 0 && condition != Condition.IfNoExpiry)
         {
             context.Reply.Error("ERR NX and XX, GT or LT options at the same time are not compatible"u8);
             return false;
@@ -179,9 +178,9 @@ internal static class ExpireCommands
     private static Condition ConditionAt(CommandArgs args, int index)
     {
         if (args.Is(index, "nx"u8))
-            return Condition.IfNone;
+            return Condition.IfNoExpiry;
         if (args.Is(index, "xx"u8))
-            return Condition.IfAny;
+            return Condition.IfHasExpiry;
         if (args.Is(index, "gt"u8))
             return Condition.IfGreater;
         if (args.Is(index, "lt"u8))
@@ -198,7 +197,7 @@ internal static class ExpireCommands
         }
 
         long expiry = context.Keyspace.ExpiryOf(key);
-        if (expiry == -1)
+        if (expiry == NoExpiry)
         {
             context.Reply.Integer(-1);
             return;

@@ -14,7 +14,7 @@ internal static class SortCommands
     private const AclCategories Categories =
         AclCategories.Set | AclCategories.SortedSet | AclCategories.List | AclCategories.Dangerous;
 
-    // The Lua instructions that a calling script is charged.
+    // Work is what a calling script is charged, in Lua instructions.
     private const long WorkPerComparison = 3;
 
     private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;
@@ -26,12 +26,12 @@ internal static class SortCommands
         {
             Effect = EffectForm.Stored,
             Traits = CommandTraits.NeedsCallerRights,
-            ExtraKeyFinder = TryFindStore,
+            ExtraKeyFinder = FindStoreAsOlderReleases,
             KeyParser = ParseKeys,
         },
         new("sort_ro", -2, CommandFlags.ReadOnly | CommandFlags.MovableKeys, Categories, SortReadOnly,
             Keys.At(1, Reads), Keys.Unknown(Reads))
-        { Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = TryFindStore },
+        { Traits = CommandTraits.NeedsCallerRights, ExtraKeyFinder = FindStoreAsOlderReleases },
     ];
 
     public static void Sort(CommandContext context, CommandArgs args) => Run(context, args, mayStore: true);
@@ -62,11 +62,10 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Finds the STORE key as older releases do. This method is used until all members of the Raft group support
-    /// <see cref="GroupVersion.ParsedKeys"/>, so that old and new members agree on the keys. SORT_RO always uses it.
+    /// Used before <see cref="GroupVersion.ParsedKeys"/>, so that old and new members agree, and always by SORT_RO.
     /// Unlike <see cref="ParseKeys"/>, this misreads a destination key named like an option, such as "get".
     /// </summary>
-    private static bool TryFindStore(CommandArgs args, List<KeyPosition> keys)
+    private static bool FindStoreAsOlderReleases(CommandArgs args, List<KeyPosition> keys)
     {
         // Keep only the source key, which is argument 1.
         if (keys.Count > 0)
@@ -113,18 +112,26 @@ internal static class SortCommands
             options.By = null;
         }
 
-        // Without sorting, lists and sorted sets keep their own order, reversed for DESC. A set has no order to
-        // reverse.
         Range limit = Limit(options, source.Object?.Count ?? 0);
-        bool isReversed = !mustSort && options.IsDescending && source.Type != RedisType.Set;
-        SortItem[] items = Elements(context, source, mustSort ? Range.All : limit, isReversed);
-        if (mustSort && !TrySort(context, options, items, limit))
+        ReadOnlySpan<SortItem> wanted;
+        if (mustSort)
         {
-            context.Reply.Error("ERR One or more scores can't be converted into double"u8);
-            return;
+            SortItem[] items = CopyElements(context, source, Range.All, isReversed: false);
+            if (!TrySort(context, options, items, limit))
+            {
+                context.Reply.Error("ERR One or more scores can't be converted into double"u8);
+                return;
+            }
+
+            wanted = items.AsSpan()[limit];
+        }
+        else
+        {
+            // Lists and sorted sets keep their own order, reversed for DESC. A set has no order to reverse.
+            bool isReversed = options.IsDescending && source.Type != RedisType.Set;
+            wanted = CopyElements(context, source, limit, isReversed);
         }
 
-        ReadOnlySpan<SortItem> wanted = mustSort ? items.AsSpan()[limit] : items;
         context.Request.Work += (long)wanted.Length * options.Get.Count * 2 * WorkCost.Lookup;
         if (options.StoreKeyIndex == 0)
             Reply(context, options, wanted);
@@ -135,7 +142,7 @@ internal static class SortCommands
     /// <summary>
     /// Returns the elements in a range. If reversed, the range counts from the end and the order is descending.
     /// </summary>
-    private static SortItem[] Elements(CommandContext context, in RedisValue source, Range range, bool isReversed)
+    private static SortItem[] CopyElements(CommandContext context, in RedisValue source, Range range, bool isReversed)
     {
         int length = source.Object?.Count ?? 0;
         (int first, int count) = range.GetOffsetAndLength(length);
@@ -149,17 +156,17 @@ internal static class SortCommands
             case QuickList list:
                 context.Request.Work += Math.Min(first, length - first) / WorkCost.SkippedElements;
                 for (QuickListCursor at = list.Seek(first); next < count; at = at.Next())
-                    items[next++].Element = Copy(context, at.Element);
+                    items[next++].Element = ChargeAndCopy(context, at.Element);
                 break;
             case SetValue set:
                 for (; next < count; next++)
-                    items[next].Element = Copy(context, set[first + next]);
+                    items[next].Element = ChargeAndCopy(context, set[first + next]);
                 break;
             case SortedSetValue set when count > 0:
                 SortedSetCursor cursor = set.Seek(first);
                 for (; next < count; next++)
                 {
-                    items[next].Element = Copy(context, cursor.Member);
+                    items[next].Element = ChargeAndCopy(context, cursor.Member);
                     if (next + 1 < count)
                         cursor.MoveNext();
                 }
@@ -184,9 +191,9 @@ internal static class SortCommands
         {
             ref SortItem item = ref items[i];
             item.Position = i;
-            item.By = WeightOf(context, options, item.Element);
-            if (!options.IsAlphabetic && item.By != null)
-                areAllNumbers &= TryScore(context, item.By, out item.Score);
+            item.Weight = WeightOf(context, options, item.Element);
+            if (!options.IsAlphabetic && item.Weight != null)
+                areAllNumbers &= TryParseScore(context, item.Weight, out item.Score);
         }
 
         if (!areAllNumbers)
@@ -223,7 +230,7 @@ internal static class SortCommands
         if (options.By == null)
             weight = element;
         else if (options.By.TryFind(context, element, out PackedElement found))
-            weight = Copy(context, found);
+            weight = ChargeAndCopy(context, found);
         else
             return null;
 
@@ -232,7 +239,7 @@ internal static class SortCommands
         {
             int end = Array.IndexOf(weight, (byte)0);
             if (end >= 0)
-                return Copy(context, PackedElement.FromBytes(weight.AsSpan(0, end)));
+                return ChargeAndCopy(context, PackedElement.FromBytes(weight.AsSpan(0, end)));
         }
 
         return weight;
@@ -243,9 +250,9 @@ internal static class SortCommands
 
     private static int CompareBytes(SortItem a, SortItem b)
     {
-        if (a.By == null || b.By == null)
-            return (a.By == null ? 0 : 1) - (b.By == null ? 0 : 1);
-        return a.By.AsSpan().SequenceCompareTo(b.By);
+        if (a.Weight == null || b.Weight == null)
+            return (a.Weight == null ? 0 : 1) - (b.Weight == null ? 0 : 1); // a missing weight comes first
+        return a.Weight.AsSpan().SequenceCompareTo(b.Weight);
     }
 
     /// <summary>
@@ -253,7 +260,7 @@ internal static class SortCommands
     /// server emulates the replies of Redis 7.0 or the command came from an upstream Redis. Lenient parsing follows
     /// strtod: the text ends at a NUL, leading space is skipped, and empty text is 0.
     /// </summary>
-    private static bool TryScore(CommandContext context, ReadOnlySpan<byte> text, out double score)
+    private static bool TryParseScore(CommandContext context, ReadOnlySpan<byte> text, out double score)
     {
         if (context.UsesRedis88Replies && !context.Request.IsFromSource)
             return Numbers.TryParseDouble(text, out score);
@@ -324,7 +331,7 @@ internal static class SortCommands
         list.PushTail(element.AsText(stackalloc byte[Numbers.MaxIntegerLength]), context.Options);
     }
 
-    private static byte[] Copy(CommandContext context, PackedElement element)
+    private static byte[] ChargeAndCopy(CommandContext context, PackedElement element)
     {
         context.Budget.ChargeTemporary(HeapSize.Array(element.IsInteger ? sizeof(long) : element.Text.Length));
         context.Request.Work += WorkCost.Of(WorkCost.SetElement, element.Text);
@@ -336,8 +343,8 @@ internal static class SortCommands
         public byte[] Element;
 
         // The value to sort by: the element itself, or what the BY pattern finds for it (null if nothing).
-        public byte[]? By;
-        public double Score;
+        public byte[]? Weight;
+        public double Score; // the weight as a number, unless ALPHA is given
         public int Position;
     }
 }

@@ -23,19 +23,20 @@ namespace Redis.Server.Engine.Memory;
 /// </para>
 /// <para>
 /// Memory in proportion to the request is charged here. A handler that may need more calls <see cref="Charge"/> before
-/// it allocates, and before it changes anything, because a refusal unwinds the handler.
+/// it allocates, and before it changes anything, because a refusal unwinds the handler. <c>Announce</c>, in
+/// contrast, concerns only this node's real heap, and refuses nothing.
 /// </para>
 /// </remarks>
 internal sealed class MemoryBudget(CommandContext context)
 {
     public const long Unlimited = long.MaxValue;
 
-    private const int ReportIntervalBytes = 1 << 20;
+    private const int AnnounceIntervalBytes = 1 << 20;
     private const int MaxUncheckedEntry = 1 << 20;
 
     // While a snapshot or digest keeps the old values (they are "frozen"), even a tiny change may copy several
-    // kilobytes. Allocations are then reported more often, and each counts with a minimum size.
-    private const int FrozenReportIntervalBytes = 128 << 10;
+    // kilobytes. Allocations are then announced more often, and each counts with a minimum size.
+    private const int FrozenAnnounceIntervalBytes = 128 << 10;
     private const int MinFrozenBytes = 1 << 10;
 
     private readonly Databases _databases = context.Databases;
@@ -44,7 +45,7 @@ internal sealed class MemoryBudget(CommandContext context)
     private long _heapLeft = Unlimited;
     private long _dataLeft = Unlimited;
     private long _resultBytes; // what ChargeResult has charged the running command
-    private long _unreportedBytes;
+    private long _unannouncedBytes;
 
     // Every command asks for the limits several times. Any thread may renew this cache, so it is immutable.
     private HeapLimits? _limits;
@@ -62,8 +63,11 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>The bytes that count towards both limits (used_memory). Thread-safe.</summary>
     public long UsedBytes => _databases.UsedMemory + ScriptBytes();
 
-    /// <summary>The limit of a command's result; <see cref="Unlimited"/> in older groups. Thread-safe.</summary>
-    public long HardLimit => Members.Effective is > 0 and long memory ? LimitsOf(memory).HardLimit : Unlimited;
+    /// <summary>
+    /// The most data that a command may leave, which lies above maxmemory; <see cref="Unlimited"/> in older groups.
+    /// Thread-safe.
+    /// </summary>
+    public long HardLimit => GroupHeap is > 0 and long memory ? LimitsOf(memory).HardLimit : Unlimited;
 
     /// <summary>The group's maxmemory, lowered to what a majority of the voters can hold. Thread-safe.</summary>
     public long MaxMemory => Lower(context.Options.MaxMemory);
@@ -79,21 +83,24 @@ internal sealed class MemoryBudget(CommandContext context)
     public long Available => Math.Min(_heapLeft, _dataLeft);
 
     /// <summary>Beyond this, data and buffers would exhaust the heap. Thread-safe.</summary>
-    public long UsableHeap => MemoryRules.UsableHeap(Members.Effective);
+    public long UsableHeap => MemoryRules.UsableHeap(GroupHeap);
 
-    /// <summary>The limit that is in effect for a value of maxmemory. Thread-safe.</summary>
+    // The heap size from which all members derive the limits; 0 while it is not known, and then there is no hard limit.
+    private long GroupHeap => Members.Effective;
+
+    /// <summary>Lowers a value of maxmemory to what the group's heap can hold. Thread-safe.</summary>
     public long Lower(long maxMemory)
     {
         long configured = maxMemory > 0 ? maxMemory : Unlimited;
-        long memory = Members.Effective;
+        long memory = GroupHeap;
         long affordable = memory > 0 ? LimitsOf(memory).MaxMemory : Unlimited;
         return Math.Min(configured, affordable);
     }
 
-    /// <summary>The limit that is in effect for a value of script-max-memory.</summary>
+    /// <summary>Lowers a value of script-max-memory to what the group's heap can spare.</summary>
     public long LowerScriptMemory(long limit)
     {
-        long memory = Members.Effective;
+        long memory = GroupHeap;
         return memory > 0 ? Math.Min(limit, ScriptMemory(memory, UsedBytes)) : limit;
     }
 
@@ -103,17 +110,18 @@ internal sealed class MemoryBudget(CommandContext context)
     /// </summary>
     public long MeasureBufferLimit()
     {
-        Settle();
-        return Members.Effective == 0 ? Unlimited : MeasureSpace(addsData: false).Heap / BufferCopies;
+        UpdateUsedBytes();
+        return GroupHeap == 0 ? Unlimited : MeasureSpace(addsData: false).Heap / BufferCopies;
     }
 
     /// <summary>Whether a buffer may grow to this length. If so, also notifies the node of the allocation.</summary>
     public bool MayBuffer(long length, long limit)
     {
-        if (length <= limit)
-            Announce(2 * length); // a buffer grows by doubling
+        if (length > limit)
+            return false;
 
-        return length <= limit;
+        Announce(2 * length); // a buffer grows by doubling
+        return true;
     }
 
     /// <summary>
@@ -128,7 +136,7 @@ internal sealed class MemoryBudget(CommandContext context)
         && context.Version >= GroupVersion.EvictionForWrites && HardLimit != Unlimited;
 
     /// <summary>The most data that a cache can hold and still have space for this request. Thread-safe.</summary>
-    public long MaxUsedFor(RequestSize request) => Rules.MaxUsedFor(request, Members.Effective, MaxMemory);
+    public long MaxUsedFor(RequestSize request) => Rules.MaxUsedFor(request, GroupHeap, MaxMemory);
 
     /// <summary>
     /// The bytes that eviction should free now. It goes a little below maxmemory, so that one entry serves many writes.
@@ -136,7 +144,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// </summary>
     public long MeasureBytesToEvict(long target = Unlimited)
     {
-        Settle();
+        UpdateUsedBytes();
         long limit = Math.Min(MaxMemory, target);
         return CanEvict(context.Options.Eviction) ? UsedBytes - limit + EvictionSlack(limit) : 0;
     }
@@ -145,7 +153,7 @@ internal sealed class MemoryBudget(CommandContext context)
     /// Whether the members have the memory to receive an entry of this length. They must hold the entry before this
     /// budget can refuse it. Thread-safe.
     /// </summary>
-    public bool CanReplicate(int length) => length <= MaxUncheckedEntry || Members.Effective == 0
+    public bool CanReplicate(int length) => length <= MaxUncheckedEntry || GroupHeap == 0
         || (long)length * ArgumentCopies <= UsableHeap - UsedBytes;
 
     /// <summary>Whether the hard limit leaves space for a few more bytes of data.</summary>
@@ -163,27 +171,29 @@ internal sealed class MemoryBudget(CommandContext context)
         if (HardLimit == Unlimited || !Rules.AdmitsTransactionsWhole)
             return true;
 
-        Settle();
-        (long heap, long data) = MeasureSpace(addsData: true);
-        admittedBytes = payload.Length;
-        long worstCase = (admittedBytes * MaxChargePerByte) + ((long)commands.Count(payload) * BytesPerWrite);
-        if (worstCase <= data)
+        UpdateUsedBytes();
+        (long heapLeft, long dataLeft) = MeasureSpace(addsData: true);
+        long worstCase = ((long)payload.Length * MaxChargePerByte) + ((long)commands.Count(payload) * BytesPerWrite);
+        if (worstCase <= dataLeft)
+        {
+            admittedBytes = payload.Length;
             return true;
+        }
 
         // The worst case does not fit, so measure the actual arguments.
-        (admittedBytes, long largest, long tables) = MeasureArguments(payload, commands);
+        (admittedBytes, long largestCharge, long newTableBytes) = MeasureArguments(payload, commands);
         if (admittedBytes == 0)
             return true;
-        if (data < 0 || largest > heap)
+        if (dataLeft < 0 || largestCharge > heapLeft)
             return false;
 
         // The entry stays in memory beside the data that it adds. Other copies last for one command.
         long neededBytes = 2 * admittedBytes;
-        if (neededBytes > Math.Max(heap, FreeHeap(UsedBytes)))
+        if (neededBytes > Math.Max(heapLeft, FreeHeap(UsedBytes)))
             return false;
 
         // New tables must fit below the hard limit, or else at least into the heap beside the arguments.
-        return tables <= data || neededBytes <= FreeHeap(UsedBytes + tables);
+        return newTableBytes <= dataLeft || neededBytes <= FreeHeap(UsedBytes + newTableBytes);
     }
 
     /// <summary>
@@ -193,8 +203,8 @@ internal sealed class MemoryBudget(CommandContext context)
     public void Run(Command command, in CommandArgs args, long admittedBytes = 0)
     {
         context.State.Changes.AppendIfMany();
-        Settle();
-        if (Members.Effective == 0)
+        UpdateUsedBytes();
+        if (GroupHeap == 0)
         {
             context.Run(command, args);
             return;
@@ -202,26 +212,27 @@ internal sealed class MemoryBudget(CommandContext context)
 
         bool addsData = AddsData(command, args);
         long requestBytes = addsData ? RequestBytes(command, args) : 0;
-        (long heap, long data) = MeasureSpace(addsData);
+        (long heapLeft, long dataLeft) = MeasureSpace(addsData);
         if (addsData && admittedBytes > 0)
         {
             // TryAdmit has accepted the transaction's arguments already, so their bytes are added to both allowances.
-            heap = Math.Max(heap, BytesPerWrite) + requestBytes;
-            data += admittedBytes;
+            heapLeft = Math.Max(heapLeft, BytesPerWrite) + requestBytes;
+            dataLeft += admittedBytes;
 
-            // Only the heap stops a plain write in a transaction. A large result must still fit under the hard limit.
-            if (FreeHeap(UsedBytes) >= admittedBytes / 2)
-                data = Math.Max(data, (long)BytesPerWrite + args.TotalLength);
+            // While the heap lasts, the command may store its own arguments even above the hard limit, but no more.
+            bool hasHeapToGoOn = FreeHeap(UsedBytes) >= admittedBytes / 2;
+            if (hasHeapToGoOn)
+                dataLeft = Math.Max(dataLeft, (long)BytesPerWrite + args.TotalLength);
         }
 
-        if (requestBytes > heap || data < 0)
+        if (requestBytes > heapLeft || dataLeft < 0)
         {
             context.Reply.Error(Errors.OverHardLimit(context.Version));
             return;
         }
 
-        _heapLeft = heap;
-        _dataLeft = data;
+        _heapLeft = heapLeft;
+        _dataLeft = dataLeft;
         _resultBytes = 0;
         int replyAt = context.Reply.Length;
         try
@@ -244,14 +255,14 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>Charges memory that the running command is about to allocate, or ends the command.</summary>
     public void Charge(long bytes)
     {
-        Take(bytes, dataBytes: bytes);
+        Deduct(bytes, dataBytes: bytes);
         Announce(bytes);
     }
 
     /// <summary>Like <see cref="Charge"/>, for memory that is garbage once the command has ended.</summary>
     public void ChargeTemporary(long bytes)
     {
-        Take(bytes, dataBytes: 0);
+        Deduct(bytes, dataBytes: 0);
         Announce(bytes);
     }
 
@@ -267,15 +278,15 @@ internal sealed class MemoryBudget(CommandContext context)
     public void Announce(long bytes)
     {
         bool isFrozen = _databases.FrozenStrings is not null || _databases.FrozenDigestStrings is not null;
-        _unreportedBytes += isFrozen ? Math.Max(bytes, MinFrozenBytes) : bytes;
-        if (_unreportedBytes < (isFrozen ? FrozenReportIntervalBytes : ReportIntervalBytes))
+        _unannouncedBytes += isFrozen ? Math.Max(bytes, MinFrozenBytes) : bytes;
+        if (_unannouncedBytes < (isFrozen ? FrozenAnnounceIntervalBytes : AnnounceIntervalBytes))
             return;
 
         if (UsedBytes + _databases.SpareBytes > HardLimit)
-            _databases.ReleaseSpare(_unreportedBytes);
+            _databases.ReleaseSpare(_unannouncedBytes);
 
-        context.Observers.OnAllocating(_unreportedBytes);
-        _unreportedBytes = 0;
+        context.Observers.OnAllocating(_unannouncedBytes);
+        _unannouncedBytes = 0;
     }
 
     /// <summary>
@@ -304,7 +315,7 @@ internal sealed class MemoryBudget(CommandContext context)
     {
         // Whether the old buffer has space depends on the node's history, so the charge assumes that it has none.
         long bytes = NewBufferBytes(value, length);
-        Take(bytes, dataBytes: value.IsNone ? length : Math.Max(length - value.Length, 0));
+        Deduct(bytes, dataBytes: value.IsNone ? length : Math.Max(length - value.Length, 0));
 
         // In older logs, scripts may have stored the capacity that MEMORY USAGE showed on each node. Such
         // entries therefore still grow a string as Redis does.
@@ -324,7 +335,7 @@ internal sealed class MemoryBudget(CommandContext context)
             Announce(bytes);
 
         RedisValue resized =
-            Retry((value, length, asRedis), static call => call.value.Resize(call.length, call.asRedis));
+            AllocateWithRetry((value, length, asRedis), static call => call.value.Resize(call.length, call.asRedis));
         if (length > capacity && length > RecordHeader.MaxBytes)
             context.Observers.OnZerosAllocated(resized.Buffer[(value.IsNone ? 0 : value.Length)..]);
 
@@ -336,23 +347,23 @@ internal sealed class MemoryBudget(CommandContext context)
         where T : unmanaged
     {
         long bytes = (long)length * Unsafe.SizeOf<T>();
-        Take(bytes, dataBytes: isTemporary ? 0 : bytes);
+        Deduct(bytes, dataBytes: isTemporary ? 0 : bytes);
         Announce(bytes);
-        return Retry(length, static length => new T[length]);
+        return AllocateWithRetry(length, static length => new T[length]);
     }
 
     /// <summary>Charges and makes a deep copy.</summary>
     public RedisValue Clone(in RedisValue value)
     {
         Charge(value.CountedBytes);
-        return Retry(value, static value => value.Clone());
+        return AllocateWithRetry(value, static value => value.Clone());
     }
 
-    // Brings the counted size up to date. At older group versions this must not repack values, because that would
-    // change the replies of MEMORY USAGE, which scripts may have stored.
-    private void Settle() => _databases.Settle(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
+    // At older group versions this must not repack values, because that would change the replies of MEMORY USAGE,
+    // which scripts may have stored.
+    private void UpdateUsedBytes() => _databases.Settle(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
 
-    private void Take(long bytes, long dataBytes)
+    private void Deduct(long bytes, long dataBytes)
     {
         if (bytes > _heapLeft || dataBytes > _dataLeft)
             ThrowExceeded();
@@ -371,7 +382,7 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>Repeats an allocation that has failed, after the node has freed all that it can.</summary>
-    private TResult Retry<TState, TResult>(TState state, Func<TState, TResult> allocate)
+    private TResult AllocateWithRetry<TState, TResult>(TState state, Func<TState, TResult> allocate)
     {
         try
         {
@@ -412,13 +423,14 @@ internal sealed class MemoryBudget(CommandContext context)
             if (!AddsData(command, args))
                 return;
 
+            // Unlike RequestBytes, this counts only the one copy that stays.
             data += args.TotalLength + ((args.Count - 1L) * BytesPerArgumentOf(command) / ArgumentCopies);
             largest = Math.Max(largest, RequestBytes(command, args));
         });
         return (data, largest, tables.Bytes);
     }
 
-    private long FreeHeap(long usedBytes) => Rules.FreeHeap(Members.Effective, usedBytes);
+    private long FreeHeap(long usedBytes) => Rules.FreeHeap(GroupHeap, usedBytes);
 
     /// <summary>What a command may allocate now, and how much of that may remain as data.</summary>
     private (long Heap, long Data) MeasureSpace(bool addsData)
@@ -426,7 +438,7 @@ internal sealed class MemoryBudget(CommandContext context)
         // A refusal ends the replication from an upstream Redis, whose commands the leader has checked already. They
         // fail only where the heap would.
         long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
-        (long heap, long data) = Rules.Space(Members.Effective, UsedBytes, limit, context.State.Once.CapturedBytes);
+        (long heap, long data) = Rules.Space(GroupHeap, UsedBytes, limit, context.State.Once.CapturedBytes);
         if (addsData)
             return (Heap: heap - BytesPerWrite, Data: data - BytesPerWrite);
 

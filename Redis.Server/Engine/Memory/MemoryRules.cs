@@ -8,8 +8,15 @@ namespace Redis.Server.Engine.Memory;
 /// This class has the rules of <see cref="GroupVersion.MemoryBudget"/>, and each subclass the changes of a version.
 /// </summary>
 /// <remarks>
+/// <para>
+/// There are three limits, in rising order. Above <c>MaxMemory</c>, a request that adds data does not begin,
+/// except in a cache, which evicts keys instead. <c>HardLimit</c> stops a request that has begun, and
+/// <c>UsableHeap</c> bounds data and buffers together.
+/// </para>
+/// <para>
 /// These rules and <see cref="CountedSize"/> decide whether a logged write runs, so they are a format. Never change a
 /// released number, or the order in which it is rounded: add a subclass. <c>PinnedVerdictTests</c> guards that.
+/// </para>
 /// </remarks>
 internal class MemoryRules
 {
@@ -122,29 +129,27 @@ internal class MemoryRules
     public long MaxUsedFor(RequestSize request, long heap, long maxMemory)
     {
         long hardLimit = HardLimit(heap);
-
-        // 'usual' leaves the reserve for short requests, and 'fitting' leaves the space for this request.
-        long usual = Math.Max(LeastUsedInCache(maxMemory),
+        long forShortRequests = Math.Max(UsedWithoutWaiting(maxMemory),
             hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
 
         // A script passes its arguments on through a buffer.
         long charge = (request.Length * BufferCopies) + (request.Arguments * BytesPerArgument) + BytesPerWrite;
 
         // The charge may be covered by the space below the hard limit, or by the free heap.
-        long fittingLimit = hardLimit - charge;
-        // RealSize.Inverse converts the heap that the charge leaves into counted bytes of data.
-        long fittingHeap = Math.Min(UsableHeap(heap) - charge, RealSize.Inverse.Of(FreeHeap(heap, 0) - charge));
-        long fitting = Math.Max(fittingLimit, fittingHeap);
-
-        // A request that would displace too much of the cache gets only the usual reserve.
-        return fitting < LeastKeptInCache(heap, maxMemory) ? usual : Math.Min(usual, fitting);
+        long forThisRequest = Math.Max(hardLimit - charge, MaxUsedWithFreeHeap(heap, charge));
+        bool displacesTooMuch = forThisRequest < LeastKeptInCache(heap, maxMemory);
+        return displacesTooMuch ? forShortRequests : Math.Min(forShortRequests, forThisRequest);
     }
 
     /// <summary>The data up to which a cache takes short writes without waiting for eviction.</summary>
-    protected virtual long LeastUsedInCache(long maxMemory) => maxMemory;
+    protected virtual long UsedWithoutWaiting(long maxMemory) => maxMemory;
 
     /// <summary>The data that a cache keeps, however much space one request needs.</summary>
     protected virtual long LeastKeptInCache(long heap, long maxMemory) => maxMemory / 2;
+
+    /// <summary>The most data that leaves this much of the heap free: <c>FreeHeap</c> solved for it.</summary>
+    private long MaxUsedWithFreeHeap(long heap, long free) =>
+        Math.Min(UsableHeap(heap) - free, RealSize.Inverse.Of(FreeHeap(heap, used: 0) - free));
 
     /// <summary>A fraction. It divides first, so it cannot overflow.</summary>
     private readonly record struct Share(int Numerator, int Denominator)
@@ -200,7 +205,7 @@ internal class MemoryRules
         public override long FreeHeap(long heap, long used) =>
             MoreUsableBriefly.Of(heap) - PermanentBytes - RealSize.Of(used);
 
-        protected override long LeastUsedInCache(long maxMemory) =>
+        protected override long UsedWithoutWaiting(long maxMemory) =>
             maxMemory + Math.Max((maxMemory / InFlightDivisor) - (2 * BytesPerWrite), 0);
 
         protected override long LeastKeptInCache(long heap, long maxMemory) =>

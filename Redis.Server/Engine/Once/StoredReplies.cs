@@ -11,7 +11,8 @@ namespace Redis.Server.Engine.Once;
 /// <para>
 /// Records are appended to blocks, so a snapshot can reference them without copying. A block is freed when all its
 /// records have expired. Most tokens are new, which a Bloom filter detects without a search. Any other token is looked
-/// up in the hash index of each block, newest block first.
+/// up in the hash index of each block, newest block first. The filter cannot forget expired tokens, so it fills up, and
+/// is then rebuilt from the blocks.
 /// </para>
 /// <para>
 /// Record layout, in memory and in snapshots (little-endian): expiry time (8 bytes), request fingerprint (8), reply
@@ -43,8 +44,8 @@ internal sealed class StoredReplies
     // Oldest first.
     private readonly List<StoredReplyBlock> _blocks = [];
     private readonly ExpiringBytes _counted = new();
-    private StoredReplyBlock? _first;
-    private StoredReplyBlock? _latest;
+    private StoredReplyBlock? _oldestBlock;
+    private StoredReplyBlock? _newestBlock;
     private TokenFilter? _filter; // null only while there are no blocks
 
     // The filter being rebuilt. It contains all tokens added since the rebuild began, the first _rebuiltBlocks blocks,
@@ -67,14 +68,14 @@ internal sealed class StoredReplies
     public long CountedBytes => _counted.Total;
 
     /// <summary>When the oldest block expires; long.MaxValue if there are no blocks.</summary>
-    public long EarliestExpiry => _first?.ExpiresAt ?? long.MaxValue;
+    public long EarliestExpiry => _oldestBlock?.ExpiresAt ?? long.MaxValue;
 
     /// <summary>Prefetches the filter words and the index slot of a token into the CPU cache.</summary>
     public void Prefetch(ulong hash)
     {
         _filter?.Prefetch(hash);
         _nextFilter?.Prefetch(hash);
-        _latest?.Prefetch(hash);
+        _newestBlock?.Prefetch(hash);
     }
 
     /// <summary>
@@ -100,21 +101,12 @@ internal sealed class StoredReplies
     public void Add(in OnceRequest request, ReadOnlySpan<byte> reply, long expiresAt)
     {
         int length = LengthOf(request.Token.Length, reply.Length);
-        Span<byte> record = _latest is null ? default : _latest.GetFreeSpan(length);
+        Span<byte> record = _newestBlock is null ? default : _newestBlock.GetFreeSpan(length);
         if (record.IsEmpty)
             record = AddBlock(length).GetFreeSpan(length);
 
-        BinaryPrimitives.WriteInt64LittleEndian(record, expiresAt);
-        BinaryPrimitives.WriteUInt64LittleEndian(record[FingerprintAt..], request.Fingerprint.Value);
-        BinaryPrimitives.WriteInt32LittleEndian(record[ReplyLengthAt..], reply.Length);
-        BinaryPrimitives.WriteInt16LittleEndian(record[SlotAt..], (short)request.Slot);
-        record[VersionAt] = (byte)request.Version;
-        record[TokenLengthAt] = (byte)request.Token.Length;
-        request.Token.CopyTo(record[HeaderSize..]);
-        record = record[(HeaderSize + request.Token.Length)..];
-        reply.CopyTo(record);
-        record[reply.Length..].Clear();
-        _latest!.Add(length, request.Hash, expiresAt);
+        WriteRecord(record, request, reply, expiresAt);
+        _newestBlock!.Add(length, request.Hash, expiresAt);
         Count++;
         _counted.Add(length + IndexBytesPerReply, expiresAt);
         _filter!.Add(request.Hash);
@@ -123,8 +115,10 @@ internal sealed class StoredReplies
             RebuildFilterStep();
     }
 
-    /// <summary>Stops counting the replies that expire within the current second.</summary>
-    public void Uncount(long now) => _counted.Expire(now);
+    /// <summary>
+    /// Takes the replies that expire within the current second out of <c>CountedBytes</c>. It frees nothing.
+    /// </summary>
+    public void StopCountingExpired(long now) => _counted.Expire(now);
 
     /// <summary>Frees the oldest block if all its records have expired.</summary>
     public void ExpireDue(long now)
@@ -134,9 +128,9 @@ internal sealed class StoredReplies
 
         StoredReplyBlock block = _blocks[0];
         _blocks.RemoveAt(0);
-        _first = _blocks.Count == 0 ? null : _blocks[0];
-        if (_latest == block)
-            _latest = null;
+        _oldestBlock = _blocks.Count == 0 ? null : _blocks[0];
+        if (_newestBlock == block)
+            _newestBlock = null;
         Count -= block.Count;
         AddMemoryBytes(-block.MemoryBytes);
 
@@ -148,7 +142,7 @@ internal sealed class StoredReplies
             _rebuildSlot = 0;
         }
 
-        if (_first is null)
+        if (_oldestBlock is null)
         {
             AddMemoryBytes(-(_filter?.MemoryBytes ?? 0) - (_nextFilter?.MemoryBytes ?? 0));
             _filter = null;
@@ -249,6 +243,20 @@ internal sealed class StoredReplies
             : new StoredReply(records[..(HeaderSize + tokenBytes + replyBytes)], LengthOf(tokenBytes, replyBytes));
     }
 
+    private static void WriteRecord(Span<byte> record, in OnceRequest request, ReadOnlySpan<byte> reply, long expiresAt)
+    {
+        BinaryPrimitives.WriteInt64LittleEndian(record, expiresAt);
+        BinaryPrimitives.WriteUInt64LittleEndian(record[FingerprintAt..], request.Fingerprint.Value);
+        BinaryPrimitives.WriteInt32LittleEndian(record[ReplyLengthAt..], reply.Length);
+        BinaryPrimitives.WriteInt16LittleEndian(record[SlotAt..], (short)request.Slot);
+        record[VersionAt] = (byte)request.Version;
+        record[TokenLengthAt] = (byte)request.Token.Length;
+        request.Token.CopyTo(record[HeaderSize..]);
+        Span<byte> replyAndPadding = record[(HeaderSize + request.Token.Length)..];
+        reply.CopyTo(replyAndPadding);
+        replyAndPadding[reply.Length..].Clear();
+    }
+
     /// <summary>A record's length, rounded up to the alignment.</summary>
     private static int LengthOf(int tokenLength, int replyLength) =>
         checked(HeaderSize + tokenLength + replyLength + StoredReplyBlock.Alignment - 1) & -StoredReplyBlock.Alignment;
@@ -256,18 +264,18 @@ internal sealed class StoredReplies
     /// <summary>Starts a new block that can hold a record of the given length.</summary>
     private StoredReplyBlock AddBlock(int length)
     {
-        int size = Math.Clamp(2 * (_latest?.Bytes.Length ?? 0), FirstBlockBytes, StoredReplyBlock.MaxBytes);
-        _latest = new StoredReplyBlock(Math.Max(length, size));
-        _blocks.Add(_latest);
-        _first ??= _latest;
-        AddMemoryBytes(_latest.MemoryBytes);
+        int size = Math.Clamp(2 * (_newestBlock?.Bytes.Length ?? 0), FirstBlockBytes, StoredReplyBlock.MaxBytes);
+        _newestBlock = new StoredReplyBlock(Math.Max(length, size));
+        _blocks.Add(_newestBlock);
+        _oldestBlock ??= _newestBlock;
+        AddMemoryBytes(_newestBlock.MemoryBytes);
         if (_filter is null)
         {
             _filter = new TokenFilter(MinFilterTokens);
             AddMemoryBytes(_filter.MemoryBytes);
         }
 
-        return _latest;
+        return _newestBlock;
     }
 
     /// <summary>

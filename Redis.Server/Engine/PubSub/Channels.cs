@@ -21,14 +21,14 @@ internal sealed class Channels
     /// <summary>The id under which this node's subscribers are counted; 0 outside a cluster.</summary>
     public Func<int> NodeId { get; set; } = static () => 0;
 
-    /// <summary>Called when a topic has gained or lost a subscriber.</summary>
+    /// <summary>Called when a topic (a channel, pattern or shard channel) has gained or lost a subscriber.</summary>
     public Action<Topic>? Changed { get; set; }
 
     /// <summary>All topics that have subscribers.</summary>
     public IEnumerable<Topic> Topics =>
         Enum.GetValues<SubscriptionKind>().SelectMany(NamesOf, static (kind, name) => new Topic(kind, name));
 
-    /// <summary>The bytes that <see cref="Topics"/> take in a <see cref="SubscribersPayload"/>.</summary>
+    /// <summary>The bytes that <see cref="Topics"/> take in the log entry that reports their subscribers.</summary>
     public long ReportBytes { get; private set; }
 
     /// <summary>Whether there are no subscriptions of any kind.</summary>
@@ -118,7 +118,7 @@ internal sealed class Channels
         for (int i = 0; i < patterns.Count; i++)
         {
             byte[] pattern = patterns.KeyArrayAt(i);
-            if (!Glob.Matches(pattern, channel) || (isServerEvent && pattern is [(byte)'*' or (byte)'?', ..]))
+            if (!Glob.Matches(pattern, channel) || (isServerEvent && BeginsWithWildcard(pattern)))
                 continue;
             foreach (ISubscriber subscriber in patterns.ValueAt(i))
             {
@@ -237,6 +237,8 @@ internal sealed class Channels
 
         return writer.Written;
     }
+
+    private static bool BeginsWithWildcard(byte[] pattern) => pattern is [(byte)'*' or (byte)'?', ..];
 
     private void ClearWriters()
     {

@@ -27,7 +27,7 @@ internal sealed class LoadedDatabase(Keyspace keyspace)
     }
 
     /// <summary>Records that a key of this database was read, and returns the keyspace to insert it into.</summary>
-    public Keyspace Add()
+    public Keyspace OpenForInsert()
     {
         _hasKeys = true;
         return keyspace;

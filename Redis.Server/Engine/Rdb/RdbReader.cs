@@ -35,16 +35,16 @@ internal sealed class RdbReader
 
     private long _keysRead;
     private long _usedMemory;
-    private ulong _database;
-    private long _maxKeys; // how many more keys may be presized for, given the file's length
-    private Databases? _target;
+    private ulong _databaseNumber;
+    private long _keysLeftToPresize; // at first, as many as the file's length could hold
+    private Databases? _target; // set only by Load
     private int _version;
-    private int? _listFill;
+    private int? _listFill; // the node size of the next list
 
     public RdbReader(Stream source, DataOptions options)
     {
         _input = new RdbInput(source);
-        _maxKeys = source.CanSeek ? source.Length / MinKeyBytes : 0;
+        _keysLeftToPresize = source.CanSeek ? source.Length / MinKeyBytes : 0;
         _values = new RdbValueReader(options);
     }
 
@@ -111,7 +111,9 @@ internal sealed class RdbReader
             ReadOpcode(opcode);
     }
 
-    /// <summary>Reads a snapshot only as far as is needed to tell whether it has <see cref="UserData"/>.</summary>
+    /// <summary>
+    /// Reads a snapshot only as far as is needed to tell whether it has a key other than the stream of changes.
+    /// </summary>
     public bool FindUserData()
     {
         ReadMagic();
@@ -123,10 +125,11 @@ internal sealed class RdbReader
                 case RdbOpcode.Eof:
                     return false;
                 case RdbOpcode.ResizeDb:
-                    if (_input.ReadLength() > 1)
-                        return true; // UserData excludes at most one key
+                    ulong keyCount = _input.ReadLength();
+                    if (keyCount > 1)
+                        return true;
 
-                    _ = _input.ReadLength();
+                    _ = _input.ReadLength(); // the number of keys with an expiry
                     break;
                 case RdbOpcode.ExpireTimeMs:
                     _ = _input.ReadInt64LittleEndian();
@@ -135,7 +138,7 @@ internal sealed class RdbReader
                     ReadOpcode((RdbOpcode)kind);
                     break;
                 default:
-                    if (UserData.Includes(ReadOptions(), _database, _input.ReadString(), (RdbType)kind))
+                    if (UserData.Includes(OptionsFromExtras(), _databaseNumber, _input.ReadString(), (RdbType)kind))
                         return true;
 
                     _ = _values.Read(_input, (RdbType)kind);
@@ -160,9 +163,7 @@ internal sealed class RdbReader
                 case RdbOpcode.Eof:
                     ReadChecksum();
                     keys.Finish();
-                    // Keys that were only inspected have no order to restore.
-                    foreach (LoadedDatabase database in KeepsKeys ? _databases : [])
-                        database.RestoreOrder();
+                    RestoreOrderOfKeptKeys();
                     return;
                 case RdbOpcode.ResizeDb:
                     Reserve(_input.ReadLength());
@@ -189,7 +190,13 @@ internal sealed class RdbReader
     public static string Printable(byte[] key) =>
         System.Text.Encoding.Latin1.GetString(key.AsSpan(0, Math.Min(key.Length, 128)));
 
-    private DataOptions ReadOptions()
+    private void RestoreOrderOfKeptKeys()
+    {
+        foreach (LoadedDatabase database in KeepsKeys ? _databases : [])
+            database.RestoreOrder();
+    }
+
+    private DataOptions OptionsFromExtras()
     {
         try
         {
@@ -224,7 +231,7 @@ internal sealed class RdbReader
                 ReadField();
                 break;
             case RdbOpcode.SelectDb:
-                _database = _input.ReadLength();
+                _databaseNumber = _input.ReadLength();
                 break;
             case RdbOpcode.SlotInfo:
                 _ = _input.ReadLength(); // the slot
@@ -315,24 +322,32 @@ internal sealed class RdbReader
             return;
         }
 
-        // This field lists the keys that a snapshot saved out of order, as pairs of 4-byte integers: position in the
-        // file, and index in the keyspace. The field may instead hold a marker, whose only purpose is to make release
-        // 0.1.0 reject the file.
         if (name.AsSpan().SequenceEqual(RdbFile.OrderField))
-        {
-            if (value.AsSpan().SequenceEqual(RdbFile.OldVersionRejectionMarker))
-                return;
+            RecordOutOfOrderKeys(value);
+        else
+            AddFieldOfFile(name, value);
+    }
 
-            // Only Load has a target. The other ways of reading ignore the order.
-            for (ReadOnlySpan<byte> pairs = _target is null ? default : value; pairs.Length >= 8; pairs = pairs[8..])
-            {
-                SelectedDatabase().RecordOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
-                    BinaryPrimitives.ReadInt32LittleEndian(pairs[4..]));
-            }
-
+    /// <summary>
+    /// The field lists the keys that a snapshot saved out of order, as pairs of 4-byte integers: position in the file,
+    /// and index in the keyspace. It may instead hold a marker, which only makes release 0.1.0 reject the file.
+    /// </summary>
+    private void RecordOutOfOrderKeys(byte[] value)
+    {
+        if (value.AsSpan().SequenceEqual(RdbFile.OldVersionRejectionMarker))
             return;
-        }
 
+        ReadOnlySpan<byte> pairs = _target is null ? default : value; // only Load needs the order
+        for (; pairs.Length >= 8; pairs = pairs[8..])
+        {
+            SelectedDatabase().RecordOutOfOrder(BinaryPrimitives.ReadInt32LittleEndian(pairs),
+                BinaryPrimitives.ReadInt32LittleEndian(pairs[4..]));
+        }
+    }
+
+    /// <summary>Keeps an auxiliary field that belongs to no key.</summary>
+    private void AddFieldOfFile(byte[] name, byte[] value)
+    {
         if (name.AsSpan().SequenceEqual(RdbFile.FormatField))
         {
             // This field shows that the file is a snapshot from some release of this server. Reject a file from a later
@@ -351,7 +366,7 @@ internal sealed class RdbReader
 
         Extras.Add(new(name, value));
 
-        // The keys that follow are stored as an entry at the file's group version would store them.
+        // If this field gives the file's group version, the values that follow are stored by that version's rules.
         if (GroupVersionPart.IsAtLeast(name, value, Formats.GroupVersion.MemoryBudget))
             _target?.ShrinksValues = true;
     }
@@ -383,8 +398,7 @@ internal sealed class RdbReader
         // Skip empty collections, which old versions of Redis could save.
         if (value.IsNone)
             return;
-        // The inner Add only records that the database has a key, and returns its keyspace.
-        keys.Add(SelectedDatabase().Add(), key, value, expiry);
+        keys.Add(SelectedDatabase().OpenForInsert(), key, value, expiry);
         Volatile.Write(ref _keysRead, _keysRead + 1);
         KeyRead?.Invoke();
     }
@@ -406,23 +420,23 @@ internal sealed class RdbReader
     {
         if (claimed == 0 || !KeepsKeys)
             return;
-        int keys = (int)Math.Min(claimed, (ulong)Math.Min(_maxKeys, int.MaxValue));
-        _maxKeys -= keys;
+        int keys = (int)Math.Min(claimed, (ulong)Math.Min(_keysLeftToPresize, int.MaxValue));
+        _keysLeftToPresize -= keys;
         SelectedDatabase().Reserve(keys);
     }
 
     /// <summary>The database that the file has selected.</summary>
     private LoadedDatabase SelectedDatabase()
     {
-        if (_database >= (ulong)DatabaseLimit)
-            throw new RdbUnsupportedException($"It has keys in database {_database}, and this server has {DatabaseLimit} databases: see the option databases");
-        if (_databases.Count > 0 && _databases[^1].Number == _database)
+        if (_databaseNumber >= (ulong)DatabaseLimit)
+            throw new RdbUnsupportedException($"It has keys in database {_databaseNumber}, and this server has {DatabaseLimit} databases: see the option databases");
+        if (_databases.Count > 0 && _databases[^1].Number == _databaseNumber)
             return _databases[^1];
 
         // Move the database to the end of the list, where the check above finds it next time.
-        LoadedDatabase? database = _databases.Find(one => one.Number == _database);
+        LoadedDatabase? database = _databases.Find(one => one.Number == _databaseNumber);
         _databases.Remove(database!); // does nothing if none was found
-        database ??= new LoadedDatabase(_target![(int)_database]);
+        database ??= new LoadedDatabase(_target![(int)_databaseNumber]);
         _databases.Add(database);
         return database;
     }

@@ -40,11 +40,13 @@ internal sealed class SnapshotView : IDisposable
 
     // Buffers the keys that are saved early while _output is in the middle of a large value.
     private readonly RdbOutput _earlyOutput;
+
+    // The walk's writer also writes all large collections, and keeps its place in one. So early keys need their own.
     private readonly RdbValueWriter _walkWriter;
     private readonly RdbValueWriter _earlyWriter;
     private readonly HashFieldExpiries? _fieldExpiries; // null if the file is for old nodes
-    private readonly Queue<FrozenKey> _frozen = new();
-    private readonly FrozenStrings _strings = new();
+    private readonly Queue<FrozenKey> _frozenKeys = new();
+    private readonly FrozenStrings _frozenStrings = new();
 
     // The replies kept for retries of idempotent requests (RAFT.ONCE). They are written after the keys.
     private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
@@ -54,7 +56,7 @@ internal sealed class SnapshotView : IDisposable
     // The database last selected in the file. One field serves both _output and _earlyOutput, because the content of
     // _earlyOutput is later appended to _output.
     private SnapshotSection? _selectedSection;
-    private bool _isEnded;
+    private bool _isReleased;
     private bool _hasWrittenRejectionMarker;
 
     // The long string that is being written in pieces.
@@ -81,7 +83,7 @@ internal sealed class SnapshotView : IDisposable
     public bool IsWaitingForSink => _sink.IsFull;
 
     /// <summary>Whether large values wait to be written, whose old contents may take memory of their own.</summary>
-    public bool HoldsFrozenValues => IsWritingLargeValue || _frozen.Count > 0;
+    public bool HoldsFrozenValues => IsWritingLargeValue || _frozenKeys.Count > 0;
 
     /// <summary>Keys saved so far.</summary>
     public int KeysSaved { get; private set; }
@@ -104,7 +106,7 @@ internal sealed class SnapshotView : IDisposable
         SnapshotView view = new(databases, sink, compress, isForOldVersions);
         view._defaultListFill = DataOptionsPart.Read(extras).ListMaxListpackSize;
         RdbFile.WriteHeader(view._output, extras, databases.Now, databases.UsedMemory);
-        databases.BeginSnapshot(view._strings);
+        databases.BeginSnapshot(view._frozenStrings);
         foreach (Keyspace keyspace in databases.Used)
         {
             if (keyspace.Count == 0)
@@ -124,9 +126,9 @@ internal sealed class SnapshotView : IDisposable
     /// <returns>True once the snapshot is finished or aborted (see <see cref="ISnapshotSink.IsAborted"/>).</returns>
     public bool Step(int budget)
     {
-        if (_isEnded || _sink.IsAborted)
+        if (_isReleased || _sink.IsAborted)
         {
-            End();
+            ReleaseResources();
             return true;
         }
 
@@ -137,17 +139,17 @@ internal sealed class SnapshotView : IDisposable
         {
             if (IsWritingLargeValue)
             {
-                ContinueLarge(limit);
+                ContinueLargeValue(limit);
             }
-            else if (_frozen.TryDequeue(out FrozenKey? frozen))
+            else if (_frozenKeys.TryDequeue(out FrozenKey? frozen))
             {
                 BeginFrozen(frozen);
             }
-            else if (_sectionIndex == _sections.Count && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> replies))
+            else if (IsWalkFinished && _storedReplies.TryDequeue(out ReadOnlyMemory<byte> replies))
             {
                 RdbFile.WriteUncompressedField(_output, StoredRepliesPart.Field, replies.Span);
             }
-            else if (_sectionIndex == _sections.Count)
+            else if (IsWalkFinished)
             {
                 Finish();
                 return true;
@@ -166,13 +168,13 @@ internal sealed class SnapshotView : IDisposable
     public void Abort()
     {
         _sink.Abort();
-        End();
+        ReleaseResources();
     }
 
     /// <summary>Aborts the snapshot unless it has ended.</summary>
     public void Dispose()
     {
-        if (!_isEnded)
+        if (!_isReleased)
             Abort();
     }
 
@@ -190,7 +192,7 @@ internal sealed class SnapshotView : IDisposable
         {
             return SkipCost;
         }
-        else if (Freeze(section, index, isWalked: true) is { } large)
+        else if (FreezeIfLarge(section, index, isInOrder: true) is { } large)
         {
             BeginFrozen(large);
         }
@@ -206,9 +208,9 @@ internal sealed class SnapshotView : IDisposable
     /// <summary>Saves a key that is about to change before the walk has reached it.</summary>
     private void SaveEarly(SnapshotSection section, int index)
     {
-        if (Freeze(section, index, isWalked: false) is { } frozen)
+        if (FreezeIfLarge(section, index, isInOrder: false) is { } frozen)
         {
-            _frozen.Enqueue(frozen);
+            _frozenKeys.Enqueue(frozen);
             return;
         }
 
@@ -220,7 +222,7 @@ internal sealed class SnapshotView : IDisposable
         WriteKey(section, index, _earlyWriter, output);
         long keyBytes = output.Count - start;
         if (_earlyOutput.Written.Length > UnpacedEarlyBytes && !_sink.IsFull)
-            ContinueLarge(limit: _output.Count + (keyBytes * EarlyPace));
+            ContinueLargeValue(limit: _output.Count + (keyBytes * EarlyPace));
     }
 
     /// <summary>Selects a database in the file, unless it is already selected.</summary>
@@ -237,7 +239,9 @@ internal sealed class SnapshotView : IDisposable
 
     private bool IsWritingLargeValue => _walkWriter.IsUnfinished || _currentString != null;
 
-    private void ContinueLarge(long limit)
+    private bool IsWalkFinished => _sectionIndex == _sections.Count;
+
+    private void ContinueLargeValue(long limit)
     {
         if (_currentString is { } text)
         {
@@ -245,7 +249,7 @@ internal sealed class SnapshotView : IDisposable
                 _output.Raw(text.Take());
             if (!text.IsFinished)
                 return;
-            _strings.Remove(text);
+            _frozenStrings.Remove(text);
             _currentString = null;
         }
         else
@@ -260,19 +264,24 @@ internal sealed class SnapshotView : IDisposable
     }
 
     /// <summary>Freezes a large value and marks its key as saved. Returns null if the value is not large.</summary>
-    private FrozenKey? Freeze(SnapshotSection section, int index, bool isWalked)
+    private FrozenKey? FreezeIfLarge(SnapshotSection section, int index, bool isInOrder)
     {
         RedisValue value = section.Keys.OutOfLineValueAt(index);
-        FrozenString? text = value.FreezeString();
-        if (text is not null)
-            _strings.Add(text);
-        else if (value.Object is not { } large || large.MemoryBytes <= LargeValueBytes)
+        FrozenString? longString = value.FreezeString();
+        if (longString is not null)
+            _frozenStrings.Add(longString);
+        else if (HoldsNoLargeCollection(value))
             return null;
+
         section.MarkSaved(index);
         RedisValue frozen = value.Object is { } collection ? new RedisValue(collection.Freeze()) : default;
+        int originalIndex = isInOrder ? -1 : index;
         return new FrozenKey(
-            section, isWalked ? -1 : index, section.Keys.KeyAt(index).ToArray(), frozen, text, section.ExpiryOf(index));
+            section, originalIndex, section.Keys.KeyAt(index).ToArray(), frozen, longString, section.ExpiryOf(index));
     }
+
+    private static bool HoldsNoLargeCollection(in RedisValue value) =>
+        value.Object is not { } collection || collection.MemoryBytes <= LargeValueBytes;
 
     private void BeginFrozen(FrozenKey key)
     {
@@ -304,6 +313,15 @@ internal sealed class SnapshotView : IDisposable
         SnapshotSection section, ReadOnlySpan<byte> name, in RedisValue value, long expiry,
         RdbValueWriter writer, RdbOutput output)
     {
+        WriteAuxiliaryFields(value, output);
+        RdbFile.WriteKey(output, name, writer.TypeOf(value), expiry);
+        writer.Begin(value, output);
+        CountSavedKey(section);
+    }
+
+    /// <summary>What Redis 7.0's format cannot express goes into auxiliary fields before the key.</summary>
+    private void WriteAuxiliaryFields(in RedisValue value, RdbOutput output)
+    {
         if (_fieldExpiries is not null && value.Object is HashValue { Expiry: { } times })
         {
             // Old nodes would ignore the separately written expiry times, and keep the hash fields forever. So write a
@@ -314,7 +332,6 @@ internal sealed class SnapshotView : IDisposable
             _fieldExpiries.Write(times, output);
         }
 
-        // What Redis 7.0's format cannot express goes into auxiliary fields before the key.
         if (value.Object is StreamValue stream)
         {
             StreamSupplement.Write(stream, output);
@@ -326,9 +343,6 @@ internal sealed class SnapshotView : IDisposable
             SetEncodingField.Write(set, output);
         if (value.Object is QuickList list && list.Fill != _defaultListFill)
             RdbFile.WriteField(output, RdbFile.ListFillField, list.Fill);
-        RdbFile.WriteKey(output, name, writer.TypeOf(value), expiry);
-        writer.Begin(value, output);
-        CountSavedKey(section);
     }
 
     private void CountSavedKey(SnapshotSection section)
@@ -351,22 +365,22 @@ internal sealed class SnapshotView : IDisposable
         _output.Flush();
         _sink.Complete();
         IsFinished = true;
-        End();
+        ReleaseResources();
     }
 
-    private void End()
+    private void ReleaseResources()
     {
-        if (_isEnded)
+        if (_isReleased)
             return;
-        _isEnded = true;
+        _isReleased = true;
 
         // This object stays referenced until the file is synced. It must not keep a flushed database alive meanwhile.
         _sections.Clear();
         _selectedSection = null;
-        _frozen.Clear();
+        _frozenKeys.Clear();
         _storedReplies.Clear();
-        _strings.Clear();
-        _databases.EndSnapshot(_strings);
+        _frozenStrings.Clear();
+        _databases.EndSnapshot(_frozenStrings);
         _output.Dispose();
         _earlyOutput.Dispose();
     }

@@ -27,6 +27,6 @@ internal sealed class StoredRepliesPart(Databases databases) : ISnapshotPart
                 throw new FormatException("the answers to requests with a token cannot be read");
         }
 
-        databases.StoredReplies.Uncount(databases.Now);
+        databases.StoredReplies.StopCountingExpired(databases.Now);
     }
 }

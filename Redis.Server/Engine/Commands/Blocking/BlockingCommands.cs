@@ -31,8 +31,8 @@ internal enum UnblockReason : byte
 /// </para>
 /// <para>
 /// A command that finds no data calls <see cref="TryWait"/>. Before each entry, <see cref="BeginEntry"/> times out
-/// expired waiters. After the entry, <see cref="EndEntry"/> runs the waiters of keys that became ready, in arrival
-/// order.
+/// expired waiters. After the entry, <see cref="ServeReadyWaiters"/> runs the commands again whose keys became ready,
+/// in arrival order.
 /// </para>
 /// <para>
 /// Disconnects and CLIENT UNBLOCK are log entries too. After an election, waiters are suspended until their node
@@ -119,7 +119,8 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>
-    /// Called before each entry: times out expired waiters, and wakes those that can now claim stream entries.
+    /// Called before each entry: times out expired waiters, and wakes those that the passing of time can serve, such as
+    /// an XREADGROUP with CLAIM, which waits for a stream entry to become idle.
     /// </summary>
     public void BeginEntry()
     {
@@ -127,26 +128,25 @@ internal sealed class BlockingCommands
         while (_clients.NextTimedOut(_context.Now) is { } due)
         {
             _context.State.Once.OnWaitTimedOut(due);
-            End(due, static reply => reply.NullArray());
+            EndWithReply(due, static reply => reply.NullArray());
         }
 
         foreach (BlockedClient client in _clients.GetWaitersToWake(_context.Now))
         {
             _parser.Parse(client.Frame, out _);
             CommandArgs args = _parser.Args(client.Frame);
-            // WakesAt gives the time of the next check, and the key that can serve the waiter now, if any.
-            long next = _context.Table.Find(args[0])!.WakesAt!(_context, args, client.Database,
-                out ReadOnlySpan<byte> key);
-            if (!key.IsEmpty)
-                _clients.SignalKeyAsReady(client.Database, key);
-            _clients.WakeLater(client, next);
+            Command command = _context.Table.Find(args[0])!;
+            long nextCheckAt = command.WakesAt!(_context, args, client.Database, out ReadOnlySpan<byte> readyKey);
+            if (!readyKey.IsEmpty)
+                _clients.SignalKeyAsReady(client.Database, readyKey);
+            _clients.WakeLater(client, nextCheckAt);
         }
     }
 
     /// <summary>
     /// Called after each entry: serves the waiters of ready keys, including keys that become ready while serving.
     /// </summary>
-    public void EndEntry()
+    public void ServeReadyWaiters()
     {
         if (!_clients.HasReady)
             return;
@@ -188,9 +188,9 @@ internal sealed class BlockingCommands
         if (_clients.Find(id) is not { } client)
             return false;
         if (reason == UnblockReason.Error)
-            End(client, static reply => reply.Error(Errors.Unblocked));
+            EndWithReply(client, static reply => reply.Error(Errors.Unblocked));
         else
-            End(client, static reply => reply.NullArray());
+            EndWithReply(client, static reply => reply.NullArray());
         return true;
     }
 
@@ -231,7 +231,7 @@ internal sealed class BlockingCommands
         foreach (BlockedClient client in _clients.InArrivalOrder.ToArray())
         {
             if (getError(client) is { } error)
-                End(client, reply => reply.Error(error));
+                EndWithReply(client, reply => reply.Error(error));
         }
     }
 
@@ -239,7 +239,7 @@ internal sealed class BlockingCommands
     /// Fails a waiter whose request was retried with the same idempotency token. The retry takes its place.
     /// </summary>
     public void Supersede(BlockedClient client) =>
-        End(client, static reply => reply.Error("UNBLOCKED the same request was sent again"u8));
+        EndWithReply(client, static reply => reply.Error("UNBLOCKED the same request was sent again"u8));
 
     /// <summary>Fails all waiters, because the state has been replaced.</summary>
     public void UnblockAll() => ForceUnblock(static _ => true);
@@ -269,8 +269,8 @@ internal sealed class BlockingCommands
     }
 
     /// <summary>
-    /// Removes the waiters that a node had before its last restart. Reactivates the node's remaining waiters if they
-    /// are suspended.
+    /// Removes the waiters that a node had before its last restart. This is also how a node confirms its remaining
+    /// waiters after an election, which ends their suspension.
     /// </summary>
     /// <param name="node">The node id.</param>
     /// <param name="currentSession">The node's current session id; 0 if the node is gone.</param>
@@ -278,6 +278,12 @@ internal sealed class BlockingCommands
     /// Returns an error if a waiter's keys cannot be changed now; null to skip the check.
     /// </param>
     public void EndSessions(int node, long currentSession, Func<BlockedClient, string?>? getError = null)
+    {
+        RemoveWaitersOfEndedSessions(node, currentSession);
+        ReactivateWaiters(currentSession, getError);
+    }
+
+    private void RemoveWaitersOfEndedSessions(int node, long currentSession)
     {
         bool IsOfEndedSession(BlockedClient client) => client.IncarnationId != currentSession && client.Node == node;
 
@@ -287,8 +293,11 @@ internal sealed class BlockingCommands
             _clients.Remove(client);
             Replies!.OnInterrupted(client);
         }
+    }
 
-        bool IsConfirmed(BlockedClient client) => client.IsSuspended && client.IncarnationId == currentSession;
+    private void ReactivateWaiters(long session, Func<BlockedClient, string?>? getError)
+    {
+        bool IsConfirmed(BlockedClient client) => client.IsSuspended && client.IncarnationId == session;
 
         // A key that became ready during the suspension may since have been locked for slot migration.
         if (getError is not null)
@@ -302,20 +311,19 @@ internal sealed class BlockingCommands
         IEnumerable<BlockedClient> served = _clients.Reservations.NewestFirst().Select(static one => one.Waiter);
         foreach (BlockedClient client in served.Concat(_clients.InArrivalOrder).Where(which).ToArray())
         {
-            End(client, static reply => reply.Error(
+            EndWithReply(client, static reply => reply.Error(
                 "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"u8));
         }
     }
 
-    private void End(BlockedClient client, Action<RespWriter> write, bool isRefused = false)
+    private void EndWithReply(BlockedClient client, Action<RespWriter> write, bool isRefused = false)
     {
         RespWriter reply = Replies!.Begin(client.Id);
         write(reply);
-        End(client, reply, isRefused);
+        RemoveAndDeliver(client, reply, isRefused);
     }
 
-    /// <summary>Removes a waiter whose reply is already written, and delivers that reply.</summary>
-    private void End(BlockedClient client, RespWriter reply, bool isRefused)
+    private void RemoveAndDeliver(BlockedClient client, RespWriter reply, bool isRefused)
     {
         if (_clients.Reservations.Find(client.Id) is { } reservation)
             PutBack(reservation);
@@ -338,7 +346,7 @@ internal sealed class BlockingCommands
         if (RefusalOf(client, args) is { Length: > 0 } refusal)
         {
             Replies!.OnRefused(client);
-            End(client, reply => reply.Error(refusal), isRefused: true);
+            EndWithReply(client, reply => reply.Error(refusal), isRefused: true);
             return;
         }
 
@@ -356,10 +364,13 @@ internal sealed class BlockingCommands
         else if (reservation is { Taken.Count: > 0 })
             Reserve(reservation);
         else
-            End(client, reply, isRefused: false);
+            RemoveAndDeliver(client, reply, isRefused: false);
     }
 
-    /// <summary>The error for a waiter whose user has lost the permission, as in Redis 7.2; otherwise empty.</summary>
+    /// <summary>
+    /// The error for a waiter whose user has lost the permission, as in Redis 7.2; otherwise empty. A replicated user
+    /// is checked here. For any other, the client's node proposes the error (<c>Refuse</c>).
+    /// </summary>
     private byte[] RefusalOf(BlockedClient client, CommandArgs args)
     {
         if (client.User.Length == 0)

@@ -65,10 +65,9 @@ internal class Command
         _declaredCategories = categories;
         Handler = handler;
         Keys = keys;
-        bool isWritingScript = MayWrite && (categories & AclCategories.Scripting) != 0;
-        bool pops = (isWritingScript && keys.Count > 0)
-            || keys.Any(key => (key.Flags & ReadAndDeleted) == ReadAndDeleted);
-        PopsIf = pops ? Always : null;
+        PopsIf = PopsByDefault() ? Always : null;
+
+        // LastKey counts from the first key, so 0 means a range of one key.
         SingleKeyPosition =
             keys is [{ Begin: BeginSearch.Index, Find: FindKeys.Range, LastKey: 0 } one] ? one.Position : 0;
     }
@@ -225,7 +224,7 @@ internal class Command
     /// <inheritdoc cref="CommandTraits.NeedsCallerRights"/>
     public virtual bool NeedsCallerRights => Has(CommandTraits.NeedsCallerRights);
 
-    /// <summary>Whether the command changes data.</summary>
+    /// <summary>Whether the command has Redis's flag "write", as SET has, but EVAL has not.</summary>
     public bool IsWrite => Has(CommandFlags.Write);
 
     /// <summary>
@@ -233,7 +232,7 @@ internal class Command
     /// </summary>
     public bool ChangesKeys => IsWrite && Form is null;
 
-    /// <summary>Whether the command may change data. CLIENT PAUSE WRITE delays such commands.</summary>
+    /// <summary>Whether it is a write, or may act as one, like EVAL. CLIENT PAUSE WRITE delays such commands.</summary>
     public bool MayWrite => (Flags & (CommandFlags.Write | CommandFlags.MayReplicate)) != 0;
 
     /// <summary>Whether the command may leave more data than it found.</summary>
@@ -245,10 +244,7 @@ internal class Command
     /// <summary>Whether the command goes through the Raft log.</summary>
     public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
 
-    /// <summary>
-    /// Selects the pops: the calls whose reply may be the only copy of what they remove. The default is all calls of a
-    /// script that may write, and of a command that reads and deletes through one key.
-    /// </summary>
+    /// <summary>Selects the pops: the calls whose reply may be the only copy of what they remove.</summary>
     public CallPredicate? PopsIf { get; init; }
 
     public bool Pops(in CommandArgs args) => PopsIf?.Invoke(args) == true;
@@ -279,4 +275,13 @@ internal class Command
 
     /// <summary>Whether <paramref name="count"/> arguments, the name included, are allowed.</summary>
     public bool Accepts(int count) => Arity >= 0 ? count == Arity : count >= -Arity;
+
+    private bool PopsByDefault()
+    {
+        bool isWritingScript = MayWrite && (_declaredCategories & AclCategories.Scripting) != 0;
+        if (isWritingScript && Keys.Count > 0)
+            return true;
+
+        return Keys.Any(key => (key.Flags & ReadAndDeleted) == ReadAndDeleted);
+    }
 }
