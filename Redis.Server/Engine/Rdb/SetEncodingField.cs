@@ -18,7 +18,7 @@ internal sealed class SetEncodingField
     /// <summary>Writes the field if the set has the non-default encoding. An intset never needs the field.</summary>
     public static void Write(SetValue set, RdbOutput output)
     {
-        if (set.Integers == null && set.IsPacked != IsPackedByDefault(set))
+        if (set.Integers == null && set.IsListPack != IsPackedByDefault(set))
             RdbFile.WriteField(output, RdbFile.SetEncodingFieldName, []);
     }
 

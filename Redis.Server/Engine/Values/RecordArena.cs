@@ -43,18 +43,18 @@ internal sealed class RecordArena
     // Bit n is set if the free list for size n is not empty.
     private readonly ulong[] _hasFree = new ulong[(RecordHeader.MaxUnits / 64) + 1];
     private readonly List<uint> _pendingFrees = new(8);
-    private readonly Queue<int> _evacuating = new();
+    private readonly Queue<int> _blocksToEvacuate = new();
     private readonly Stack<int> _unusedBlockIndexes = new();
     private readonly Stack<byte[]> _emptiedBlocks = new();
     private byte[]?[] _blocks = [];
-    private bool[] _isEvacuating = [];
+    private bool[] _awaitsEvacuation = [];
     private int _blockCount;
 
     // The addresses at which the unallocated rest of the current block begins and ends.
     private uint _next;
     private uint _end;
-    private uint _evacuationCursor; // the offset, in units, within the first block of _evacuating
-    private long _units; // the size of all blocks
+    private uint _evacuationCursor; // the offset, in units, within the first block of _blocksToEvacuate
+    private long _totalUnits; // the size of all blocks
     private long _freeUnits; // the size of all ranges in the free lists
 
     /// <summary>Creates an empty arena.</summary>
@@ -75,16 +75,16 @@ internal sealed class RecordArena
     public long FreedBytes { get; private set; }
 
     /// <summary>The allocated bytes that hold no record. May be read from any thread.</summary>
-    public long SpareBytes => (_units * Unit) - UsedBytes;
+    public long SpareBytes => (_totalUnits * Unit) - UsedBytes;
 
-    /// <summary>Whether the arena is fragmented enough to start an evacuation.</summary>
-    public bool IsFragmented => IsLoose && _freeUnits > _units / 5;
+    /// <summary>Whether enough is free to start an evacuation on any node.</summary>
+    public bool IsFragmented => IsLoose && _freeUnits > _totalUnits / 5;
 
-    /// <summary>Whether an evacuation is worth its cost on a node that is short of memory.</summary>
-    public bool IsLoose => _freeUnits > DefragmentThresholdUnits && _freeUnits > _units / 10 && !IsEvacuating;
+    /// <summary>Like IsFragmented, but with the lower threshold for a node that is short of memory.</summary>
+    public bool IsLoose => _freeUnits > DefragmentThresholdUnits && _freeUnits > _totalUnits / 10 && !IsEvacuating;
 
     /// <summary>Whether an evacuation is in progress.</summary>
-    public bool IsEvacuating => _evacuating.Count > 0;
+    public bool IsEvacuating => _blocksToEvacuate.Count > 0;
 
     /// <summary>Returns the block that contains a record, with its header and the offset of its value.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -155,15 +155,15 @@ internal sealed class RecordArena
         _pendingFrees.Add(address);
     }
 
-    /// <summary>Makes the freed records available for reuse. No references to them may remain.</summary>
+    /// <summary>Makes freed records reusable. Called after each log entry, when no view of them remains.</summary>
     public void Recycle()
     {
         foreach (uint address in _pendingFrees)
         {
             int units = HeaderAt(address).Units;
             SetHeader(address, RecordHeader.ForFreeRange(units));
-            if (!_isEvacuating[address >> BlockBits])
-                Link(address, units);
+            if (!_awaitsEvacuation[address >> BlockBits])
+                PushFreeRange(address, units);
         }
 
         AddedBytes = FreedBytes = 0;
@@ -177,13 +177,13 @@ internal sealed class RecordArena
     /// </summary>
     public void BeginEvacuation()
     {
-        CloseBlock(isFull: false);
+        CloseBlock(reusesRest: false);
         for (int block = 0; block < _blockCount; block++)
         {
             if (_blocks[block] is not null)
             {
-                _evacuating.Enqueue(block);
-                _isEvacuating[block] = true;
+                _blocksToEvacuate.Enqueue(block);
+                _awaitsEvacuation[block] = true;
             }
         }
 
@@ -199,7 +199,7 @@ internal sealed class RecordArena
     /// </summary>
     public bool TryGetNextToEvacuate(out uint address)
     {
-        for (int passed = 0; passed < MaxBlocksPerSearch && _evacuating.TryPeek(out int block); passed++)
+        for (int passed = 0; passed < MaxBlocksPerSearch && _blocksToEvacuate.TryPeek(out int block); passed++)
         {
             uint end = (uint)_blocks[block]!.Length / Unit;
             while (_evacuationCursor < end)
@@ -211,16 +211,8 @@ internal sealed class RecordArena
                     return true;
             }
 
-            _evacuating.Dequeue();
-            if (!IsEvacuating)
-                _emptiedBlocks.Clear();
-            else if (end == BlockUnits && _emptiedBlocks.Count < MaxEmptiedBlocks)
-                _emptiedBlocks.Push(_blocks[block]!);
-
-            _blocks[block] = null;
-            _isEvacuating[block] = false;
-            _unusedBlockIndexes.Push(block);
-            _units -= end;
+            _blocksToEvacuate.Dequeue();
+            ReleaseEvacuatedBlock(block, units: end);
             _evacuationCursor = 0;
         }
 
@@ -248,6 +240,20 @@ internal sealed class RecordArena
         return true;
     }
 
+    private void ReleaseEvacuatedBlock(int block, uint units)
+    {
+        bool wasLast = _blocksToEvacuate.Count == 0;
+        if (wasLast)
+            _emptiedBlocks.Clear();
+        else if (units == BlockUnits && _emptiedBlocks.Count < MaxEmptiedBlocks)
+            _emptiedBlocks.Push(_blocks[block]!);
+
+        _blocks[block] = null;
+        _awaitsEvacuation[block] = false;
+        _unusedBlockIndexes.Push(block);
+        _totalUnits -= units;
+    }
+
     /// <summary>Resolves an address to its block and byte offset.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private byte[] Locate(uint address, out int offset)
@@ -265,7 +271,7 @@ internal sealed class RecordArena
         uint address = _freeLists[units];
         if (address != NullAddress)
         {
-            Unlink(address, units);
+            PopFreeRange(address, units);
         }
         else if (_next + units <= _end)
         {
@@ -290,13 +296,13 @@ internal sealed class RecordArena
         // The last blocks are reserved for an evacuation, which could not start without them.
         int reservedBlocks = IsEvacuating ? 0 : _maxBlocks / 64;
         bool isFull = _blockCount - _unusedBlockIndexes.Count >= _maxBlocks - reservedBlocks;
-        bool prefersSplit = isFull || _freeUnits > _units / 8;
+        bool prefersSplit = isFull || _freeUnits > _totalUnits / 8;
         if (prefersSplit && TrySplit(units, out uint split))
             return split;
         if (isFull)
             return NullAddress;
 
-        CloseBlock(isFull: true);
+        CloseBlock(reusesRest: true);
         OpenBlock(units);
         uint address = _next;
         _next += (uint)units;
@@ -307,7 +313,7 @@ internal sealed class RecordArena
     private void OpenBlock(int units)
     {
         // Double the arena, up to the maximum block size, so that a small keyspace stays small.
-        int size = (int)Math.Clamp(BitOperations.RoundUpToPowerOf2((ulong)_units), FirstBlockUnits, BlockUnits);
+        int size = (int)Math.Clamp(BitOperations.RoundUpToPowerOf2((ulong)_totalUnits), FirstBlockUnits, BlockUnits);
         size = Math.Max(size, (int)BitOperations.RoundUpToPowerOf2((uint)units));
         if (!_unusedBlockIndexes.TryPop(out int block))
         {
@@ -316,7 +322,7 @@ internal sealed class RecordArena
             {
                 int length = Math.Max(4, block + (block / 2));
                 Array.Resize(ref _blocks, length);
-                Array.Resize(ref _isEvacuating, length);
+                Array.Resize(ref _awaitsEvacuation, length);
             }
         }
 
@@ -324,23 +330,20 @@ internal sealed class RecordArena
             _blocks[block] = emptied;
         else
             _blocks[block] = GC.AllocateUninitializedArray<byte>(size * Unit);
-        _units += size;
+        _totalUnits += size;
         _next = (uint)block << BlockBits;
         _end = _next + (uint)size;
     }
 
-    /// <summary>
-    /// Marks the unused end of the current block as free space. If the block is full, that space joins a free list. If
-    /// the block is closed for an evacuation instead, the space is not reused.
-    /// </summary>
-    private void CloseBlock(bool isFull)
+    /// <summary>Marks the unused rest of the current block as a free range, which an evacuation can skip.</summary>
+    private void CloseBlock(bool reusesRest)
     {
         int rest = (int)(_end - _next);
         if (rest > 0)
         {
             SetHeader(_next, RecordHeader.ForFreeRange(rest));
-            if (isFull)
-                Link(_next, rest);
+            if (reusesRest)
+                PushFreeRange(_next, rest);
         }
 
         _next = _end = 0;
@@ -350,9 +353,9 @@ internal sealed class RecordArena
     private bool TrySplit(int units, out uint address)
     {
         // Find the lowest set bit of _hasFree above the requested size.
-        int found = units + 1;
-        int word = found / 64;
-        ulong bits = word < _hasFree.Length ? _hasFree[word] & (ulong.MaxValue << (found & 63)) : 0;
+        int minUnits = units + 1;
+        int word = minUnits / 64;
+        ulong bits = word < _hasFree.Length ? _hasFree[word] & (ulong.MaxValue << (minUnits & 63)) : 0;
         while (bits == 0 && ++word < _hasFree.Length)
             bits = _hasFree[word];
         if (bits == 0)
@@ -361,17 +364,17 @@ internal sealed class RecordArena
             return false;
         }
 
-        found = (word * 64) + BitOperations.TrailingZeroCount(bits);
+        int found = (word * 64) + BitOperations.TrailingZeroCount(bits);
         address = _freeLists[found];
-        Unlink(address, found);
+        PopFreeRange(address, found);
         uint rest = address + (uint)units;
         SetHeader(rest, RecordHeader.ForFreeRange(found - units));
-        Link(rest, found - units);
+        PushFreeRange(rest, found - units);
         return true;
     }
 
     /// <summary>Pushes a range onto its free list. The address of the next range is stored after the header.</summary>
-    private void Link(uint address, int units)
+    private void PushFreeRange(uint address, int units)
     {
         byte[] block = Locate(address, out int offset);
         MemoryMarshal.Write(block.AsSpan(offset + RecordHeader.Size), _freeLists[units]);
@@ -380,7 +383,7 @@ internal sealed class RecordArena
         _freeUnits += units;
     }
 
-    private void Unlink(uint address, int units)
+    private void PopFreeRange(uint address, int units)
     {
         byte[] block = Locate(address, out int offset);
         _freeLists[units] = MemoryMarshal.Read<uint>(block.AsSpan(offset + RecordHeader.Size));

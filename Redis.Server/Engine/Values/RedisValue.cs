@@ -6,17 +6,22 @@ namespace Redis.Server.Engine.Values;
 /// </summary>
 /// <remarks>
 /// <see cref="Store.KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a
-/// block). For such a string, this struct is only a view of the record, valid while the current log entry is applied.
-/// A string is "long" if it exceeds RecordHeader.MaxBytes.
+/// block). The bytes of a string lie in one of three places:
+/// <list type="bullet">
+/// <item>in a short record, which has no spare capacity;</item>
+/// <item>in a long record, which may have spare capacity, but cannot store the raw flag;</item>
+/// <item>in a buffer of their own, of any length.</item>
+/// </list>
+/// For a string in a record, this struct is only a view, valid while the current log entry is applied.
 /// </remarks>
 internal readonly struct RedisValue
 {
-    // For an integer, _bits is the value. For a string, bits 0-31 hold the length, bit 32 marks Redis's raw encoding,
-    // and bits 33-50 hold the offset in the array. The offset is positive if the string lies in a record, and 0 if
-    // the string has its own buffer. The higher bits hold the spare capacity of a long string in a record.
+    // For an integer, _bits is the value. For bytes, bits 0-31 hold the length, and bit 32 forces Redis's raw encoding.
+    // For bytes in a record, bits 33-50 hold their offset in the block, which is never 0, and the rest the spare bytes.
     private const long RawFlag = 1L << 32;
     private const int OffsetShift = 33;
     private const int SpareShift = 51;
+    private const int MaxOffset = (1 << (SpareShift - OffsetShift)) - 1;
     private const long OffsetAndSpareMask = -1L << OffsetShift;
 
     // The counterpart of RawFlag in a record.
@@ -85,29 +90,42 @@ internal readonly struct RedisValue
         packed.Kind == RecordKind.Integer
             ? FromInteger(PackedValue.ReadInteger(packed.Bytes)) : FromBytes(packed.Bytes);
 
-    /// <summary>Returns the value's encoding for a record.</summary>
+    /// <summary>
+    /// Returns the value's encoding for a record. The caller checks whether it fits one. A long mutable string becomes
+    /// an oversized Text, which never fits, so that it keeps its buffer and its raw flag.
+    /// </summary>
     /// <param name="scratch">A buffer for a packed integer.</param>
     public PackedValue Pack(Span<byte> scratch) => _data switch
     {
         null => default,
-        byte[] when Length > RecordHeader.MaxBytes && !IsMutable => PackedValue.FromLongText(Buffer, Length),
-        byte[] => new PackedValue(RecordKind.Text, Bytes, (_bits & RawFlag) != 0 ? RawTag : (byte)0),
+        byte[] when IsLong && !IsMutable => PackedValue.FromLongText(Buffer, Length),
+        byte[] => new PackedValue(RecordKind.Text, Bytes, HasRawFlag ? RawTag : (byte)0),
         RedisObject value => value.Pack(),
         _ => PackedValue.FromInteger(_bits, scratch),
     };
 
     /// <summary>Whether this is a string that lies in a record of kind <see cref="RecordKind.Text"/>.</summary>
-    public bool IsInShortRecord => _data is byte[] && Offset > 0 && Length <= RecordHeader.MaxBytes;
+    public bool IsInShortRecord => _data is byte[] && IsInRecord && !IsLong;
 
-    // Whether this is a string that lies in a record of kind LongText, which may have spare capacity.
-    private bool IsInLongRecord => _data is byte[] && Offset > 0 && Length > RecordHeader.MaxBytes;
+    private bool IsInLongRecord => _data is byte[] && IsInRecord && IsLong;
+
+    private bool HasOwnBuffer => _data is byte[] && !IsInRecord;
 
     /// <summary>
     /// Whether the value can be modified through this reference: a collection, or a raw string with its own buffer.
     /// </summary>
-    public bool IsMutable => _data is RedisObject || (_data is byte[] && (_bits & RawFlag) != 0 && Offset == 0);
+    public bool IsMutable => _data is RedisObject || (HasOwnBuffer && HasRawFlag);
 
-    private int Offset => (int)(_bits >>> OffsetShift) & ((1 << (SpareShift - OffsetShift)) - 1);
+    // The next five decode _bits, and have a meaning only if _data holds bytes.
+    private bool IsInRecord => Offset > 0;
+
+    private bool IsLong => Length > RecordHeader.MaxBytes;
+
+    private bool HasRawFlag => (_bits & RawFlag) != 0;
+
+    private int Offset => (int)(_bits >>> OffsetShift) & MaxOffset;
+
+    private int SpareBytesInRecord => (int)(_bits >>> SpareShift);
 
     /// <summary>Whether there is no value.</summary>
     public bool IsNone => _data == null;
@@ -146,7 +164,7 @@ internal readonly struct RedisValue
     public string Encoding => _data switch
     {
         RedisObject value => value.Encoding,
-        byte[] => (_bits & RawFlag) != 0 || Length > MaxEmbeddedLength ? "raw" : "embstr",
+        byte[] => HasRawFlag || Length > MaxEmbeddedLength ? "raw" : "embstr",
         _ => "int",
     };
 
@@ -185,8 +203,8 @@ internal readonly struct RedisValue
         {
             if (_data is not byte[] bytes)
                 return default;
-            if (Offset > 0)
-                return bytes.AsSpan(Offset, Length + (int)(_bits >>> SpareShift));
+            if (IsInRecord)
+                return bytes.AsSpan(Offset, Length + SpareBytesInRecord);
             return bytes;
         }
     }
@@ -205,31 +223,35 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// Whether another string can reuse this string's own buffer: the new string must fit, and leave at most about its
-    /// length / <paramref name="divisor"/> unused. A buffer above FrozenString.MinLength is never reused, because a
-    /// snapshot may share it.
+    /// Whether another string can reuse this string's buffer or long record: it must fit, and leave at most about its
+    /// length / <paramref name="slackDivisor"/> unused. The new string arrives as Text, whatever its length.
     /// </summary>
-    public bool CanHold(PackedValue other, int divisor)
+    public bool CanHold(PackedValue other, int slackDivisor)
     {
-        if (other.Kind != RecordKind.Text || _data is not byte[])
+        if (other.Kind != RecordKind.Text)
             return false;
 
         int length = other.Bytes.Length;
-        bool isReusable = Offset == 0 || (IsInLongRecord && length > RecordHeader.MaxBytes);
-        if (!isReusable)
+        bool staysInLongRecord = IsInLongRecord && length > RecordHeader.MaxBytes;
+        if (!HasOwnBuffer && !staysInLongRecord)
             return false;
 
         int capacity = Buffer.Length;
-        return capacity <= FrozenString.MinLength && length <= capacity && capacity <= length + (length / divisor) + 8;
+        bool mayBeSharedWithSnapshot = capacity > FrozenString.MinLength;
+        if (mayBeSharedWithSnapshot || length > capacity)
+            return false;
+
+        const int SlackAllowedAtAnyLength = 8;
+        return capacity - length <= (length / slackDivisor) + SlackAllowedAtAnyLength;
     }
 
     /// <summary>Overwrites the buffer with a string for which <see cref="CanHold"/> is true.</summary>
     public RedisValue Overwrite(PackedValue other)
     {
         other.Bytes.CopyTo(Buffer);
-        return Offset == 0
-            ? new RedisValue(_data, (uint)other.Bytes.Length)
-            : InLongRecord((byte[])_data!, Offset, other.Bytes.Length, Buffer.Length);
+        return IsInRecord
+            ? InLongRecord((byte[])_data!, Offset, other.Bytes.Length, Buffer.Length)
+            : new RedisValue(_data, (uint)other.Bytes.Length);
     }
 
     /// <summary>Returns a collection or a long string in memory of its own, with the same capacity.</summary>
@@ -241,7 +263,7 @@ internal readonly struct RedisValue
 
     /// <summary>
     /// Returns this string resized, with the raw encoding. New bytes are zero. A buffer that has to grow gets the size
-    /// from <see cref="CapacityFor"/>. With growsAsRedis, it gets twice the length instead, but at most 1 MiB extra.
+    /// from <see cref="CapacityFor"/>, or with growsAsRedis the size that Redis would give it.
     /// </summary>
     public RedisValue Resize(int length, bool growsAsRedis = false)
     {
@@ -256,16 +278,7 @@ internal readonly struct RedisValue
             return new RedisValue(bytes, (_bits & OffsetAndSpareMask) | (uint)length | RawFlag);
         }
 
-        // A new string gets no spare capacity, nor does a string that is small enough to be packed into a record.
-        const int MaxRedisSpare = 1024 * 1024;
-        long capacity;
-        if (IsNone || length <= RecordHeader.MaxBytes)
-            capacity = length;
-        else if (growsAsRedis)
-            capacity = (long)length + Math.Min(length, MaxRedisSpare);
-        else
-            capacity = CapacityFor(length);
-
+        long capacity = NewCapacity(length, growsAsRedis);
         byte[] grown = new byte[Math.Min(capacity, Array.MaxLength)];
         old[..Math.Min(old.Length, length)].CopyTo(grown);
         return FromBuffer(grown, length);
@@ -295,7 +308,7 @@ internal readonly struct RedisValue
         _ => this,
     };
 
-    /// <summary>The nominal size (see <see cref="RedisObject.MemoryBytes"/>).</summary>
+    /// <summary>The size that MEMORY USAGE reports (see <see cref="RedisObject.MemoryBytes"/>).</summary>
     public long MemoryBytes => _data switch
     {
         byte[] when IsInShortRecord => Length,
@@ -304,7 +317,7 @@ internal readonly struct RedisValue
         _ => 0,
     };
 
-    /// <inheritdoc cref="RedisObject.CountedBytes"/>
+    /// <summary>The size that counts towards maxmemory (see <see cref="CountedSize"/>).</summary>
     public long CountedBytes => _data switch
     {
         null => 0,
@@ -327,6 +340,16 @@ internal readonly struct RedisValue
     }
 
     private ReadOnlySpan<byte> Bytes => ((byte[])_data!).AsSpan(Offset, Length);
+
+    private long NewCapacity(int length, bool growsAsRedis)
+    {
+        // A new string gets no spare capacity, nor does one that fits a short record.
+        if (IsNone || length <= RecordHeader.MaxBytes)
+            return length;
+
+        const int MaxRedisSpare = 1024 * 1024;
+        return growsAsRedis ? (long)length + Math.Min(length, MaxRedisSpare) : CapacityFor(length);
+    }
 
     private static int DecimalLength(long value)
     {

@@ -4,32 +4,37 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// A hash: a listpack of alternating fields and values while it is small, and permanently a hash table after that. An
-/// expired field appears absent until a write or active expiry removes it.
+/// A hash. An expired field appears absent until a write or active expiry removes it.
 /// </summary>
 /// <remarks>
-/// A hash table with few fields is stored "flat": as a listpack of strings in the table's order. It then fits in the
-/// key's record, the slice of a shared block that holds a key and its small value. Commands cannot tell a flat hash
-/// from a real table.
+/// A hash has one of three forms. Commands cannot tell the last two apart: both have Redis's encoding "hashtable",
+/// from which a hash never returns.
+/// <list type="number">
+/// <item>Listpack: _pack holds alternating fields and values, as in Redis.</item>
+/// <item>
+/// Flat: _pack holds them as strings, in the order that a table would have, and _shape is set. Unlike a table, this
+/// fits in the key's record, the slice of a shared block that holds a key and its small value.
+/// </item>
+/// <item>Table: _table holds them.</item>
+/// </list>
 /// </remarks>
 internal sealed class HashValue : RedisObject
 {
     private const int MaxFlatFields = 64;
     private const int ObjectBytes = 56;
-    private const int FlatHeaderBytes = RecordHeader.PrefixSize + ListPack.HeaderSize + 1;
+    private const int FlatHeaderBytes = RecordHeader.PrefixSize + ListPack.HeaderSize + 1; // 1 for the end byte
 
     // A time at which no field has expired, for enumerating all of them.
     private const long BeforeAnyExpiry = long.MinValue;
 
-    // The fields are in _table if that is set, and otherwise in _pack. Only _shape tells a flat hash from a listpack.
     private ListPack _pack;
     private ElementTable<byte>? _table;
     private ExpiryTable? _expiry;
 
-    // The size that MEMORY USAGE reports for the fields and values of a table, flat or not.
+    // The size that MEMORY USAGE reports for the elements of a flat hash or a table: an array for each field and value.
     private long _elementBytes;
 
-    // For a flat hash, the array sizes that its real table would have. For any other hash, the default value.
+    // For a flat hash, the array sizes that its table would have, which MEMORY USAGE also counts.
     private TableShape _shape;
 
     public HashValue()
@@ -61,8 +66,8 @@ internal sealed class HashValue : RedisObject
         }
     }
 
-    // A small table is counted as flat even if it is a real table. A node that loads it from a snapshot makes it flat,
-    // and all nodes must count the same size.
+    // The size that counts towards maxmemory, on which all nodes must agree. A small table is counted as flat, because
+    // a node that loads it from a snapshot makes it flat.
     public override long CountedBytes
     {
         get
@@ -71,32 +76,33 @@ internal sealed class HashValue : RedisObject
             if (IsListPack)
                 return expiryBytes + CountedSize.OfPack(_pack.Size);
             if (CountsAsFlat)
-                return expiryBytes + FlatHeaderBytes + TextBytes;
-            return expiryBytes + CountedSize.Table + TextBytes + ((long)Count * CountedSize.TableEntry);
+                return expiryBytes + FlatHeaderBytes + PaddedTextBytes;
+            return expiryBytes + CountedSize.Table + PaddedTextBytes + ((long)Count * CountedSize.TableEntry);
         }
     }
 
+    /// <summary>Whether the hash has shrunk so far that a clone would need much less memory.</summary>
     public override bool IsSparse =>
-        _expiry?.IsSparse == true || (_table != null && (_table.IsSparse || FitsFlat(_table)));
+        _expiry?.IsSparse == true || (_table != null && (_table.IsSparse || WouldCloneAsFlat(_table)));
 
     /// <summary>The expiry times of the fields; null if no field expires.</summary>
     public ExpiryTable? Expiry => _expiry;
 
-    /// <summary>The listpack of a small hash, for RDB; null once it is a table.</summary>
+    /// <summary>The listpack; null for a flat hash or a table.</summary>
     public ListPack? Packed => IsListPack ? _pack : null;
+
+    private bool IsListPack => _table == null && !IsFlat;
 
     private bool IsFlat => _shape.Buckets != 0;
 
-    private bool CountsAsFlat => _expiry == null && Count <= MaxFlatFields && TextBytes <= RecordHeader.MaxLongBytes;
+    private bool CountsAsFlat =>
+        _expiry == null && Count <= MaxFlatFields && PaddedTextBytes <= RecordHeader.MaxLongBytes;
 
-    // The lengths of a table's fields and values, each rounded up to 8 bytes. The rounding approximates their headers.
-    // _elementBytes counts each as an array, so the overhead of those arrays is subtracted.
-    private long TextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
+    // _elementBytes without the arrays' headers: the lengths of the fields and values, each rounded up to 8 bytes.
+    private long PaddedTextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
 
     // What a flat hash stores before its listpack: _elementBytes in the high half, and _shape in the low half.
     private long FlatPrefix => _elementBytes << 32 | Unsafe.BitCast<TableShape, uint>(_shape);
-
-    private bool IsListPack => _table == null && !IsFlat;
 
     /// <summary>Creates a hash from a validated listpack.</summary>
     public static HashValue FromPack(ListPack pack) => new(pack);
@@ -146,11 +152,14 @@ internal sealed class HashValue : RedisObject
         if (IsListPack
             && (field.Length > options.HashMaxListpackValue || value.Length > options.HashMaxListpackValue))
         {
-            ConvertToTable();
+            LeaveListPackEncoding();
         }
 
-        if (!IsListPack)
-            return SetInTable(field, value);
+        return IsListPack ? SetInListPack(field, value, options) : SetInFlatOrTable(field, value);
+    }
+
+    private bool SetInListPack(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value, DataOptions options)
+    {
         int position = Find(field);
         if (position != ListPack.None)
         {
@@ -165,7 +174,7 @@ internal sealed class HashValue : RedisObject
 
         // Check even if no field was added, because the limit may have been lowered.
         if (Count > options.HashMaxListpackEntries)
-            ConvertToTable();
+            LeaveListPackEncoding();
         return position == ListPack.None;
     }
 
@@ -177,7 +186,7 @@ internal sealed class HashValue : RedisObject
     public void PrepareForInsert(int longest, int size, DataOptions options)
     {
         if (IsListPack && longest > options.HashMaxListpackValue)
-            ConvertToTable(size);
+            LeaveListPackEncoding(size);
         else if (IsListPack && _pack.IsEmpty)
             _pack.Reserve(size);
     }
@@ -256,7 +265,7 @@ internal sealed class HashValue : RedisObject
         return new HashField(_pack[position], _pack[_pack.Next(position)]);
     }
 
-    /// <summary>Returns the table of a hash that has that encoding. For a flat hash, it builds a copy.</summary>
+    /// <summary>Returns the table, or builds a copy of a flat hash as one. Not for the listpack form.</summary>
     public ElementTable<byte> ToTable()
     {
         if (_table != null)
@@ -268,7 +277,7 @@ internal sealed class HashValue : RedisObject
         return table;
     }
 
-    /// <summary>Gives a flat hash a real table.</summary>
+    /// <summary>Turns a flat hash into a table. Does nothing in the other forms.</summary>
     public void Unflatten()
     {
         if (IsFlat)
@@ -279,7 +288,7 @@ internal sealed class HashValue : RedisObject
         }
     }
 
-    /// <inheritdoc cref="ElementTable{TValue}.MarkRead"/>
+    /// <summary>Tells a copy from Freeze that its first fields have been read, and need not be preserved.</summary>
     public void MarkRead(int count)
     {
         _table?.MarkRead(count);
@@ -328,9 +337,9 @@ internal sealed class HashValue : RedisObject
         if (IsListPack)
             return new HashValue(_pack.Clone()) { _expiry = _expiry?.Clone() };
         HashValue clone = new() { _expiry = _expiry?.Clone() };
-        clone.ConvertToTable();
+        clone.LeaveListPackEncoding();
         for (HashCursor cursor = EnumerateFields(BeforeAnyExpiry); cursor.MoveNext();)
-            clone.SetInTable(cursor.Field.Text, cursor.Value.Text);
+            clone.SetInFlatOrTable(cursor.Field.Text, cursor.Value.Text);
         return clone;
     }
 
@@ -367,13 +376,15 @@ internal sealed class HashValue : RedisObject
     public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         if (_table == null)
-            AddTo(ref digest.Value); // a listpack has no access by index
+        {
+            AddTo(ref digest.Value); // in one step, because a listpack has no fast access by index
+            yield break;
+        }
 
-        // Without a table, this loop does not run.
-        for (int index = 0; _table != null && index < _table.Count; index++)
+        for (int index = 0; index < _table.Count; index++)
         {
             yield return AddField(ref digest.Value, FieldAt(index));
-            MarkRead(index + 1); // a frozen copy may now drop the fields so far
+            MarkRead(count: index + 1);
         }
     }
 
@@ -390,17 +401,18 @@ internal sealed class HashValue : RedisObject
         return name.Length + length;
     }
 
-    /// <summary>
-    /// Whether a clone of this hash would be flat. A listpack needs up to 6 bytes more per field than the table.
-    /// </summary>
-    private bool FitsFlat(ElementTable<byte> table) =>
-        CountsAsFlat && FlatHeaderBytes + table.Blocks.LiveBytes + (6 * Count) <= RecordHeader.MaxLongBytes;
+    private bool WouldCloneAsFlat(ElementTable<byte> table)
+    {
+        const int maxExtraBytesPerField = 6; // in a listpack, compared with the table's blocks
+        return CountsAsFlat
+            && FlatHeaderBytes + table.Blocks.LiveBytes + (maxExtraBytesPerField * Count) <= RecordHeader.MaxLongBytes;
+    }
 
     /// <summary>A flat hash stores digits as strings, whereas a listpack hash stores them as integers.</summary>
     private int Find(ReadOnlySpan<byte> field) =>
         _pack.Find(IsFlat ? PackedElement.FromBytes(field) : PackedElement.FromText(field), _pack.First, skip: 1);
 
-    private bool SetInTable(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)
+    private bool SetInFlatOrTable(ReadOnlySpan<byte> field, ReadOnlySpan<byte> value)
     {
         if ((long)field.Length + value.Length > RecordHeader.MaxLongBytes)
             Unflatten();
@@ -464,10 +476,10 @@ internal sealed class HashValue : RedisObject
     }
 
     /// <summary>
-    /// Switches to the hash table encoding, and reserves space for fields that are about to be set. The result is flat
-    /// unless it is too large or a field has an expiry.
+    /// Makes the hash flat, or a table if it is too large for that or a field has an expiry. Reserves space for fields
+    /// that are about to be set.
     /// </summary>
-    private void ConvertToTable(int addedBytes = 0)
+    private void LeaveListPackEncoding(int addedBytes = 0)
     {
         const int spareBytes = 32; // integers become strings
         Span<byte> field = stackalloc byte[Numbers.MaxIntegerLength];
@@ -480,6 +492,6 @@ internal sealed class HashValue : RedisObject
         if (_expiry != null)
             Unflatten();
         while (cursor.MoveNext())
-            SetInTable(cursor.Field.AsText(field), cursor.Value.AsText(value));
+            SetInFlatOrTable(cursor.Field.AsText(field), cursor.Value.AsText(value));
     }
 }

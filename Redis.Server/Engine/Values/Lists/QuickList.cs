@@ -21,14 +21,15 @@ internal sealed class QuickList : RedisObject
     private const int MinFill = -5;
 
     // A node's object and the header of its array.
-    private const int NodeBytes = 96;
+    private const int CountedBytesPerNode = 96;
 
     private int _fill;
     private QuickListNode? _head;
     private QuickListNode? _tail;
     private int _count;
 
-    // The total capacity of the nodes' listpacks, and the part of it that is in use.
+    // The total capacity of the nodes' listpacks, and the part of it that is in use. Each node remembers what it has
+    // contributed, as AccountedCapacity and AccountedSize.
     private long _totalCapacity;
     private long _totalSize;
 
@@ -45,14 +46,18 @@ internal sealed class QuickList : RedisObject
     public override ValueSerializer Serializer => ListSerializer.Instance;
 
     /// <summary>As since Redis 7.2, a list that fits in one node reports the listpack encoding.</summary>
-    public override string Encoding => _head == _tail && _head?.IsWithin(_fill) != false ? "listpack" : "quicklist";
+    public override string Encoding => FitsOneListPack ? "listpack" : "quicklist";
+
+    private bool FitsOneListPack => _head == _tail && (_head == null || _head.IsWithin(_fill));
 
     public override int Count => _count;
 
-    // 72 bytes for this object and 56 for each node object, plus the listpacks.
+    // For MEMORY USAGE: 72 bytes for this object and 56 for each node object, plus the listpacks.
     public override long MemoryBytes => 72 + 56L * NodeCount + _totalCapacity;
 
-    public override long CountedBytes => CountedSize.OfPack(_totalSize) + (NodeBytes * Math.Max(NodeCount - 1L, 0));
+    // For maxmemory: the elements as if they were one listpack, plus the overhead of each further node.
+    public override long CountedBytes =>
+        CountedSize.OfPack(_totalSize) + (CountedBytesPerNode * Math.Max(NodeCount - 1L, 0));
 
     public int NodeCount { get; private set; }
 
@@ -63,7 +68,7 @@ internal sealed class QuickList : RedisObject
 
     public QuickListNode? Head => _head;
 
-    public QuickListCursor First => _head == null ? default : new QuickListCursor(_head, 0, _head.Pack.First);
+    public QuickListCursor First => FirstIn(_head);
 
     public QuickListCursor Last =>
         _tail == null ? default : new QuickListCursor(_tail, _tail.Count - 1, _tail.Pack.Last);
@@ -212,23 +217,26 @@ internal sealed class QuickList : RedisObject
         int index = at.Index + (isAfter ? 1 : 0);
         if (!isPlain && QuickListNode.AllowsInsert(node, _fill, text.Length))
         {
-            AddTo(node, index, text);
+            AddToNode(node, index, text);
             return;
         }
 
-        // The element does not fit. If it belongs in the middle of the node, cut the node there: 'node' keeps the part
-        // with the cursor's element, and 'beyond' gets the other part.
-        QuickListNode? beyond = index > 0 && index < node.Count ? Cut(node, index, keepsFront: isAfter) : null;
-        if (beyond == null || isPlain)
+        bool isAtEdge = index <= 0 || index >= node.Count;
+        if (isAtEdge)
         {
-            // The element belongs at an edge of the node. After a cut, the neighbour there is 'beyond'.
-            QuickListNode? front = isAfter ? node : node.Previous;
-            QuickListNode? back = isAfter ? node.Next : node;
-            AddBetween(front, back, text, isPlain);
+            AddBeside(node, isAfter, text, isPlain);
             return;
         }
 
-        AddTo(beyond, isAfter ? 0 : beyond.Count, text);
+        // 'node' keeps the part with the cursor's element, so the new element belongs between 'node' and 'beyond'.
+        QuickListNode beyond = Cut(node, index, keepsFront: isAfter);
+        if (isPlain)
+        {
+            AddBeside(node, isAfter, text, isPlain);
+            return;
+        }
+
+        AddToNode(beyond, isAfter ? 0 : beyond.Count, text);
         MergeAround(node);
     }
 
@@ -259,14 +267,7 @@ internal sealed class QuickList : RedisObject
         OnNodeResized(node, added: -1);
         _count--;
         if (isForward)
-        {
-            if (position != ListPack.None)
-                following = new QuickListCursor(node, at.Index, position);
-            else if (node.Next == null)
-                following = default;
-            else
-                following = new QuickListCursor(node.Next, 0, node.Next.Pack.First);
-        }
+            following = position == ListPack.None ? FirstIn(node.Next) : new QuickListCursor(node, at.Index, position);
         if (node.Count == 0)
             Unlink(node);
         return following;
@@ -294,30 +295,44 @@ internal sealed class QuickList : RedisObject
             }
             _count -= removed;
             count -= removed;
-            cursor = next == null ? default : new QuickListCursor(next, 0, next.Pack.First);
+            cursor = FirstIn(next);
         }
     }
 
     private static bool IsPlain(ReadOnlySpan<byte> text, DataOptions options) =>
         text.Length >= options.QuickListPackedThreshold;
 
+    private static QuickListCursor FirstIn(QuickListNode? node) =>
+        node == null ? default : new QuickListCursor(node, 0, node.Pack.First);
+
+    private void AddBeside(QuickListNode node, bool isAfter, ReadOnlySpan<byte> text, bool isPlain)
+    {
+        if (isAfter)
+            AddBetween(node, node.Next, text, isPlain);
+        else
+            AddBetween(node.Previous, node, text, isPlain);
+    }
+
     /// <summary>Adds an element at the boundary of two nodes. Null stands for an end of the list.</summary>
     private void AddBetween(QuickListNode? front, QuickListNode? back, ReadOnlySpan<byte> text, bool isPlain)
     {
-        QuickListNode? home = isPlain ? null
-            : QuickListNode.AllowsInsert(front, _fill, text.Length) ? front
-            : QuickListNode.AllowsInsert(back, _fill, text.Length) ? back
-            : null;
-        if (home == null)
+        if (!isPlain && QuickListNode.AllowsInsert(front, _fill, text.Length))
         {
-            home = new QuickListNode(ListPack.Create(), 0) { IsPlain = isPlain };
-            Link(home, front ?? back, isAfter: front != null);
+            AddToNode(front!, front!.Count, text);
         }
-
-        AddTo(home, home == front ? home.Count : 0, text);
+        else if (!isPlain && QuickListNode.AllowsInsert(back, _fill, text.Length))
+        {
+            AddToNode(back!, 0, text);
+        }
+        else
+        {
+            QuickListNode node = new(ListPack.Create(), 0) { IsPlain = isPlain };
+            Link(node, front ?? back, isAfter: front != null);
+            AddToNode(node, 0, text);
+        }
     }
 
-    private void AddTo(QuickListNode node, int index, ReadOnlySpan<byte> text)
+    private void AddToNode(QuickListNode node, int index, ReadOnlySpan<byte> text)
     {
         ref ListPack pack = ref node.Pack;
         if (index == node.Count)
@@ -350,14 +365,12 @@ internal sealed class QuickList : RedisObject
     {
         TryMerge(center.Previous?.Previous, center.Previous);
         TryMerge(center.Next, center.Next?.Next);
-        QuickListNode target = TryMerge(center.Previous, center) ? center.Previous! : center;
-        TryMerge(target, target.Next);
+        QuickListNode? previous = center.Previous;
+        QuickListNode survivor = TryMerge(previous, center) ? previous! : center;
+        TryMerge(survivor, survivor.Next);
     }
 
-    /// <summary>
-    /// Merges <paramref name="second"/> into <paramref name="first"/> if the result fits. <paramref name="second"/> is
-    /// unlinked, but its Previous and Next stay set, which <see cref="MergeAround"/> relies on.
-    /// </summary>
+    /// <summary>Merges <paramref name="second"/> into <paramref name="first"/> if the result fits.</summary>
     private bool TryMerge(QuickListNode? first, QuickListNode? second)
     {
         if (!QuickListNode.AllowsMerge(first, second, _fill))
@@ -400,10 +413,7 @@ internal sealed class QuickList : RedisObject
         _totalSize -= node.AccountedSize;
     }
 
-    /// <summary>
-    /// Adds to a node's element count, and updates the list's totals. The node's Accounted values are its share of
-    /// those totals as of the previous call.
-    /// </summary>
+    /// <summary>Adds to the node's count, and updates the list's byte totals. The caller updates _count.</summary>
     private void OnNodeResized(QuickListNode node, int added)
     {
         node.Count += added;

@@ -25,7 +25,7 @@ internal sealed class SetSerializer : ValueSerializer<SetValue>
         }
 
         output.Length((ulong)value.Count);
-        if (!value.IsPacked)
+        if (!value.IsListPack)
             return WriteMembers(value, output);
 
         for (int next = 0; next < value.Count; next++)

@@ -12,11 +12,9 @@ internal sealed class SetValue : RedisObject
 {
     private const int MaxIntegers = 1 << 30;
 
-    // The encoding: a hash table if _table is set; otherwise a listpack (_members) if _isPacked; otherwise an intset
-    // (_integers).
-    private bool _isPacked;
+    // One of these holds the members: _integers if IsIntSet, _listPack if IsListPack, and otherwise _table.
     private IntSet _integers;
-    private MemberPack _members;
+    private MemberPack _listPack;
     private ElementTable<byte>? _table;
 
     // The size that MEMORY USAGE reports for the members in _table.
@@ -45,7 +43,7 @@ internal sealed class SetValue : RedisObject
     public static SetValue FromIntegers(IntSet integers) => new() { _integers = integers };
 
     /// <summary>Creates a set from a validated listpack.</summary>
-    public static SetValue FromMembers(ListPack pack) => new() { _members = new MemberPack(pack), _isPacked = true };
+    public static SetValue FromMembers(ListPack pack) => new() { _listPack = new MemberPack(pack), IsListPack = true };
 
     public override RedisType Type => RedisType.Set;
 
@@ -53,15 +51,16 @@ internal sealed class SetValue : RedisObject
 
     public override string Encoding =>
         IsIntSet ? "intset"
-        : IsPacked ? "listpack"
+        : IsListPack ? "listpack"
         : "hashtable";
 
-    public override int Count => _table?.Count ?? (_isPacked ? _members.Count : _integers.Count);
+    public override int Count => _table?.Count ?? (IsListPack ? _listPack.Count : _integers.Count);
 
-    /// <summary>An estimate, in which 96 bytes stand for this object itself.</summary>
+    /// <summary>The size that MEMORY USAGE reports, in which 96 bytes stand for this object itself.</summary>
     public override long MemoryBytes =>
         96 + (_table == null ? HeapSize.Array(CompactCapacity) : _table.NominalBytes + _memberBytes);
 
+    /// <summary>The size that counts towards maxmemory.</summary>
     public override long CountedBytes => _table == null
         ? CountedSize.OfPack(CompactSize)
         : CountedSize.Table + _table.Blocks.LiveBytes + ((long)_table.Count * CountedSize.TableEntry);
@@ -71,28 +70,28 @@ internal sealed class SetValue : RedisObject
     /// <summary>The intset, for writing RDB; null for any other encoding.</summary>
     public IntSet? Integers => IsIntSet ? _integers : null;
 
-    private bool IsIntSet => _table == null && !_isPacked;
+    private bool IsIntSet => _table == null && !IsListPack;
 
     // The allocated and the used bytes of the listpack or intset, while there is no table.
-    private int CompactCapacity => _isPacked ? _members.Pack.Capacity : _integers.Capacity;
+    private int CompactCapacity => IsListPack ? _listPack.Pack.Capacity : _integers.Capacity;
 
-    private int CompactSize => _isPacked ? _members.Pack.Size : _integers.Bytes.Length;
+    private int CompactSize => IsListPack ? _listPack.Pack.Size : _integers.Bytes.Length;
 
     /// <summary>Whether the set has the listpack encoding.</summary>
-    public bool IsPacked => _table == null && _isPacked;
+    public bool IsListPack { get; private set; }
 
     /// <summary>The member at an index. Indexes change when a member is added or removed.</summary>
     public PackedElement this[int index] =>
         _table != null ? PackedElement.FromBytes(_table.KeyAt(index))
-        : _isPacked ? _members[index]
+        : IsListPack ? _listPack[index]
         : new PackedElement(_integers[index]);
 
     public bool Contains(ReadOnlySpan<byte> member)
     {
         if (_table != null)
             return _table.Contains(member);
-        if (_isPacked)
-            return _members.Contains(member);
+        if (IsListPack)
+            return _listPack.Contains(member);
         return Numbers.TryParseInteger(member, out long integer) && _integers.Contains(integer);
     }
 
@@ -115,7 +114,7 @@ internal sealed class SetValue : RedisObject
             ConvertFromIntSet(options);
         }
 
-        return _table == null ? AddToPack(member, options) : AddToTable(member);
+        return IsListPack ? AddToListPack(member, options) : AddToTable(member);
     }
 
     /// <summary>
@@ -124,7 +123,7 @@ internal sealed class SetValue : RedisObject
     /// </summary>
     public void PrepareForInsert(int members, DataOptions options)
     {
-        if (_table == null && members > (_isPacked ? options.SetMaxListpackEntries : options.SetMaxIntsetEntries))
+        if (_table == null && members > (IsListPack ? options.SetMaxListpackEntries : options.SetMaxIntsetEntries))
             ConvertToTable();
     }
 
@@ -142,10 +141,10 @@ internal sealed class SetValue : RedisObject
 
         _table = null;
         _memberBytes = 0;
-        _isPacked = true;
-        _members = new MemberPack(ListPack.Create());
+        IsListPack = true;
+        _listPack = new MemberPack(ListPack.Create());
         for (int index = 0; index < table.Count; index++)
-            _members.Append(table.KeyAt(index));
+            _listPack.Append(table.KeyAt(index));
     }
 
     /// <summary>Adds an element taken from another set.</summary>
@@ -162,9 +161,9 @@ internal sealed class SetValue : RedisObject
     {
         if (IsIntSet)
             return Numbers.TryParseInteger(member, out long integer) && _integers.Remove(integer);
-        if (_table == null)
-            return _members.Remove(member);
-        int index = _table.IndexOf(member);
+        if (IsListPack)
+            return _listPack.Remove(member);
+        int index = _table!.IndexOf(member);
         if (index < 0)
             return false;
         RemoveFromTable(index);
@@ -185,8 +184,8 @@ internal sealed class SetValue : RedisObject
     {
         if (_table != null)
             RemoveFromTable(index);
-        else if (_isPacked)
-            _members.RemoveAt(index);
+        else if (IsListPack)
+            _listPack.RemoveAt(index);
         else
             _integers.Remove(_integers[index]);
     }
@@ -223,14 +222,14 @@ internal sealed class SetValue : RedisObject
     {
         // The encodings that are not in use have no capacity, so trimming them does nothing.
         _table?.TrimExcess();
-        _members.TrimExcess();
+        _listPack.TrimExcess();
         _integers.TrimExcess();
     }
 
     public override RedisObject Clone()
     {
         if (_table == null)
-            return _isPacked ? FromMembers(_members.Pack.Clone()) : FromIntegers(_integers.Clone());
+            return IsListPack ? FromMembers(_listPack.Pack.Clone()) : FromIntegers(_integers.Clone());
         SetValue clone = new() { _table = new ElementTable<byte>() };
         for (int index = 0; index < _table.Count; index++)
             clone._table.GetOrAddIndex(_table.KeyAt(index), out _);
@@ -241,7 +240,7 @@ internal sealed class SetValue : RedisObject
     /// <summary>Returns a copy for a snapshot. A hash table is shared copy-on-write.</summary>
     public override RedisObject Freeze() => _table == null ? Clone() : new SetValue { _table = _table.Freeze() };
 
-    /// <inheritdoc cref="ElementTable{TValue}.MarkRead"/>
+    /// <summary>Tells a copy from Freeze that its first members have been read, and need not be preserved.</summary>
     public void MarkRead(int count) => _table?.MarkRead(count);
 
     /// <summary>
@@ -250,12 +249,12 @@ internal sealed class SetValue : RedisObject
     /// </summary>
     public override PackedValue Pack() =>
         _table != null ? default
-        : _isPacked ? new PackedValue(RecordKind.Set, _members.Pack.Bytes)
+        : IsListPack ? new PackedValue(RecordKind.Set, _listPack.Pack.Bytes)
         : new PackedValue(RecordKind.Integers, _integers.Bytes);
 
     public override void DetachFromRecord()
     {
-        _members.Detach();
+        _listPack.Detach();
         _integers.Detach();
     }
 
@@ -270,7 +269,7 @@ internal sealed class SetValue : RedisObject
         for (int index = 0; index < Count; index++)
         {
             yield return AddMember(ref digest.Value, index);
-            MarkRead(index + 1);
+            MarkRead(count: index + 1);
         }
     }
 
@@ -292,17 +291,17 @@ internal sealed class SetValue : RedisObject
         return true;
     }
 
-    private bool AddToPack(ReadOnlySpan<byte> member, DataOptions options)
+    private bool AddToListPack(ReadOnlySpan<byte> member, DataOptions options)
     {
-        if (_members.Contains(member))
+        if (_listPack.Contains(member))
             return false;
-        if (_members.Count >= options.SetMaxListpackEntries || member.Length > options.SetMaxListpackValue)
+        if (_listPack.Count >= options.SetMaxListpackEntries || member.Length > options.SetMaxListpackValue)
         {
             ConvertToTable();
             return AddToTable(member);
         }
 
-        _members.Append(member);
+        _listPack.Append(member);
         return true;
     }
 
@@ -335,11 +334,11 @@ internal sealed class SetValue : RedisObject
             return;
         }
 
-        _members = new MemberPack(ListPack.Create());
+        _listPack = new MemberPack(ListPack.Create());
         for (int index = 0; index < count; index++)
-            _members.Append(scratch[..Numbers.FormatInteger(_integers[index], scratch)]);
+            _listPack.Append(scratch[..Numbers.FormatInteger(_integers[index], scratch)]);
         _integers = default;
-        _isPacked = true;
+        IsListPack = true;
     }
 
     private void ConvertToTable()
@@ -354,8 +353,8 @@ internal sealed class SetValue : RedisObject
         }
 
         _table = table;
-        _members = default;
+        _listPack = default;
         _integers = default;
-        _isPacked = false;
+        IsListPack = false;
     }
 }

@@ -24,10 +24,12 @@ internal sealed class SortedSetValue : RedisObject
 
     public override int Count => _table?.Count ?? _pack.Count;
 
-    // 40 bytes are the estimate for this object itself.
+    // The size that MEMORY USAGE reports, in which 40 bytes stand for this object itself.
     public override long MemoryBytes => 40 + (_table?.MemoryBytes ?? HeapSize.Array(_pack.Pack.Capacity));
 
-    public override long CountedBytes => _table == null ? CountedSize.OfPack(_pack.Pack.Size)
+    // The size that counts towards maxmemory.
+    public override long CountedBytes => _table == null
+        ? CountedSize.OfPack(_pack.Pack.Size)
         : CountedSize.OrderedTable + _table.Members.Blocks.LiveBytes + ((long)Count * CountedSize.OrderedEntry);
 
     public override bool IsSparse => _table?.Members.IsSparse == true;
@@ -143,8 +145,9 @@ internal sealed class SortedSetValue : RedisObject
     {
         if (range.IsEmpty)
             return RankRange.Empty;
-        // With unequal scores, the usual search would depend on the tree's shape, which differs between nodes.
-        if (range.SearchesByRank && _table is { Count: > 0 } && Seek(0).Score != Seek(Count - 1).Score)
+        // With unequal scores, descending the tree gives a result that depends on its shape, which differs between
+        // nodes. A binary search over ranks does not. SearchesByRank is false only under old group versions.
+        if (range.SearchesByRank && _table is { Count: > 0 } && HasUnequalScores())
             return RankRange.Between(_table.Order.SearchByRank(range.Start), _table.Order.SearchByRank(range.End));
         return Within(range.Start, range.End);
     }
@@ -194,6 +197,7 @@ internal sealed class SortedSetValue : RedisObject
     /// <summary>Copies the listpack out of the key's record into its own memory.</summary>
     public override void DetachFromRecord() => _pack.Detach();
 
+    /// <summary>Hashes the members in score order. The result is not that of AddToDigestInSteps.</summary>
     public override void AddTo(ref Digest digest)
     {
         Span<byte> scratch = stackalloc byte[Numbers.MaxIntegerLength];
@@ -213,19 +217,22 @@ internal sealed class SortedSetValue : RedisObject
     public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         if (_table == null)
-            AddPacked(ref digest.Value);
-
-        // Without a table, this loop does not run.
-        for (int index = 0; index < _table?.Count; index++)
         {
-            yield return AddMember(
+            AddListPackUnordered(ref digest.Value);
+            yield break;
+        }
+
+        for (int index = 0; index < _table.Count; index++)
+        {
+            yield return AddMemberUnordered(
                 ref digest.Value, PackedElement.FromBytes(_table.Members.KeyAt(index)), _table.Members.ValueAt(index));
-            // A frozen copy may now free the members that have been read.
-            _table.Members.MarkRead(index + 1);
+            _table.Members.MarkRead(index + 1); // the copy need no longer preserve the members so far
         }
     }
 
-    private static int AddMember(ref Digest digest, PackedElement member, double score)
+    private bool HasUnequalScores() => Seek(0).Score != Seek(Count - 1).Score;
+
+    private static int AddMemberUnordered(ref Digest digest, PackedElement member, double score)
     {
         Digest pair = default;
         int length = pair.Add(member);
@@ -234,11 +241,11 @@ internal sealed class SortedSetValue : RedisObject
         return length;
     }
 
-    private void AddPacked(ref Digest digest)
+    private void AddListPackUnordered(ref Digest digest)
     {
         SortedSetCursor cursor = Count == 0 ? default : Seek(0);
         for (int left = Count; left > 0; left--, cursor.MoveNext())
-            AddMember(ref digest, cursor.Member, cursor.Score);
+            AddMemberUnordered(ref digest, cursor.Member, cursor.Score);
     }
 
     private RankRange Within<TBound>(TBound start, TBound end)

@@ -134,7 +134,7 @@ internal sealed class IdTable<T>
         int index = _pages[page].Find(id);
         if (index < _pages[page].Count && _pages[page].IdAt(index) == id)
             return false;
-        if (_pages[page].IsFull)
+        if (_pages[page].NeedsSplit)
             (page, index) = SplitForInsert(page, index);
         Page target = GetWritablePage(page);
         long before = target.MemoryBytes;
@@ -152,9 +152,9 @@ internal sealed class IdTable<T>
         if (page.Count == 0)
             RemovePage(place.Page);
         else if (place.Page > _first && _pages[place.Page - 1].Count + page.Count <= PageSize / 2)
-            Merge(place.Page - 1);
+            MergeWithNext(place.Page - 1);
         else if (place.Page + 1 < _end && _pages[place.Page + 1].Count + page.Count <= PageSize / 2)
-            Merge(place.Page);
+            MergeWithNext(place.Page);
     }
 
     /// <summary>Gives back the spare capacity of all pages. Positions become invalid.</summary>
@@ -186,6 +186,8 @@ internal sealed class IdTable<T>
     {
         if (_end > _first && _pages[_end - 1].IdAt(0) <= id)
             return _end - 1; // fast path: most ids are in the last page
+
+        // Find the first page that starts after the id. The last one does, if there is any.
         int low = _first;
         int high = _end - 1;
         while (low < high)
@@ -221,8 +223,7 @@ internal sealed class IdTable<T>
         return index > count / 2 ? (rightPage, index - count / 2) : (rightPage - 1, index);
     }
 
-    /// <summary>Merges the following page into the given page.</summary>
-    private void Merge(int page)
+    private void MergeWithNext(int page)
     {
         Page target = GetWritablePage(page);
         long before = target.MemoryBytes;
@@ -284,11 +285,15 @@ internal sealed class IdTable<T>
 
     private sealed class Page(int capacity)
     {
+        // This object, the reference to it, and the header of the second array.
+        private const int OverheadBytes = 48 + 8 + 24;
+        private const int IdBytes = 16;
+
         private StreamId[] _ids = new StreamId[capacity];
         private T[] _values = new T[capacity];
 
         // The index of the first live entry. Most removals are from the front and just advance it.
-        private int _first;
+        private int _firstEntry;
 
         public int Count { get; private set; }
 
@@ -299,21 +304,18 @@ internal sealed class IdTable<T>
         /// </summary>
         public int CreatedInGeneration { get; init; }
 
-        /// <summary>Whether the page must be split: it has no space at the end and is more than half full.</summary>
-        public bool IsFull => _first + Count == PageSize && Count > PageSize / 2;
+        /// <summary>Whether there is no space at the end, and moving to the front would free less than half.</summary>
+        public bool NeedsSplit => _firstEntry + Count == PageSize && Count > PageSize / 2;
 
-        /// <summary>
-        /// The estimated heap size: this object, the reference to it, and both arrays (16 bytes per id).
-        /// </summary>
-        public long MemoryBytes => 48 + 8 + HeapSize.Array(_ids.Length * (16 + Unsafe.SizeOf<T>())) + 24;
+        public long MemoryBytes => OverheadBytes + HeapSize.Array(_ids.Length * (IdBytes + Unsafe.SizeOf<T>()));
 
-        private Span<StreamId> Ids => _ids.AsSpan(_first, Count);
+        private Span<StreamId> Ids => _ids.AsSpan(_firstEntry, Count);
 
-        private Span<T> Values => _values.AsSpan(_first, Count);
+        private Span<T> Values => _values.AsSpan(_firstEntry, Count);
 
-        public StreamId IdAt(int index) => _ids[_first + index];
+        public StreamId IdAt(int index) => _ids[_firstEntry + index];
 
-        public ref T ValueAt(int index) => ref _values[_first + index];
+        public ref T ValueAt(int index) => ref _values[_firstEntry + index];
 
         /// <summary>Index of the first entry from <paramref name="id"/> on.</summary>
         public int Find(StreamId id)
@@ -338,8 +340,12 @@ internal sealed class IdTable<T>
 
         public void Insert(int index, StreamId id, in T value)
         {
-            if (_first + Count == _ids.Length)
-                CompactAndGrow(Count > _ids.Length / 2 ? Math.Min(_ids.Length * 2, PageSize) : _ids.Length);
+            if (_firstEntry + Count == _ids.Length)
+            {
+                bool isMostlyUsed = Count > Capacity / 2;
+                CompactAndGrow(isMostlyUsed ? Math.Min(Capacity * 2, PageSize) : Capacity);
+            }
+
             Count++;
             if (index < Count - 1)
             {
@@ -356,7 +362,7 @@ internal sealed class IdTable<T>
             if (index == 0)
             {
                 Values[0] = default; // release references for the garbage collector
-                _first++;
+                _firstEntry++;
             }
             else
             {
@@ -370,7 +376,7 @@ internal sealed class IdTable<T>
 
         public void Append(Page other)
         {
-            if (_first + Count + other.Count > _ids.Length)
+            if (_firstEntry + Count + other.Count > _ids.Length)
                 CompactAndGrow(PageSize);
             int count = Count;
             Count += other.Count;
@@ -407,10 +413,10 @@ internal sealed class IdTable<T>
             Ids.CopyTo(ids);
             Values.CopyTo(values);
             if (!grows)
-                values.AsSpan(Count, _first).Clear();
+                values.AsSpan(Count, _firstEntry).Clear();
             _ids = ids;
             _values = values;
-            _first = 0;
+            _firstEntry = 0;
         }
     }
 }

@@ -12,12 +12,12 @@ internal sealed class MemoryCounter
     public long CountedBytes { get; set; }
 
     /// <summary>Adds a group or a consumer, or subtracts it if <paramref name="sign"/> is -1.</summary>
-    public void AddOwner(long ownerBytes, int sign = 1)
+    public void AddGroupOrConsumer(long objectBytes, int sign = 1)
     {
         // Each owns a table of pending entries. Only maxmemory counts the empty table, because the result of
         // MEMORY USAGE must stay the same for the scripts in old logs.
         const int tableBytes = 200;
-        Bytes += sign * ownerBytes;
-        CountedBytes += sign * (ownerBytes + tableBytes);
+        Bytes += sign * objectBytes;
+        CountedBytes += sign * (objectBytes + tableBytes);
     }
 }

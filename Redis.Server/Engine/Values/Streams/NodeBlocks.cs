@@ -23,12 +23,13 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     // A block is no larger than the stream's size divided by this number, which bounds the unused space.
     private const int MinBlockCount = 8;
 
-    // With SavesMemory, a block's share of the stream is divided by this factor, and MinBlockSize is multiplied by it.
-    private const int SavingFactor = 4;
+    // The two minimums with SavesMemory.
+    private const int SavingMinBlockSize = 64 * 1024;
+    private const int SavingMinBlockCount = 32;
 
     // The block that is being filled, and where its next node begins.
-    private byte[]? _block;
-    private int _next;
+    private byte[]? _currentBlock;
+    private int _nextOffset;
 
     // An emptied block that is kept for reuse.
     private byte[]? _spareBlock;
@@ -37,17 +38,20 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     private byte[]? _spareNode;
 
     /// <summary>
-    /// Whether each node gets its own array instead of a slice, and a new node reuses the array of the last removed
-    /// node. A stream of any length that is trimmed as it grows then allocates no arrays for nodes.
+    /// Whether blocks are not used, and a new node reuses the array of the last removed node. This is for the stream of
+    /// changes, which is trimmed as it grows, and then allocates no arrays for nodes at any length.
     /// </summary>
     public bool ReusesNodes { get; set; }
 
     /// <summary>
-    /// Whether less space is reserved ahead. This changes MEMORY USAGE, whose result scripts in old logs may store.
+    /// Whether less space is reserved ahead. It is off under old group versions, because it changes MEMORY USAGE, whose
+    /// result their scripts may store.
     /// </summary>
     public bool SavesMemory { get; set; }
 
-    /// <summary>An upper bound of the blocks' bytes that hold no node. <see cref="TrimExcess"/> measures it.</summary>
+    /// <summary>
+    /// An upper bound of the blocks' bytes that hold no node. It only grows until <see cref="TrimExcess"/> measures it.
+    /// </summary>
     public long UnusedBytes { get; private set; }
 
     /// <summary>Allocates a new last node. Call <see cref="SealNode"/> on the previous last node first.</summary>
@@ -55,39 +59,55 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// <param name="streamBytes">The size of all the stream's nodes.</param>
     public ListPack AllocateNode(int entryBytes, long streamBytes)
     {
-        if (ReusesNodes && entryBytes <= DefaultNodeSize)
-        {
-            byte[]? spare = _spareNode;
-            _spareNode = null;
-            return spare is null ? ListPack.Create(DefaultNodeSize) : ListPack.CreateIn(spare, 0, spare.Length);
-        }
-
-        int factor = SavesMemory ? SavingFactor : 1;
-        long allowedBlockSize = streamBytes / MinBlockCount / factor;
-        int smallestUsefulBlock = factor * MinBlockSize;
-        // A large entry or a small stream uses no block. Its node gets an array that grows, or one of the default size.
-        if (entryBytes > DefaultNodeSize || (SavesMemory && streamBytes < MinBlockCount * DefaultNodeSize))
+        // ListPack.Create gives the node an array of its own, which grows as needed.
+        if (entryBytes > DefaultNodeSize)
             return ListPack.Create();
-        if (allowedBlockSize < smallestUsefulBlock)
-            return ListPack.Create(DefaultNodeSize);
-        if (_block is null || _next + NodeCapacity > _block.Length)
+        if (ReusesNodes)
+            return TakeSpareNodeOrCreate();
+
+        bool isSmallStream = streamBytes < MinBlockCount * DefaultNodeSize;
+        if (SavesMemory && isSmallStream)
+            return ListPack.Create();
+
+        int blockSize = BlockSizeFor(streamBytes);
+        int minBlockSize = SavesMemory ? SavingMinBlockSize : MinBlockSize;
+        return blockSize < minBlockSize ? ListPack.Create(DefaultNodeSize) : AllocateSlice(blockSize);
+    }
+
+    private ListPack TakeSpareNodeOrCreate()
+    {
+        byte[]? spare = _spareNode;
+        _spareNode = null;
+        return spare is null ? ListPack.Create(DefaultNodeSize) : ListPack.CreateIn(spare, 0, spare.Length);
+    }
+
+    private int BlockSizeFor(long streamBytes)
+    {
+        int minBlockCount = SavesMemory ? SavingMinBlockCount : MinBlockCount;
+        return (int)Math.Min(streamBytes / minBlockCount, MaxBlockSize);
+    }
+
+    private ListPack AllocateSlice(int newBlockSize)
+    {
+        if (_currentBlock is null || _nextOffset + NodeCapacity > _currentBlock.Length)
         {
-            int size = (int)Math.Min(allowedBlockSize, MaxBlockSize);
-            _block = _spareBlock?.Length >= size ? _spareBlock : GC.AllocateUninitializedArray<byte>(size);
+            _currentBlock = _spareBlock?.Length >= newBlockSize
+                ? _spareBlock
+                : GC.AllocateUninitializedArray<byte>(newBlockSize);
             _spareBlock = null;
-            _next = FirstNodeOffset;
-            UnusedBytes += _block.Length;
+            _nextOffset = FirstNodeOffset;
+            UnusedBytes += _currentBlock.Length;
         }
 
-        // SealNode advances _next, once the node's final size is known.
-        return ListPack.CreateIn(_block, _next, NodeCapacity);
+        // SealNode advances _nextOffset, once the node's final size is known.
+        return ListPack.CreateIn(_currentBlock, _nextOffset, NodeCapacity);
     }
 
     /// <summary>Releases the unused capacity of the last node once it is full.</summary>
     public void SealNode(ref StreamNode node)
     {
-        if (node.Pack.BackingArray == _block)
-            _next = node.ShrinkSlice();
+        if (node.Pack.BackingArray == _currentBlock)
+            _nextOffset = node.ShrinkSlice();
         else
             node.Trim();
     }
@@ -98,12 +118,12 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// </summary>
     public NodeBlocks Share(IdTable<StreamNode> copy)
     {
-        _block = null;
+        _currentBlock = null;
         return new NodeBlocks(copy) { UnusedBytes = UnusedBytes };
     }
 
     /// <summary>Called before a node is removed or copied to an array of its own.</summary>
-    public void OnLeaving(in StreamNode node) => UnusedBytes += node.Pack.IsSlice ? node.Pack.Capacity : 0;
+    public void OnNodeLeaving(in StreamNode node) => UnusedBytes += node.Pack.IsSlice ? node.Pack.Capacity : 0;
 
     /// <summary>
     /// If the blocks have much unused space, copies the nodes of the emptier ones to separate arrays. Returns the
@@ -117,8 +137,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
         Dictionary<byte[], long> unused = MeasureUnusedByBlock();
         UnusedBytes = unused.Values.Sum() + (_spareBlock?.Length ?? 0);
-        if (_block is not null && !unused.ContainsKey(_block))
-            _block = null; // all its nodes are gone
+        if (_currentBlock is not null && !unused.ContainsKey(_currentBlock))
+            _currentBlock = null; // all its nodes are gone
         if (UnusedBytes <= streamBytes / 8)
             return 0;
 
@@ -127,10 +147,10 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         {
             ListPack pack = nodes.ValueAt(at).Pack;
             if (pack.IsSlice && IsSparse(pack.BackingArray))
-                memoryChange += Detach(at);
+                memoryChange += MoveToOwnArray(at);
         }
 
-        _block = _spareBlock = null;
+        _currentBlock = _spareBlock = null;
         UnusedBytes = unused.Sum(block => IsSparse(block.Key) ? 0 : block.Value);
         return memoryChange;
 
@@ -138,24 +158,31 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     }
 
     /// <summary>
-    /// Called after a node was removed from the table. If few nodes remain in its block, copies them to separate
-    /// arrays, so that the block can be freed or reused. Returns the change in the memory size of the copied nodes.
+    /// Reclaims the space of a node that was removed from the table. Returns the change in the memory size of the other
+    /// nodes, which may have to move for that.
     /// </summary>
-    public long Remove(StreamId id, in StreamNode removed, long streamBytes)
+    public long OnNodeRemoved(StreamId id, in StreamNode removed, long streamBytes)
     {
-        // A spare block would be a large part of a small stream.
-        if (streamBytes < MaxBlockSize)
+        if (!AllowsSpareBlock(streamBytes))
             _spareBlock = null;
-        OnLeaving(removed);
-        if (!removed.Pack.IsSlice)
-        {
-            byte[] ownArray = removed.Pack.BackingArray;
-            if (ReusesNodes && ownArray.Length == DefaultNodeSize && removed.IsUnshared(nodes.Generation))
-                _spareNode = ownArray;
-            return 0;
-        }
+        OnNodeLeaving(removed);
+        if (removed.Pack.IsSlice)
+            return VacateBlockIfNearlyEmpty(id, removed, streamBytes);
 
-        // Find the block's remaining nodes, from first up to end. They are the removed node's neighbors in the table.
+        byte[] ownArray = removed.Pack.BackingArray;
+        if (ReusesNodes && ownArray.Length == DefaultNodeSize && !MayBeSharedWithCopy(removed))
+            _spareNode = ownArray;
+        return 0;
+    }
+
+    // A spare block would be a large part of a small stream.
+    private static bool AllowsSpareBlock(long streamBytes) => streamBytes >= MaxBlockSize;
+
+    private bool MayBeSharedWithCopy(in StreamNode node) => !node.IsUnshared(nodes.Generation);
+
+    private long VacateBlockIfNearlyEmpty(StreamId id, in StreamNode removed, long streamBytes)
+    {
+        // Find the removed node's neighbors that lie in the same block, from first up to end.
         byte[] block = removed.Pack.BackingArray;
         IdPosition first = nodes.Seek(id);
         while (IsIn(block, nodes.Previous(first)))
@@ -174,17 +201,14 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
             return 0;
         long memoryChange = 0;
         for (IdPosition at = first; at != end; at = nodes.Next(at))
-            memoryChange += Detach(at);
+            memoryChange += MoveToOwnArray(at);
 
-        if (_block == block)
-            _block = null;
+        if (_currentBlock == block)
+            _currentBlock = null;
 
-        // Reuse the block only if nothing refers to it: no copy of the stream, and no node further away in the table.
-        if (removed.IsUnshared(nodes.Generation) && IsBlockBoundary(before) && IsBlockBoundary(end)
-            && streamBytes >= MaxBlockSize)
-        {
+        bool isUnreferenced = !MayBeSharedWithCopy(removed) && IsBlockBoundary(before) && IsBlockBoundary(end);
+        if (isUnreferenced && AllowsSpareBlock(streamBytes))
             _spareBlock = block;
-        }
         return memoryChange;
     }
 
@@ -204,7 +228,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         return unused;
     }
 
-    private long Detach(IdPosition place)
+    private long MoveToOwnArray(IdPosition place)
     {
         ref StreamNode node = ref nodes.ValueForWrite(place);
         long before = node.MemoryBytes;

@@ -8,7 +8,7 @@ internal sealed class StreamConsumer : INamed
     private readonly byte[] _name;
 
     public StreamConsumer(byte[] name, int number, MemoryCounter memory)
-        : this(name, number, new IdTable<Nothing>(memory)) => memory.AddOwner(MemoryBytes);
+        : this(name, number, new IdTable<Nothing>(memory)) => memory.AddGroupOrConsumer(MemoryBytes);
 
     private StreamConsumer(byte[] name, int number, IdTable<Nothing> pending)
     {
@@ -44,7 +44,7 @@ internal sealed class StreamConsumer : INamed
     /// </summary>
     public StreamConsumer Share(MemoryCounter memory)
     {
-        memory.AddOwner(MemoryBytes);
+        memory.AddGroupOrConsumer(MemoryBytes);
         return new StreamConsumer(_name, Number, Pending.Share(memory))
         { SeenTime = SeenTime, ActiveTime = ActiveTime };
     }

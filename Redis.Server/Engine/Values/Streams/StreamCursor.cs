@@ -17,7 +17,7 @@ internal ref struct StreamCursor
     private readonly bool _isReverse;
     private readonly int _bookmarkOffset; // the offset of the bookmark to resume after; 0 if there is none
     private IdPosition _nodePosition;
-    private bool _isLoaded;
+    private bool _hasEnteredFirstNode;
 
     // The current node: its id, its listpack, and the positions of the first master field and of the 0 that ends the
     // master entry.
@@ -28,7 +28,7 @@ internal ref struct StreamCursor
     private int _masterEnd;
 
     // The current entry: the positions of its next element and of the next master field, and the fields remaining.
-    private int _next;
+    private int _nextElement;
     private int _nextMasterField;
     private int _remainingFields;
     private bool _hasSameFields;
@@ -36,6 +36,7 @@ internal ref struct StreamCursor
     public StreamCursor(IdTable<StreamNode> nodes, StreamId from, StreamId to, bool isReverse)
         : this(nodes, from, to, isReverse, nodes.SeekBack(isReverse ? to : from))
     {
+        // SeekBack finds the node that could hold the id, and none if the id precedes all nodes.
         if (!isReverse && nodes.IsNone(_nodePosition))
             _nodePosition = nodes.First;
     }
@@ -83,7 +84,7 @@ internal ref struct StreamCursor
     public StreamBookmark Bookmark(long removedNodeCount)
     {
         SkipFields();
-        return new StreamBookmark(Id, _nodeId, _nodePosition, _next - _masterEnd, removedNodeCount);
+        return new StreamBookmark(Id, _nodeId, _nodePosition, _nextElement - _masterEnd, removedNodeCount);
     }
 
     /// <summary>Advances to the next entry that is not deleted. Returns false at the end.</summary>
@@ -92,11 +93,11 @@ internal ref struct StreamCursor
         while (true)
         {
             int entryAt = ListPack.None;
-            if (_isLoaded)
+            if (_hasEnteredFirstNode)
                 entryAt = _isReverse ? PreviousEntryPosition() : NextEntryPosition();
             if (entryAt == ListPack.None)
             {
-                if (!LoadNode())
+                if (!TryEnterNextNode())
                     return false;
                 continue;
             }
@@ -123,12 +124,12 @@ internal ref struct StreamCursor
         }
         else
         {
-            Field = _pack[_next];
-            _next = _pack.Next(_next);
+            Field = _pack[_nextElement];
+            _nextElement = _pack.Next(_nextElement);
         }
 
-        Value = _pack[_next];
-        _next = _pack.Next(_next);
+        Value = _pack[_nextElement];
+        _nextElement = _pack.Next(_nextElement);
         return true;
     }
 
@@ -141,13 +142,13 @@ internal ref struct StreamCursor
         if (Position == ListPack.None)
             return _pack.Next(_masterEnd);
         SkipFields();
-        return _pack.Next(_next); // skip the entry's trailing element count
+        return _pack.Next(_nextElement); // skip the entry's trailing element count
     }
 
     private void SkipFields()
     {
         for (int elements = _hasSameFields ? _remainingFields : 2 * _remainingFields; elements > 0; elements--)
-            _next = _pack.Next(_next);
+            _nextElement = _pack.Next(_nextElement);
         _remainingFields = 0;
     }
 
@@ -169,29 +170,47 @@ internal ref struct StreamCursor
     /// <summary>
     /// Moves to the first or the following node and reads its master entry. Returns false at the end.
     /// </summary>
-    private bool LoadNode()
+    private bool TryEnterNextNode()
     {
-        bool isFirst = !_isLoaded;
+        bool isFirst = !_hasEnteredFirstNode;
         if (!isFirst)
             _nodePosition = _isReverse ? _nodes.Previous(_nodePosition) : _nodes.Next(_nodePosition);
         if (_nodes.IsNone(_nodePosition))
             return false;
-        _isLoaded = true;
+
+        _hasEnteredFirstNode = true;
+        ReadMasterEntry();
+        Position = ListPack.None;
+        if (isFirst)
+            SkipTowardsRangeStart();
+        return true;
+    }
+
+    private void ReadMasterEntry()
+    {
         _nodeId = _nodes.IdAt(_nodePosition);
         _pack = _nodes.ValueAt(_nodePosition).Pack;
         int position = _pack.Next(_pack.Next(_pack.First)); // skip the live and deleted counts
         _masterFieldCount = (int)_pack.IntegerAt(position);
-        _firstMasterField = position = _pack.Next(position);
+        position = _pack.Next(position);
+        _firstMasterField = position;
         for (int left = _masterFieldCount; left > 0; left--)
             position = _pack.Next(position);
         _masterEnd = position;
-        Position = ListPack.None;
-        // A bookmark points at the last element of an entry, so the cursor continues as if it had just read that entry.
-        if (isFirst && _bookmarkOffset > 0)
-            Position = _next = _masterEnd + _bookmarkOffset;
-        else if (isFirst && !_isReverse && _nodeId < _from)
+    }
+
+    private void SkipTowardsRangeStart()
+    {
+        if (_bookmarkOffset > 0)
+        {
+            // A bookmark points at the last element of an entry, so continue as if that entry had just been read.
+            _nextElement = _masterEnd + _bookmarkOffset;
+            Position = _nextElement; // going forward, any value but None will do
+        }
+        else if (!_isReverse && _nodeId < _from)
+        {
             SeekFromNodeEnd();
-        return true;
+        }
     }
 
     /// <summary>
@@ -245,7 +264,7 @@ internal ref struct StreamCursor
         }
 
         _nextMasterField = _firstMasterField;
-        _next = position;
+        _nextElement = position;
         _remainingFields = FieldCount;
         return (flags & StreamNode.Deleted) == 0;
     }

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine.Values;
 
-/// <summary>A consumer group: each entry is delivered to one consumer, which must acknowledge it.</summary>
+/// <summary>
+/// A consumer group. Each entry is delivered to one consumer, its owner, and is pending until it is acknowledged. XNACK
+/// "releases" a pending entry: the entry loses its owner, so that any consumer can claim it.
+/// </summary>
 internal sealed class StreamGroup : INamed
 {
     /// <summary>The value of <see cref="EntriesRead"/> when it is unknown.</summary>
@@ -20,9 +23,8 @@ internal sealed class StreamGroup : INamed
     private readonly List<StreamConsumer?> _consumersByNumber;
     private readonly Stack<int> _freeNumbers;
 
-    // XNACK releases a pending entry: the entry loses its owner, so that any consumer can claim it. This field counts
-    // the releases. A released entry stores the count in place of its delivery time. Released entries therefore sort in
-    // the order of their release, and before all delivered entries.
+    // Numbers the releases. A released entry stores its number in place of its delivery time, so released entries sort
+    // in the order of their release, and before all delivered entries.
     private long _lastReleaseSequence;
 
     // An index of the pending entries by delivery time, built on first use.
@@ -36,7 +38,7 @@ internal sealed class StreamGroup : INamed
         _consumers = new NameTable<StreamConsumer>();
         _consumersByNumber = [];
         _freeNumbers = [];
-        memory.AddOwner(MemoryBytes); // to the counter, groups and consumers are owners of tables
+        memory.AddGroupOrConsumer(MemoryBytes);
     }
 
     private StreamGroup(StreamGroup other, MemoryCounter memory)
@@ -53,7 +55,7 @@ internal sealed class StreamGroup : INamed
         ReleasedCount = other.ReleasedCount;
         _lastReleaseSequence = other._lastReleaseSequence;
         AddPendingMemory(_pending.Count);
-        memory.AddOwner(MemoryBytes);
+        memory.AddGroupOrConsumer(MemoryBytes);
     }
 
     public ReadOnlySpan<byte> Name => _name;
@@ -81,7 +83,7 @@ internal sealed class StreamGroup : INamed
     /// <summary>
     /// The pending entries in claim order: first the released ones, then the delivered ones, oldest first.
     /// </summary>
-    public IEnumerable<StreamId> InClaimOrder => (_deliveryOrder ??= MakeOrder()).Ids;
+    public IEnumerable<StreamId> InClaimOrder => (_deliveryOrder ??= BuildDeliveryOrder()).Ids;
 
     /// <summary>The lowest pending id. There must be a pending entry.</summary>
     public StreamId FirstPendingId => _pending.IdAt(_pending.First);
@@ -145,7 +147,7 @@ internal sealed class StreamGroup : INamed
         _consumers.Remove(consumer.Name);
         _consumersByNumber[consumer.Number] = null;
         _freeNumbers.Push(consumer.Number);
-        _memory.AddOwner(consumer.MemoryBytes, sign: -1);
+        _memory.AddGroupOrConsumer(consumer.MemoryBytes, sign: -1);
         return count;
     }
 
@@ -155,12 +157,12 @@ internal sealed class StreamGroup : INamed
         foreach (StreamConsumer consumer in _consumers)
         {
             consumer.Pending.Release();
-            _memory.AddOwner(consumer.MemoryBytes, sign: -1);
+            _memory.AddGroupOrConsumer(consumer.MemoryBytes, sign: -1);
         }
 
         _deliveryOrder?.Release();
         _pending.Release();
-        _memory.AddOwner(MemoryBytes, sign: -1);
+        _memory.AddGroupOrConsumer(MemoryBytes, sign: -1);
         AddPendingMemory(-_pending.Count);
     }
 
@@ -179,19 +181,14 @@ internal sealed class StreamGroup : INamed
     }
 
     /// <summary>Makes an entry pending for a consumer, replacing any previous owner.</summary>
-    public void SetPending(StreamId id, StreamConsumer consumer, long deliveryTime, long deliveryCount)
-    {
-        int previousOwner = Store(id, new Delivery(deliveryTime, deliveryCount, consumer.Number));
-        if (previousOwner != consumer.Number)
-            consumer.Pending.TryAdd(id, default);
-    }
+    public void SetPending(StreamId id, StreamConsumer consumer, long deliveryTime, long deliveryCount) =>
+        Store(id, consumer, deliveryTime, deliveryCount);
 
     /// <summary>Makes an entry pending without an owner (XNACK).</summary>
     public void ReleaseEntry(StreamId id, long deliveryCount)
     {
         _lastReleaseSequence++;
-        Store(id, new Delivery(_lastReleaseSequence, deliveryCount, NoOwner));
-        ReleasedCount++;
+        Store(id, owner: null, _lastReleaseSequence, deliveryCount);
     }
 
     /// <summary>Acknowledges an entry. Returns false if it was not pending.</summary>
@@ -199,7 +196,7 @@ internal sealed class StreamGroup : INamed
     {
         if (!_pending.TryFind(id, out IdPosition place))
             return false;
-        RemoveFromConsumer(_pending.ValueAt(place).Consumer, id);
+        RemoveFromOwner(_pending.ValueAt(place).Consumer, id);
         RemoveAt(place);
         return true;
     }
@@ -228,7 +225,7 @@ internal sealed class StreamGroup : INamed
             return false;
         ref Delivery found = ref _pending.ValueForWrite(place);
         _lastReleaseSequence++;
-        found = found with { Time = _lastReleaseSequence };
+        found = found with { TimeOrSequence = _lastReleaseSequence };
         ReleasedCount++;
         return true;
     }
@@ -236,12 +233,12 @@ internal sealed class StreamGroup : INamed
     /// <summary>Returns the released entries in the order of their release.</summary>
     public List<StreamId> GetReleased()
     {
-        List<(long Time, StreamId Id)> found = [];
+        List<(long Sequence, StreamId Id)> found = [];
         for (IdPosition at = _pending.First; found.Count < ReleasedCount && !_pending.IsNone(at);
             at = _pending.Next(at))
         {
             if (_pending.ValueAt(at).Consumer == NoOwner)
-                found.Add((_pending.ValueAt(at).Time, _pending.IdAt(at)));
+                found.Add((_pending.ValueAt(at).TimeOrSequence, _pending.IdAt(at)));
         }
 
         found.Sort();
@@ -258,27 +255,42 @@ internal sealed class StreamGroup : INamed
         return consumer.Pending.TryAdd(id, default);
     }
 
-    /// <summary>Records a delivery and returns the consumer number of the entry's previous owner, or NoOwner.</summary>
-    private int Store(StreamId id, Delivery delivery)
+    /// <summary>Adds or replaces a pending entry. Without an owner, it is a released one.</summary>
+    private void Store(StreamId id, StreamConsumer? owner, long timeOrSequence, long deliveryCount)
     {
+        Delivery delivery = new(timeOrSequence, deliveryCount, owner?.Number ?? NoOwner);
+
         // The order is a set of (time, id). If the time is unchanged, this adds nothing, and the old pair must stay.
-        _deliveryOrder?.Add(delivery.Time, id);
+        _deliveryOrder?.Add(delivery.TimeOrSequence, id);
         if (TryAddPending(id, delivery))
-            return NoOwner;
+        {
+            AddToOwner(owner, id);
+            return;
+        }
+
         _pending.TryFind(id, out IdPosition place);
         ref Delivery found = ref _pending.ValueForWrite(place);
         Delivery before = found;
         found = delivery;
-        if (before.Time != delivery.Time)
-            _deliveryOrder?.Remove(before.Time, id);
-        // An entry that is released again is subtracted from ReleasedCount here, because ReleaseEntry adds it anew.
-        if (before.Consumer != delivery.Consumer || before.Consumer == NoOwner)
-            RemoveFromConsumer(before.Consumer, id);
-        return before.Consumer;
+        if (before.TimeOrSequence != delivery.TimeOrSequence)
+            _deliveryOrder?.Remove(before.TimeOrSequence, id);
+        if (before.Consumer != delivery.Consumer)
+        {
+            RemoveFromOwner(before.Consumer, id);
+            AddToOwner(owner, id);
+        }
+    }
+
+    private void AddToOwner(StreamConsumer? owner, StreamId id)
+    {
+        if (owner is null)
+            ReleasedCount++;
+        else
+            owner.Pending.TryAdd(id, default);
     }
 
     /// <summary>Removes an entry from its owner's pending list, or from the count of released entries.</summary>
-    private void RemoveFromConsumer(int consumer, StreamId id)
+    private void RemoveFromOwner(int consumer, StreamId id)
     {
         if (consumer == NoOwner)
             ReleasedCount--;
@@ -288,7 +300,7 @@ internal sealed class StreamGroup : INamed
 
     private void RemoveAt(IdPosition place)
     {
-        _deliveryOrder?.Remove(_pending.ValueAt(place).Time, _pending.IdAt(place));
+        _deliveryOrder?.Remove(_pending.ValueAt(place).TimeOrSequence, _pending.IdAt(place));
         _pending.RemoveAt(place);
         AddPendingMemory(-1);
     }
@@ -296,17 +308,18 @@ internal sealed class StreamGroup : INamed
     private bool TryAddPending(StreamId id, Delivery delivery)
     {
         bool isNew = _pending.TryAdd(id, delivery);
-        AddPendingMemory(isNew ? 1 : 0);
+        if (isNew)
+            AddPendingMemory(1);
         return isNew;
     }
 
     private void AddPendingMemory(long entries) => _memory.CountedBytes += entries * CountedSize.PendingEntry;
 
-    private DeliveryOrder MakeOrder()
+    private DeliveryOrder BuildDeliveryOrder()
     {
         DeliveryOrder order = new(_memory);
         for (IdPosition at = _pending.First; !_pending.IsNone(at); at = _pending.Next(at))
-            order.Add(_pending.ValueAt(at).Time, _pending.IdAt(at));
+            order.Add(_pending.ValueAt(at).TimeOrSequence, _pending.IdAt(at));
         return order;
     }
 
@@ -316,7 +329,7 @@ internal sealed class StreamGroup : INamed
         StreamId id = _pending.IdAt(place);
         if (delivery.Consumer == NoOwner)
             return new PendingEntry(id, null, 0, delivery.Count);
-        return new PendingEntry(id, _consumersByNumber[delivery.Consumer], delivery.Time, delivery.Count);
+        return new PendingEntry(id, _consumersByNumber[delivery.Consumer], delivery.TimeOrSequence, delivery.Count);
     }
 
     /// <summary>
@@ -363,5 +376,5 @@ internal sealed class StreamGroup : INamed
         }
     }
 
-    private readonly record struct Delivery(long Time, long Count, int Consumer);
+    private readonly record struct Delivery(long TimeOrSequence, long Count, int Consumer);
 }

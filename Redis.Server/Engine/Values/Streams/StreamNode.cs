@@ -77,15 +77,6 @@ internal struct StreamNode
             || (options.StreamNodeMaxEntries > 0 && Entries + DeletedEntries >= options.StreamNodeMaxEntries);
     }
 
-    /// <summary>
-    /// Copies the listpack before a change if it may be shared with a copy of the stream's node table.
-    /// </summary>
-    public void EnsureUnshared(int generation)
-    {
-        if (!IsUnshared(generation))
-            Detach(generation);
-    }
-
     /// <summary>Whether the listpack belongs to this copy-on-write generation and so is not shared.</summary>
     public readonly bool IsUnshared(int generation) => _generation == generation;
 
@@ -138,21 +129,21 @@ internal struct StreamNode
     }
 
     /// <summary>Returns the id of the last entry, deleted or not, given the node's id.</summary>
-    public readonly StreamId LastIdFrom(StreamId master)
+    public readonly StreamId LastIdFrom(StreamId nodeId)
     {
         // The last element is the entry's element count. Step back to the milliseconds, its second element.
         int position = _pack.Last;
         for (long elements = _pack.IntegerAt(position) - 1; elements > 0; elements--)
             position = _pack.Previous(position);
-        return IdAt(position, master);
+        return IdAt(position, nodeId);
     }
 
     /// <summary>Decodes the entry id whose milliseconds delta is at a position.</summary>
-    public readonly StreamId IdAt(int position, StreamId master) => new(
-        unchecked(master.Milliseconds + (ulong)_pack.IntegerAt(position)),
-        unchecked(master.Sequence + (ulong)_pack.IntegerAt(_pack.Next(position))));
+    public readonly StreamId IdAt(int position, StreamId nodeId) => new(
+        unchecked(nodeId.Milliseconds + (ulong)_pack.IntegerAt(position)),
+        unchecked(nodeId.Sequence + (ulong)_pack.IntegerAt(_pack.Next(position))));
 
-    /// <inheritdoc cref="ListPack.ShrinkSlice"/>
+    /// <summary>Gives up the unused capacity of a node in a shared block. Returns the offset of its end.</summary>
     public int ShrinkSlice() => _pack.ShrinkSlice();
 
     /// <summary>Releases the listpack's unused capacity if that is worth a copy.</summary>
@@ -167,18 +158,18 @@ internal struct StreamNode
     {
         // The master entry: the live count, the deleted count, the field count, the field names, and a 0.
         int at = pack.First;
-        if (!TryNumber(pack, ref at, out long entries) || !TryNumber(pack, ref at, out long deleted))
+        if (!TryReadNumber(pack, ref at, out long entries) || !TryReadNumber(pack, ref at, out long deleted))
             return false;
-        if (!TryNumber(pack, ref at, out long fields) || fields < 0 || !TrySkip(pack, ref at, fields))
+        if (!TryReadNumber(pack, ref at, out long fields) || fields < 0 || !TrySkip(pack, ref at, fields))
             return false;
-        if (!TryNumber(pack, ref at, out long end) || end != 0 || at == ListPack.None)
+        if (!TryReadNumber(pack, ref at, out long end) || end != 0 || at == ListPack.None)
             return false;
 
         while (at != ListPack.None)
         {
             // An entry: its flags, the two halves of its id, its fields and values, and the number of these elements.
-            if (!TryNumber(pack, ref at, out long flags) || !TryNumber(pack, ref at, out _)
-                || !TryNumber(pack, ref at, out _))
+            if (!TryReadNumber(pack, ref at, out long flags) || !TryReadNumber(pack, ref at, out _)
+                || !TryReadNumber(pack, ref at, out _))
             {
                 return false;
             }
@@ -186,13 +177,13 @@ internal struct StreamNode
             long elements = fields;
             if ((flags & SameFields) == 0)
             {
-                if (!TryNumber(pack, ref at, out long fieldCount) || fieldCount is < 0 or > int.MaxValue)
+                if (!TryReadNumber(pack, ref at, out long fieldCount) || fieldCount is < 0 or > int.MaxValue)
                     return false;
                 elements = 2 * fieldCount;
             }
 
             long expected = FixedElements + elements + ((flags & SameFields) == 0 ? 1 : 0);
-            if (!TrySkip(pack, ref at, elements) || !TryNumber(pack, ref at, out long count) || count != expected)
+            if (!TrySkip(pack, ref at, elements) || !TryReadNumber(pack, ref at, out long count) || count != expected)
                 return false;
             if ((flags & Deleted) == 0)
                 entries--;
@@ -203,7 +194,7 @@ internal struct StreamNode
         return entries == 0 && deleted == 0;
     }
 
-    private static bool TryNumber(ListPack pack, ref int at, out long number)
+    private static bool TryReadNumber(ListPack pack, ref int at, out long number)
     {
         number = 0;
         if (at == ListPack.None || !pack[at].IsInteger)

@@ -62,7 +62,7 @@ internal sealed class StreamProducers
     /// </summary>
     public IdTable<IdempotencyRecord> All => _records;
 
-    private Dict<Producer> Producers => _producers ??= Index();
+    private Dict<Producer> Producers => _producers ??= BuildIndex();
 
     /// <summary>Returns an independent copy-on-write copy.</summary>
     public StreamProducers Share(MemoryCounter memory) => new(this, memory);
@@ -89,9 +89,10 @@ internal sealed class StreamProducers
         int index = Producers.IndexOf(producer);
         if (index < 0)
             return false;
-        int place = Producers.ValueAt(index).Entries.IndexOf(id);
+        Dict<StreamId> entries = Producers.ValueAt(index).EntriesByIdempotencyId;
+        int place = entries.IndexOf(id);
         if (place >= 0)
-            entry = Producers.ValueAt(index).Entries.ValueAt(place);
+            entry = entries.ValueAt(place);
         return place >= 0;
     }
 
@@ -101,9 +102,9 @@ internal sealed class StreamProducers
     public void Add(ReadOnlySpan<byte> producer, ReadOnlySpan<byte> id, StreamId entry)
     {
         int index = Producers.IndexOf(producer);
-        while (index >= 0 && Producers.ValueAt(index).Order.Count >= MaxSize)
+        while (index >= 0 && Producers.ValueAt(index).OldestFirst.Count >= MaxSize)
         {
-            _records.TryFind(Producers.ValueAt(index).Order.Peek(), out IdPosition oldest);
+            _records.TryFind(Producers.ValueAt(index).OldestFirst.Peek(), out IdPosition oldest);
             Evict(oldest); // removes the producer too if this was its only id
             index = Producers.IndexOf(producer);
         }
@@ -157,28 +158,30 @@ internal sealed class StreamProducers
     {
         if (!_records.TryAdd(entry, item))
             return false;
-        AddMemory(CostOf(item), CostOf(item) + item.Producer.Length);
+        AddMemory(MemoryBytesOf(item), CountedBytesOf(item));
         if (_producers is not null)
-            Index(_producers, entry, item);
+            AddToIndex(_producers, entry, item);
         return true;
     }
 
-    private static long CostOf(in IdempotencyRecord item) => BytesPerEntry + HeapSize.Array(item.Id.Length);
+    private static long MemoryBytesOf(in IdempotencyRecord item) => BytesPerEntry + HeapSize.Array(item.Id.Length);
 
-    private static void Index(Dict<Producer> producers, StreamId entry, in IdempotencyRecord item)
+    private static long CountedBytesOf(in IdempotencyRecord item) => MemoryBytesOf(item) + item.Producer.Length;
+
+    private static void AddToIndex(Dict<Producer> producers, StreamId entry, in IdempotencyRecord item)
     {
         ref Producer producer = ref producers.GetOrAdd(item.Producer, out bool existed);
         if (!existed)
             producer = new Producer(new Dict<StreamId>(), new Queue<StreamId>());
-        producer.Entries.GetOrAdd(item.Id, out _) = entry;
-        producer.Order.Enqueue(entry);
+        producer.EntriesByIdempotencyId.GetOrAdd(item.Id, out _) = entry;
+        producer.OldestFirst.Enqueue(entry);
     }
 
-    private Dict<Producer> Index()
+    private Dict<Producer> BuildIndex()
     {
         Dict<Producer> producers = new();
         for (IdPosition at = _records.First; !_records.IsNone(at); at = _records.Next(at))
-            Index(producers, _records.IdAt(at), _records.ValueAt(at));
+            AddToIndex(producers, _records.IdAt(at), _records.ValueAt(at));
         return producers;
     }
 
@@ -190,15 +193,15 @@ internal sealed class StreamProducers
     {
         IdempotencyRecord evicted = _records.ValueAt(place);
         ref Producer producer = ref Producers.Find(evicted.Producer);
-        producer.Order.Dequeue();
-        int index = producer.Entries.IndexOf(evicted.Id);
+        producer.OldestFirst.Dequeue();
+        int index = producer.EntriesByIdempotencyId.IndexOf(evicted.Id);
         // Keep the mapping if the same idempotency id now refers to a newer entry.
-        if (index >= 0 && producer.Entries.ValueAt(index) == _records.IdAt(place))
-            producer.Entries.RemoveAt(index);
-        if (producer.Order.Count == 0)
+        if (index >= 0 && producer.EntriesByIdempotencyId.ValueAt(index) == _records.IdAt(place))
+            producer.EntriesByIdempotencyId.RemoveAt(index);
+        if (producer.OldestFirst.Count == 0)
             Producers.Remove(evicted.Producer);
         _records.RemoveAt(place);
-        AddMemory(-CostOf(evicted), -CostOf(evicted) - evicted.Producer.Length);
+        AddMemory(-MemoryBytesOf(evicted), -CountedBytesOf(evicted));
     }
 
     /// <summary>Adds to the size that MEMORY USAGE reports, and to the size that counts towards maxmemory.</summary>
@@ -215,6 +218,5 @@ internal sealed class StreamProducers
     /// <param name="Id">The idempotency id.</param>
     internal readonly record struct IdempotencyRecord(byte[] Producer, byte[] Id);
 
-    /// <summary>One producer's stream entries: by idempotency id, and oldest first.</summary>
-    private readonly record struct Producer(Dict<StreamId> Entries, Queue<StreamId> Order);
+    private readonly record struct Producer(Dict<StreamId> EntriesByIdempotencyId, Queue<StreamId> OldestFirst);
 }

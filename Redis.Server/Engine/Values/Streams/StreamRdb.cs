@@ -11,6 +11,12 @@ internal static class StreamRdb
 {
     private const int IdLength = 16;
 
+    // Each format adds to the one before it.
+    private const RdbType OldestFormat = RdbType.StreamListPacks;
+    private const RdbType FormatWithActiveTimes = RdbType.StreamListPacks3;
+    private const RdbType FormatWithProducers = RdbType.StreamListPacks4;
+    private const RdbType FormatWithReleasedEntries = RdbType.StreamListPacks5;
+
     /// <summary>
     /// Writes the stream one part per enumeration step, so that a large stream does not block the apply thread. The
     /// yielded values have no meaning.
@@ -48,7 +54,7 @@ internal static class StreamRdb
             // A released entry is pending but has no consumer, because XNACK gave it back. Only the newest format has a
             // section for such entries. In older formats they are assigned to the consumer with the empty name. If the
             // group has no such consumer, a placeholder is written.
-            bool storesReleased = type >= RdbType.StreamListPacks5;
+            bool storesReleased = type >= FormatWithReleasedEntries;
             bool addsPlaceholder = !storesReleased && StreamSupplement.NeedsPlaceholderConsumer(group);
             output.Length((ulong)(group.Consumers.Count + (addsPlaceholder ? 1 : 0)));
             if (addsPlaceholder)
@@ -57,12 +63,12 @@ internal static class StreamRdb
             {
                 output.String(consumer.Name);
                 output.Int64LittleEndian(consumer.SeenTime);
-                if (type >= RdbType.StreamListPacks3)
+                if (type >= FormatWithActiveTimes)
                     output.Int64LittleEndian(consumer.ActiveTime);
                 bool ownsReleased = !storesReleased && consumer.Name.IsEmpty;
                 output.Length((ulong)(consumer.PendingCount + (ownsReleased ? released.Count : 0)));
-                for (StreamGroup.PendingCursor cursor = group.PendingOf(consumer, StreamId.Min,
-                    StreamId.Max); cursor.MoveNext();)
+                for (StreamGroup.PendingCursor cursor = group.PendingOf(consumer, StreamId.Min, StreamId.Max);
+                    cursor.MoveNext();)
                 {
                     WriteRaw(output, cursor.Current.Id);
                     yield return true;
@@ -79,7 +85,7 @@ internal static class StreamRdb
             }
         }
 
-        if (type >= RdbType.StreamListPacks4)
+        if (type >= FormatWithProducers)
             WriteProducers(stream.Producers ?? new StreamProducers(new MemoryCounter()), output);
     }
 
@@ -139,7 +145,7 @@ internal static class StreamRdb
         stream.LastId = ReadIdAsLengths(input);
         stream.UpdateFirstId();
         stream.EntriesAdded = stream.Count;
-        if (type != RdbType.StreamListPacks)
+        if (type != OldestFormat)
         {
             _ = ReadIdAsLengths(input); // the first entry's id
             stream.MaxDeletedId = ReadIdAsLengths(input);
@@ -148,7 +154,7 @@ internal static class StreamRdb
 
         for (ulong left = input.ReadLength(); left > 0; left--)
             ReadGroup(input, type, stream);
-        if (type >= RdbType.StreamListPacks4)
+        if (type >= FormatWithProducers)
         {
             ReadProducers(input, groupVersion < GroupVersion.Redis88 ? new StreamProducers(new MemoryCounter())
                 : stream.GetOrCreateProducers());
@@ -199,7 +205,7 @@ internal static class StreamRdb
     {
         byte[] name = input.ReadString();
         StreamId last = ReadIdAsLengths(input);
-        long read = type == RdbType.StreamListPacks ? stream.EntriesReadAt(last) : unchecked((long)input.ReadLength());
+        long read = type == OldestFormat ? stream.EntriesReadAt(last) : unchecked((long)input.ReadLength());
         StreamGroup group = stream.AddGroup(name, last, read)
             ?? throw input.CorruptionError("A stream has a group twice");
         for (ulong left = input.ReadLength(); left > 0; left--)
@@ -211,17 +217,17 @@ internal static class StreamRdb
         }
 
         // Each pending entry must belong to a consumer, or be in the newest format's list of released entries.
-        int owned = 0;
+        int accountedFor = 0;
         for (ulong left = input.ReadLength(); left > 0; left--)
-            owned += ReadConsumer(input, type, group);
-        ulong releasedCount = type >= RdbType.StreamListPacks5 ? input.ReadLength() : 0;
-        for (ulong left = releasedCount; left > 0; left--, owned++)
+            accountedFor += ReadConsumer(input, type, group);
+        ulong releasedCount = type >= FormatWithReleasedEntries ? input.ReadLength() : 0;
+        for (ulong left = releasedCount; left > 0; left--, accountedFor++)
         {
             if (!group.TryLoadReleased(ReadRaw(input)))
                 throw input.CorruptionError("An entry that was given back is not pending, or a consumer has it");
         }
 
-        if (owned != group.PendingCount)
+        if (accountedFor != group.PendingCount)
             throw input.CorruptionError("A pending entry of a group is no consumer's");
     }
 
@@ -232,7 +238,7 @@ internal static class StreamRdb
         long seen = input.ReadInt64LittleEndian();
         StreamConsumer consumer = group.AddConsumer(name, seen)
             ?? throw input.CorruptionError("A group has a consumer twice");
-        consumer.ActiveTime = type >= RdbType.StreamListPacks3 ? input.ReadInt64LittleEndian() : seen;
+        consumer.ActiveTime = type >= FormatWithActiveTimes ? input.ReadInt64LittleEndian() : seen;
         for (ulong left = input.ReadLength(); left > 0; left--)
         {
             if (!group.TryLoadOwner(ReadRaw(input), consumer))

@@ -6,6 +6,8 @@ internal readonly record struct StreamTrim
     /// <summary>The number of entries to keep, or -1 to trim by <see cref="MinId"/>.</summary>
     public long MaxLength { get; private init; }
 
+    public bool IsByLength => MaxLength >= 0;
+
     /// <summary>The lowest id to keep.</summary>
     public StreamId MinId { get; private init; }
 

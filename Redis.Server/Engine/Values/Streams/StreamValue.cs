@@ -13,15 +13,14 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The maximum total size of an entry's fields and values.</summary>
     public const long MaxEntryBytes = 1 << 30;
 
-    private const int OverheadBytes = 200;
-
     // A stream has two sizes: MemoryBytes, which MEMORY USAGE reports, and CountedBytes, which counts towards
-    // maxmemory. These are the overheads in CountedBytes: of the stream, and of each node beyond its listpack.
+    // maxmemory. Each is the sum of an overhead, the nodes' size, and what tables and groups have added to _memory.
+    private const int OverheadBytes = 200;
     private const int CountedOverheadBytes = CountedSize.Stream;
-    private const int CountedNodeBytes = 72;
+    private const int CountedNodeBytes = 72; // beyond the node's listpack
 
     // The object overhead that MemoryBytes omits, once for the stream and once for each group.
-    private const int UnlistedBytes = 240;
+    private const int UnreportedBytes = 240;
 
     private readonly MemoryCounter _memory = new();
     private readonly IdTable<StreamNode> _nodes;
@@ -31,7 +30,7 @@ internal sealed class StreamValue : RedisObject
     private long _nodeBytes;
     private long _countedNodeBytes;
 
-    // The ExcessBytes that the last trim could not free. TrimExcess tries again only when the excess has grown.
+    // The ExcessBytes that the last TrimExcess could not free. It tries again only when the excess has grown.
     private long _keptExcess;
 
     // Counts the nodes removed so far. A bookmark (the saved position of an entry) is valid only while this count is
@@ -99,10 +98,12 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The nodes, for RDB files.</summary>
     public IdTable<StreamNode> Nodes => _nodes;
 
-    // An estimate of how far the stream's real heap size exceeds its CountedBytes.
-    private long ExcessBytes =>
-        MemoryBytes + (UnlistedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes - CountedBytes
-        - (_blocks.ReusesNodes ? NodeBlocks.DefaultNodeSize : 0);
+    private long EstimatedHeapBytes => MemoryBytes + (UnreportedBytes * (1L + _groups.Count)) + _blocks.UnusedBytes;
+
+    // A stream that reuses the arrays of its nodes is allowed one node's worth of spare capacity.
+    private int AllowedSpareBytes => _blocks.ReusesNodes ? NodeBlocks.DefaultNodeSize : 0;
+
+    private long ExcessBytes => EstimatedHeapBytes - CountedBytes - AllowedSpareBytes;
 
     /// <summary>Adds an entry. Its id has to be higher than <see cref="LastId"/>.</summary>
     /// <param name="id">The new entry's id.</param>
@@ -111,13 +112,14 @@ internal sealed class StreamValue : RedisObject
     public void Append(StreamId id, CommandArgs pairs, DataOptions options)
     {
         if (_nodes.Count == 0 || _nodes.ValueAt(_nodes.Last).IsFull(pairs.TotalLength, options))
-            BeginNode(id, pairs);
+            AddNode(id, pairs);
         IdPosition last = _nodes.Last;
-        StreamId master = _nodes.IdAt(last); // the node's id; its entries store their differences from it
-        ref StreamNode node = ref NodeForWrite(last);
-        node.Append(unchecked((long)(id.Milliseconds - master.Milliseconds)),
-            unchecked((long)(id.Sequence - master.Sequence)), pairs);
-        Account(node, sign: 1);
+        StreamId nodeId = _nodes.IdAt(last);
+        long millisecondsDelta = unchecked((long)(id.Milliseconds - nodeId.Milliseconds));
+        long sequenceDelta = unchecked((long)(id.Sequence - nodeId.Sequence));
+        ref StreamNode node = ref BeginNodeChange(last);
+        node.Append(millisecondsDelta, sequenceDelta, pairs);
+        EndNodeChange(node);
         _count++;
         if (_count == 1)
             FirstId = id;
@@ -192,7 +194,7 @@ internal sealed class StreamValue : RedisObject
         if (rule.References == StreamReferences.Acknowledged)
             TrimAcknowledged(rule, removed!);
         else
-            TrimAll(rule, removed);
+            TrimOldest(rule, removed);
         if (_count < before)
             UpdateFirstId();
         return before - _count;
@@ -211,7 +213,7 @@ internal sealed class StreamValue : RedisObject
         }
     }
 
-    /// <summary>Turns on <see cref="NodeBlocks.ReusesNodes"/>.</summary>
+    /// <summary>Lets new nodes reuse the arrays of removed ones (<see cref="NodeBlocks.ReusesNodes"/>).</summary>
     public void ReuseNodes() => _blocks.ReusesNodes = true;
 
     public bool Contains(StreamId id) => Range(id, id).MoveNext();
@@ -290,7 +292,9 @@ internal sealed class StreamValue : RedisObject
     {
         if (EntriesAdded == 0 || _count == 0)
             return 0;
-        if (group.LastDeliveredId < FirstId && MaxDeletedId < FirstId)
+        bool isAllUnread = group.LastDeliveredId < FirstId;
+        bool hasNoGaps = MaxDeletedId < FirstId;
+        if (isAllUnread && hasNoGaps)
             return _count;
         bool isCountExact = group.EntriesRead != StreamGroup.UnknownCount && !HasDeletedFrom(group.LastDeliveredId);
         long read = isCountExact ? group.EntriesRead : EntriesReadAt(group.LastDeliveredId);
@@ -316,9 +320,9 @@ internal sealed class StreamValue : RedisObject
         FirstId = first.MoveNext() ? first.Id : StreamId.Min;
     }
 
+    /// <summary>Frees spare capacity, and reserves less from now on. Unlike Trim, it removes no entries.</summary>
     public override void TrimExcess()
     {
-        // A stream whose capacity is trimmed also reserves less for its later nodes.
         _blocks.SavesMemory = true;
 
         // Trim only if the excess is over a fifth of the counted size, and has grown by a sixteenth of that size.
@@ -327,12 +331,14 @@ internal sealed class StreamValue : RedisObject
         if (excess <= Math.Max(CountedBytes / 5, _keptExcess + (CountedBytes / 16)))
             return;
 
-        _nodeBytes += _blocks.TrimExcess(_nodeBytes);
-        if (_nodes.Count > 0 && !_nodes.ValueAt(_nodes.Last).Pack.IsSlice)
+        long sizeChangeOfNodes = _blocks.TrimExcess(_nodeBytes);
+        _nodeBytes += sizeChangeOfNodes;
+        bool lastNodeHasOwnArray = _nodes.Count > 0 && !_nodes.ValueAt(_nodes.Last).Pack.IsSlice;
+        if (lastNodeHasOwnArray)
         {
-            ref StreamNode last = ref NodeForWrite(_nodes.Last);
+            ref StreamNode last = ref BeginNodeChange(_nodes.Last);
             last.Trim();
-            Account(last, sign: 1);
+            EndNodeChange(last);
         }
 
         _nodes.TrimExcess();
@@ -355,7 +361,8 @@ internal sealed class StreamValue : RedisObject
     public override IEnumerable<int> AddToDigestInSteps(StrongBox<Digest> digest)
     {
         const int partLength = 256;
-        for (StreamId? next = StreamId.Min; next is { } first;)
+        StreamId? next = StreamId.Min;
+        while (next is { } first)
             yield return AddEntries(ref digest.Value, first, partLength, out next);
 
         AddMetadata(ref digest.Value);
@@ -433,24 +440,29 @@ internal sealed class StreamValue : RedisObject
         digest.Add(unchecked((long)id.Sequence));
     }
 
-    /// <summary>Returns a node for modification and subtracts its memory, which the caller must add back.</summary>
-    private ref StreamNode NodeForWrite(IdPosition place)
+    /// <summary>Returns a node for modification. The stream's sizes leave it out until EndNodeChange.</summary>
+    private ref StreamNode BeginNodeChange(IdPosition place)
     {
         ref StreamNode node = ref _nodes.ValueForWrite(place);
         Account(node, sign: -1);
         if (!node.IsUnshared(_nodes.Generation))
-            _blocks.OnLeaving(node);
-        node.EnsureUnshared(_nodes.Generation);
+        {
+            _blocks.OnNodeLeaving(node);
+            node.Detach(_nodes.Generation);
+        }
+
         return ref node;
     }
 
-    private void BeginNode(StreamId id, CommandArgs pairs)
+    private void EndNodeChange(in StreamNode node) => Account(node, sign: 1);
+
+    private void AddNode(StreamId id, CommandArgs pairs)
     {
         if (_nodes.Count > 0)
         {
-            ref StreamNode full = ref NodeForWrite(_nodes.Last);
+            ref StreamNode full = ref BeginNodeChange(_nodes.Last);
             _blocks.SealNode(ref full);
-            Account(full, sign: 1);
+            EndNodeChange(full);
         }
 
         ListPack pack = _nodes.Count > 0 ? _blocks.AllocateNode(pairs.TotalLength, _nodeBytes) : ListPack.Create();
@@ -465,8 +477,8 @@ internal sealed class StreamValue : RedisObject
         StreamNode removed = _nodes.ValueAt(place);
         Account(removed, sign: -1);
         _nodes.RemoveAt(place);
-        // This may copy the remaining nodes out of their shared block, and returns the change in their size.
-        _nodeBytes += _blocks.Remove(id, removed, _nodeBytes);
+        long sizeChangeOfOtherNodes = _blocks.OnNodeRemoved(id, removed, _nodeBytes);
+        _nodeBytes += sizeChangeOfOtherNodes;
         _removedNodeCount++;
     }
 
@@ -482,30 +494,25 @@ internal sealed class StreamValue : RedisObject
 
     private void DeleteWithin(IdPosition place, int position)
     {
-        ref StreamNode node = ref NodeForWrite(place);
+        ref StreamNode node = ref BeginNodeChange(place);
         node.MarkDeleted(position);
         node.CountDeleted(1);
-        Account(node, sign: 1);
+        EndNodeChange(node);
     }
 
-    /// <summary>
-    /// Removes whole nodes from the start, and then single entries. A negative MaxLength means trimming by MINID, and a
-    /// Limit of 0 means no limit.
-    /// </summary>
-    private void TrimAll(in StreamTrim rule, List<StreamId>? removed)
+    /// <summary>Removes whole nodes from the start, and then single entries.</summary>
+    private void TrimOldest(in StreamTrim rule, List<StreamId>? removed)
     {
         int before = _count;
-        while (_nodes.Count > 0 && (rule.MaxLength < 0 || _count > rule.MaxLength))
+        while (_nodes.Count > 0 && !HasReachedMaxLength(rule))
         {
             int entries = _nodes.ValueAt(_nodes.First).Entries;
-            if (rule.Limit > 0 && before - _count + entries > rule.Limit)
+            if (ExceedsLimit(rule, removals: before - _count + entries))
                 break;
             if (CanTrimNode(_nodes.First, entries, rule))
             {
-                StreamCursor cursor = Range(StreamId.Min, StreamId.Max);
-                while (removed is not null && cursor.MoveNext() && cursor.Node == _nodes.First)
-                    removed.Add(cursor.Id);
-
+                if (removed is not null)
+                    CollectIdsOfFirstNode(removed);
                 RemoveNode(_nodes.First);
                 _count -= entries;
                 continue;
@@ -514,18 +521,29 @@ internal sealed class StreamValue : RedisObject
             // Approximate trimming (~) with KEEPREF removes only whole nodes, as in Redis. Any other trimming also
             // removes single entries.
             if (!rule.IsApproximate || rule.References != StreamReferences.Keep)
-                TrimWithin(rule, removed);
+                TrimWithinFirstNode(rule, removed);
             break;
         }
     }
 
+    private void CollectIdsOfFirstNode(List<StreamId> ids)
+    {
+        StreamCursor cursor = Range(StreamId.Min, StreamId.Max);
+        while (cursor.MoveNext() && cursor.Node == _nodes.First)
+            ids.Add(cursor.Id);
+    }
+
+    private bool HasReachedMaxLength(in StreamTrim rule) => rule.IsByLength && _count <= rule.MaxLength;
+
+    private static bool ExceedsLimit(in StreamTrim rule, int removals) => rule.Limit > 0 && removals > rule.Limit;
+
     /// <summary>Whether the rule allows removing a whole node with this many entries.</summary>
     private bool CanTrimNode(IdPosition node, int entries, in StreamTrim rule) =>
-        rule.MaxLength >= 0 ? _count - entries >= rule.MaxLength : LastIdOf(node) < rule.MinId;
+        rule.IsByLength ? _count - entries >= rule.MaxLength : LastIdOf(node) < rule.MinId;
 
     /// <summary>Whether trimming stops before an entry, given the number of entries that the stream has left.</summary>
     private static bool IsTrimmedEnough(in StreamTrim rule, int remaining, StreamId next) =>
-        rule.MaxLength >= 0 ? remaining <= rule.MaxLength : next >= rule.MinId;
+        rule.IsByLength ? remaining <= rule.MaxLength : next >= rule.MinId;
 
     /// <summary>Trims with ACKED, skipping the entries that a group still needs.</summary>
     private void TrimAcknowledged(in StreamTrim rule, List<StreamId> removed)
@@ -536,30 +554,38 @@ internal sealed class StreamValue : RedisObject
         {
             StreamId id = _nodes.IdAt(node);
             int entries = _nodes.ValueAt(node).Entries;
-            if (rule.Limit > 0 && removed.Count + entries > rule.Limit)
+            if (ExceedsLimit(rule, removals: removed.Count + entries))
                 break;
 
-            int firstOfNode = removed.Count;
-            for (StreamCursor cursor = Range(id, StreamId.Max); cursor.MoveNext() && cursor.Node == node;)
-            {
-                if (IsTrimmedEnough(rule, remaining: _count - (removed.Count - firstOfNode), cursor.Id))
-                    break;
-                if (IsAcknowledged(cursor.Id))
-                    removed.Add(cursor.Id);
-            }
-
-            for (int i = firstOfNode; i < removed.Count; i++)
-                Remove(removed[i]);
-            if ((rule.MaxLength >= 0 && _count <= rule.MaxLength) || !id.TryNext(out next))
+            TrimAcknowledgedInNode(node, rule, removed);
+            if (HasReachedMaxLength(rule) || !id.TryNext(out next))
                 break;
         }
     }
 
-    /// <summary>Deletes the entries of the first node that the rule selects.</summary>
-    private void TrimWithin(in StreamTrim rule, List<StreamId>? removed)
+    private void TrimAcknowledgedInNode(IdPosition node, in StreamTrim rule, List<StreamId> removed)
+    {
+        // The entries are selected first, because removing one invalidates the cursor.
+        int firstSelected = removed.Count;
+        StreamCursor cursor = Range(_nodes.IdAt(node), StreamId.Max);
+        while (cursor.MoveNext() && cursor.Node == node)
+        {
+            int selected = removed.Count - firstSelected;
+            if (IsTrimmedEnough(rule, remaining: _count - selected, cursor.Id))
+                break;
+            if (IsAcknowledged(cursor.Id))
+                removed.Add(cursor.Id);
+        }
+
+        for (int i = firstSelected; i < removed.Count; i++)
+            Remove(removed[i]);
+    }
+
+    // Marking moves no bytes, so the cursor stays valid until CountDeleted.
+    private void TrimWithinFirstNode(in StreamTrim rule, List<StreamId>? removed)
     {
         IdPosition first = _nodes.First;
-        ref StreamNode node = ref NodeForWrite(first);
+        ref StreamNode node = ref BeginNodeChange(first);
         int deletedCount = 0;
         for (StreamCursor at = Range(StreamId.Min, StreamId.Max); at.MoveNext() && at.Node == first; deletedCount++)
         {
@@ -570,7 +596,7 @@ internal sealed class StreamValue : RedisObject
         }
 
         node.CountDeleted(deletedCount);
-        Account(node, sign: 1);
+        EndNodeChange(node);
         _count -= deletedCount;
     }
 }
