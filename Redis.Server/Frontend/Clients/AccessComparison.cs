@@ -50,14 +50,15 @@ internal sealed class AccessComparison(
     /// </remarks>
     public Refusal? RefusalOf(ClientLogin login)
     {
-        // Nothing is refused in three cases: (1) the leader is no stricter than this node; (2) this node itself
-        // requires a password, either for the default user or for the client's user; (3) the client's user is
-        // replicated through the log, and is therefore the same on all nodes.
         if (_stricterPeers is not { } peers || !peers.TryGetValue(group.State.Leader, out AuthConfigSummary? leader))
+            return null; // the leader is no stricter than this node
+
+        bool requiresPasswordHere = !users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword;
+        if (requiresPasswordHere)
             return null;
-        if (!users.AllowsAnonymous || !login.User.Rights.NeedsNoPassword)
-            return null;
-        if (!users.UsesFile && users.Replicated.TryFind(login.User.Name, out _))
+
+        bool isUserSameOnAllNodes = !users.UsesFile && users.Replicated.TryFind(login.User.Name, out _);
+        if (isUserSameOnAllNodes)
             return null;
 
         if (login.Password.Length == 0 || login.User != users.Default)
@@ -78,15 +79,13 @@ internal sealed class AccessComparison(
         {
             while (true)
             {
-                // Poll faster while a new difference has yet to be confirmed by a second poll, while a peer requires a
-                // password and this node does not, or after a connected peer has missed a poll.
-                bool isSettled = _lastDifferences.Count == _reportedDifferences.Count && _stricterPeers is null
-                    && _missedLastPoll.Length == 0;
+                bool areDifferencesConfirmed = _lastDifferences.Count == _reportedDifferences.Count;
+                bool isSettled = areDifferencesConfirmed && _stricterPeers is null && _missedLastPoll.Length == 0;
                 await Platform.Delay(isSettled ? Interval : ShortInterval, _stop.Token).ConfigureAwait(false);
                 GroupMembers members = group.Members;
                 if (nodeStatus.State == NodeState.Up && members.Leader is not null)
                 {
-                    await CompareAsync([.. members.LeaderFirst.Where(member => member.Id != members.Self)])
+                    await PollAsync([.. members.LeaderFirst.Where(member => member.Id != members.Self)])
                         .ConfigureAwait(false);
                 }
             }
@@ -97,15 +96,23 @@ internal sealed class AccessComparison(
         }
     }
 
-    private async Task CompareAsync(IReadOnlyList<Raft.Core.Member> members)
+    private async Task PollAsync(IReadOnlyList<Raft.Core.Member> members)
     {
         RespReply?[] replies = await Task.WhenAll(members.Select(QueryAsync)).ConfigureAwait(false);
+        UpdateSilentMembers(members, replies);
+        CompareSummaries(members, replies);
+    }
 
-        // A member counts as silent once it has missed two polls in a row, although it is connected.
+    /// <summary>A member counts as silent once it has missed two polls in a row, although it is connected.</summary>
+    private void UpdateSilentMembers(IReadOnlyList<Raft.Core.Member> members, RespReply?[] replies)
+    {
         int[] missed = [.. members.Select(one => one.Id).Where((id, i) => replies[i] is null && group.IsConnected(id))];
         nodeStatus.SilentMembers = [.. missed.Intersect(_missedLastPoll)];
         _missedLastPoll = missed;
+    }
 
+    private void CompareSummaries(IReadOnlyList<Raft.Core.Member> members, RespReply?[] replies)
+    {
         AuthConfigSummary?[] summaries = Array.ConvertAll(replies,
             reply => reply is null ? null : AuthConfigSummary.Parse([.. reply.Items.Select(item => item.Text)]));
         AuthConfigSummary own = LocalSummary;

@@ -29,7 +29,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     public bool MayLoseElements { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); } =
         true;
 
-    private IEnumerable<RequestQueue> Queues =>
+    private IEnumerable<RequestQueue> LocalAndRelayedQueues =>
         clients.All.Where(static client => !client.IsReplica).Select(static client => client.Requests)
             .Concat(clients.Relayed);
 
@@ -43,8 +43,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
                 client.ApplySide.OnScriptOverdue(what);
         };
         invalidations.FindClient = id => clients.Find(id)?.ApplySide;
-        NotifyAsConfigured();
-        group.StateChanged += change => OnLeaderChanged(change);
+        FollowNotificationOption();
+        group.StateChanged += change => OnRaftStateChanged(change);
     }
 
     /// <summary>
@@ -77,14 +77,13 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         clients.IsStopping = true;
         return PollAsync(mayWait, () =>
         {
-            Hold(PauseKind.All, int.MaxValue); // each time, because a CLIENT UNPAUSE may have been in flight
+            // These steps are repeated, because a CLIENT UNPAUSE or other requests may have been in flight.
+            PauseClients(PauseKind.All, int.MaxValue);
             EndUsedConnections();
             WithdrawBlockedCommands();
 
-            MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming
-                || Queues.Any(static queue => OutageRules.AnyWaits(OutageEvent.Dismissal, queue));
-
-            return Queues.All(IsSettled) && clients.InAnyOrder.All(HasSentReplies);
+            MayLoseElements = applyLoop.Blocked.Reconciler.IsClaiming || LocalAndRelayedQueues.Any(MayHavePopInFlight);
+            return LocalAndRelayedQueues.All(IsSettled) && clients.InAnyOrder.All(HasSentReplies);
         });
     }
 
@@ -97,12 +96,12 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         long until = Platform.TickCount + (long)duration.TotalMilliseconds;
         clients.DrainsUntil = until;
-        Hold(PauseKind.Write, (long)duration.TotalMilliseconds);
+        PauseClients(PauseKind.Write, (long)duration.TotalMilliseconds);
         return PollAsync(() => Platform.TickCount < until, () =>
         {
             applyLoop.Blocked.ClaimsResumeAt = until;
             return applyLoop.Blocked.Reconciler is { IsClaiming: false }
-                && !Queues.Any(static queue => queue.IsSubmitting || queue.HasProposal);
+                && !LocalAndRelayedQueues.Any(static queue => queue.IsSubmitting || queue.HasProposal);
         });
     }
 
@@ -112,7 +111,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     /// </summary>
     public void CloseIdle(bool onlyHeldBack)
     {
-        foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
+        foreach (ClientConnection client in clients.All.Where(IsOrdinary))
         {
             if (client.Requests.InFlight == 0 && (client.IsPaused || !onlyHeldBack))
                 client.Lifecycle.EndStream(ConnectionState.Lingering);
@@ -126,19 +125,21 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     /// </summary>
     private void EndUsedConnections()
     {
-        foreach (ClientConnection client in clients.All.Where(GetsOnlyReplies))
+        foreach (ClientConnection client in clients.All.Where(IsOrdinary))
         {
-            if (client is { IsPaused: false, Session.PeerUser: null, Requests.IsSubmitting: false }
-                && client.Requests.LastPublished > 0)
-            {
+            bool isPausedOrPeer = client.IsPaused || client.Session.PeerUser is not null;
+            if (isPausedOrPeer || client.Requests.IsSubmitting)
+                continue;
+
+            bool hasBeenUsed = client.Requests.LastPublished > 0;
+            if (hasBeenUsed)
                 client.End(ConnectionState.Stopping);
-            }
         }
     }
 
     private void WithdrawBlockedCommands()
     {
-        foreach (RequestQueue queue in Queues.Where(static queue => queue.InFlight > 0))
+        foreach (RequestQueue queue in LocalAndRelayedQueues.Where(static queue => queue.InFlight > 0))
         {
             applyLoop.Blocked.Withdraw(queue);
             if (queue.Head is { State: RequestState.Relayed, MayBlock: true })
@@ -146,8 +147,10 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         }
     }
 
-    private static bool GetsOnlyReplies(ClientConnection client) =>
-        !client.IsReplica && !client.ApplySide.ReceivesPushes;
+    private static bool IsOrdinary(ClientConnection client) => !client.IsReplica && !client.ApplySide.ReceivesPushes;
+
+    // Only pops and scripts that may take effect outlast a dismissal.
+    private static bool MayHavePopInFlight(RequestQueue queue) => OutageRules.AnyWaits(OutageEvent.Dismissal, queue);
 
     /// <summary>Whether a stop would cut off none of the queue's requests.</summary>
     private static bool IsSettled(RequestQueue queue)
@@ -157,7 +160,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         if (queue.IsSubmitting)
             return false;
 
-        // A deferred command, such as WAIT or SHUTDOWN itself, has nothing to lose.
+        // Wait for an unanswered request, unless it is deferred. WAIT or SHUTDOWN itself has nothing to lose.
         if (queue.Head is { State: not RequestState.Deferred })
             return false;
 
@@ -166,9 +169,9 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     }
 
     private static bool HasSentReplies(ClientConnection client) =>
-        !GetsOnlyReplies(client) || client.Output.IsClosed || client.Output.QueuedBytes == 0;
+        !IsOrdinary(client) || client.Output.IsClosed || client.Output.QueuedBytes == 0;
 
-    private void Hold(PauseKind kind, long milliseconds)
+    private void PauseClients(PauseKind kind, long milliseconds)
     {
         clients.Pause.Begin(kind, milliseconds);
 
@@ -184,9 +187,11 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     private async Task<bool> PollAsync(Func<bool> mayWait, Func<bool> check)
     {
         Task<bool> attempt = Post(check);
-        // Go on while the attempt is pending or has returned false. The await only reads a finished result.
-        while (!attempt.IsCompleted || !await attempt.ConfigureAwait(false))
+        while (true)
         {
+            bool hasSucceeded = attempt.IsCompleted && await attempt.ConfigureAwait(false);
+            if (hasSucceeded)
+                return true;
             if (!mayWait())
                 return false;
 
@@ -195,8 +200,6 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             if (isAttemptOver)
                 attempt = Post(check);
         }
-
-        return true;
     }
 
     private Task<bool> Post(Func<bool> check)
@@ -239,7 +242,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     /// Keeps keyspace notifications in line with notify-keyspace-events. Their observer is registered only while the
     /// option is set, so that they cost nothing otherwise.
     /// </summary>
-    private void NotifyAsConfigured()
+    private void FollowNotificationOption()
     {
         KeyspaceNotifications notifications = new(channels, () => options.Data.NotifyKeyspaceEvents);
         options.Table.Changed += _ => Apply();
@@ -262,7 +265,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     /// or replica). When it loses track of the leader, it may miss writes, so it invalidates all client-side caches.
     /// This method runs under the consensus lock, so both actions are queued before any entry of the next leader.
     /// </summary>
-    private void OnLeaderChanged(in RaftChange change)
+    private void OnRaftStateChanged(in RaftChange change)
     {
         Affinity.Require(ThreadRole.Consensus);
         bool leads = change.Role == RaftRole.Leader;

@@ -14,7 +14,7 @@ namespace Redis.Server.Frontend.Clients;
 /// </summary>
 /// <remarks>
 /// A lost invalidation would leave a cache stale for ever, so both ends of a feed watch for failures. While the
-/// receiver gets no heartbeats, it repeatedly tells the targets to flush their caches. The sender waits for a slow
+/// receiver gets no heartbeats, it repeatedly tells the targets to clear their caches. The sender waits for a slow
 /// receiver, and closes the tracking connections only if the feed breaks, overflows or stays stuck for a minute.
 /// <para>
 /// A request is <c>INVALIDATE feed-id is-first</c>, followed by any number of <c>target count key…</c>. A count of 0
@@ -36,9 +36,8 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     private static long MaxQueuedBytes =>
         Math.Min(64 << 20, NodeHeap.OfProcess.Bytes / HeapBudget.RelayDivisor);
 
-    // The keys of _feeds are the receivers' node ids, and those of _sources are feed ids.
-    private readonly Dictionary<int, Feed> _feeds = [];
-    private readonly Dictionary<long, Source> _sources = [];
+    private readonly Dictionary<int, OutboundFeed> _outbound = []; // by the receiver's node id
+    private readonly Dictionary<long, InboundFeed> _inbound = []; // by feed id
     private long _nextHeartbeat;
 
     private long TimeoutMilliseconds => (long)options.ConnectionTimeout.TotalMilliseconds;
@@ -51,12 +50,12 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     {
         Affinity.Require(ThreadRole.Apply);
 
-        Feed? feed = _feeds.GetValueOrDefault(member.Id);
+        OutboundFeed? feed = _outbound.GetValueOrDefault(member.Id);
         if (feed is null)
         {
             // Client ids are unique among nodes and restarts, so one also serves as a feed's id.
-            feed = new Feed(clients.NextId(), member);
-            _feeds[member.Id] = feed;
+            feed = new OutboundFeed(clients.NextId(), member);
+            _outbound[member.Id] = feed;
         }
 
         feed.Targets.Add(session.Redirect);
@@ -78,7 +77,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         readBarrier.BeginAcrossElections(isCaughtUp =>
         {
             invalidations.Broadcast(); // queues the invalidations of BCAST now, not at the end of the batch
-            if (isCaughtUp && _feeds.Values.FirstOrDefault(one => one.Id == id) is { } feed)
+            if (isCaughtUp && _outbound.Values.FirstOrDefault(one => one.Id == id) is { } feed)
             {
                 feed.NextCallbacks.Add(Answer);
                 SendSoon(feed);
@@ -97,13 +96,13 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     public void Receive(CommandArgs args, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (FindOrAddSource(args) is not { } source)
+        if (FindOrAddInbound(args) is not { } feed)
         {
             reply.Error("ERR the feed of invalidations is unknown or has timed out"u8);
             return;
         }
 
-        source.HeardAt = source.CurrentAt = Platform.TickCount;
+        feed.HeardAt = feed.HeardOrClearedAt = Platform.TickCount;
 
         // After feed-id and is-first, each pass reads one "target count key…".
         for (int at = 2; at < args.Count;)
@@ -121,59 +120,65 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             while (keys.Count < count)
                 keys.Add(args[at++].ToArray());
 
-            source.Targets.Add(target);
-            if (clients.Find(target) is not { } client)
-                continue;
-
-            bool isAnnouncement = count == 0;
-            bool invalidatesAll = count < 0;
-            int respVersion = count == -3 ? 3 : 2; // a negative count is the negated version
-            if (isAnnouncement)
-                client.FetchInvalidationsAsync = () => FetchAsync(client);
-            else
-                invalidations.SendRedirected(client.ApplySide, invalidatesAll ? null : keys, respVersion);
+            feed.Targets.Add(target);
+            if (clients.Find(target) is { } client)
+                Deliver(client, count, keys);
         }
 
-        long[] gone = [.. source.Targets.Where(target => clients.Find(target) is null)];
-        source.Targets.ExceptWith(gone);
+        long[] gone = [.. feed.Targets.Where(target => clients.Find(target) is null)];
+        feed.Targets.ExceptWith(gone);
         reply.ArrayHeader(gone.Length);
         foreach (long target in gone)
             reply.Integer(target);
     }
 
-    /// <summary>
-    /// Called at each tick of the Raft clock, on the clock's thread. There the numbers of feeds and sources are only a
-    /// hint.
-    /// </summary>
+    /// <summary>Called at each tick of the Raft clock, on its thread, where the counts of feeds are a hint.</summary>
     public void OnTick()
     {
-        if (_feeds.Count + _sources.Count > 0 && Platform.TickCount >= _nextHeartbeat)
+        if (_outbound.Count + _inbound.Count > 0 && Platform.TickCount >= _nextHeartbeat)
         {
             _nextHeartbeat = Platform.TickCount + (TimeoutMilliseconds / HeartbeatsPerTimeout);
             applyLoop.Post(OnHeartbeat);
         }
     }
 
+    private void Deliver(ClientConnection target, long count, List<byte[]> keys)
+    {
+        bool isAnnouncement = count == 0;
+        if (isAnnouncement)
+        {
+            target.FetchInvalidationsAsync = () => FetchAsync(target); // called before each PING of the target
+            return;
+        }
+
+        bool invalidatesAll = count < 0;
+        int respVersion = count == -3 ? 3 : 2; // a negative count is the negated version
+        invalidations.SendRedirected(target.ApplySide, invalidatesAll ? null : keys, respVersion);
+    }
+
+    private void ClearCacheOf(ClientConnection target) =>
+        invalidations.SendRedirected(target.ApplySide, keys: null, target.ApplySide.ProtocolVersion);
+
     /// <summary>The receiving end of a request's feed, or null. Only the feed's first request creates it.</summary>
-    private Source? FindOrAddSource(CommandArgs args)
+    private InboundFeed? FindOrAddInbound(CommandArgs args)
     {
         if (args.Count < 2 || !Numbers.TryParseInteger(args[0], out long id))
             return null;
-        if (_sources.TryGetValue(id, out Source? source))
-            return source;
+        if (_inbound.TryGetValue(id, out InboundFeed? feed))
+            return feed;
 
         bool isFirst = args.Is(1, "1"u8);
         if (!isFirst)
             return null;
 
-        source = new Source();
-        _sources[id] = source;
-        return source;
+        feed = new InboundFeed();
+        _inbound[id] = feed;
+        return feed;
     }
 
     /// <summary>
     /// Asks the senders of a target's feeds to deliver their pending invalidations. If a sender does not confirm in
-    /// time, the target is told to flush its cache. Thread-safe.
+    /// time, the target is told to clear its cache. Thread-safe.
     /// </summary>
     private Task FetchAsync(ClientConnection target)
     {
@@ -190,8 +195,9 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
                 List<byte[]> words = [[.. "FLUSH"u8], GroupClients.Digits(id)];
                 group.Ask(words, IsConfirmed, options.ConnectionTimeout / 2, replies =>
                 {
+                    // All members are asked. If the feed's sender confirms, Ask passes only that reply.
                     if (replies is not [{ Reply: { } reply }] || !IsConfirmed(reply))
-                        invalidations.SendRedirected(target.ApplySide, keys: null, target.ApplySide.ProtocolVersion);
+                        ClearCacheOf(target);
 
                     left--;
                     if (left == 0)
@@ -210,26 +216,31 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         if (view.AppliedVersion < GroupVersion.InvalidationFlush)
             return [];
 
-        return [.. _sources.Where(one => one.Value.Targets.Contains(target.Session.Id)).Select(one => one.Key)];
+        return [.. _inbound.Where(one => one.Value.Targets.Contains(target.Session.Id)).Select(one => one.Key)];
     }
 
     private void OnHeartbeat()
     {
-        foreach (Feed feed in _feeds.Values)
+        foreach (OutboundFeed feed in _outbound.Values)
             SendSoon(feed);
 
+        ClearCachesOfSilentFeeds();
+    }
+
+    private void ClearCachesOfSilentFeeds()
+    {
         long now = Platform.TickCount;
-        long silentSince = now - (2 * TimeoutMilliseconds);
-        foreach ((long id, Source source) in _sources.Where(one => one.Value.CurrentAt < silentSince).ToArray())
+        long cutoff = now - (2 * TimeoutMilliseconds);
+        foreach ((long id, InboundFeed feed) in _inbound.Where(one => one.Value.HeardOrClearedAt < cutoff).ToArray())
         {
             // After this long, the sender has closed its tracking connections. Nothing more can be cached through them,
-            // so the flush below is the last one needed.
-            if (source.HeardAt < silentSince - MaxSilenceMilliseconds)
-                _sources.Remove(id);
+            // so the caches need to be cleared only once more.
+            if (feed.HeardAt < cutoff - MaxSilenceMilliseconds)
+                _inbound.Remove(id);
 
-            source.CurrentAt = now;
-            foreach (ClientConnection client in source.Targets.Select(clients.Find).OfType<ClientConnection>())
-                invalidations.SendRedirected(client.ApplySide, keys: null, client.ApplySide.ProtocolVersion);
+            feed.HeardOrClearedAt = now;
+            foreach (ClientConnection target in feed.Targets.Select(clients.Find).OfType<ClientConnection>())
+                ClearCacheOf(target);
         }
     }
 
@@ -237,7 +248,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     /// Queues an invalidation. Null keys invalidate everything, and an empty list only announces the target. Returns
     /// false if the target is gone. If the queue overflows, the keys are dropped and Send ends the feed.
     /// </summary>
-    private bool TryQueue(Feed feed, TrackingSession session, IReadOnlyList<byte[]>? keys)
+    private bool TryQueue(OutboundFeed feed, TrackingSession session, IReadOnlyList<byte[]>? keys)
     {
         if (!feed.Targets.Contains(session.Redirect))
             return false;
@@ -255,7 +266,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         return true;
     }
 
-    private void SendSoon(Feed feed)
+    private void SendSoon(OutboundFeed feed)
     {
         if (!feed.IsSending)
         {
@@ -264,7 +275,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         }
     }
 
-    private void Send(Feed feed)
+    private void Send(OutboundFeed feed)
     {
         if (feed.QueuedBytes > MaxQueuedBytes)
         {
@@ -281,7 +292,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         _ = CallAsync(feed, group.BuildRequest(feed.Member, words));
     }
 
-    private async Task CallAsync(Feed feed, byte[] request)
+    private async Task CallAsync(OutboundFeed feed, byte[] request)
     {
         RespReply? reply = null;
         try
@@ -309,7 +320,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         }
     }
 
-    private void OnReply(Feed feed, RespReply? reply)
+    private void OnReply(OutboundFeed feed, RespReply? reply)
     {
         feed.IsSending = false;
         feed.InFlightCallbacks.ForEach(done => done(reply is { IsError: false }));
@@ -329,9 +340,9 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             SendSoon(feed);
     }
 
-    private void End(Feed feed)
+    private void End(OutboundFeed feed)
     {
-        _feeds.Remove(feed.Member.Id);
+        _outbound.Remove(feed.Member.Id);
         feed.Connection?.Dispose();
         feed.NextCallbacks.ForEach(static done => done(false));
         foreach (ClientConnection client in ClientsRedirectedTo(feed.Targets))
@@ -347,7 +358,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         : clients.All.Where(client => client.Requests.Tracking is { } session && targets.Contains(session.Redirect));
 
     /// <summary>The sending end. While a request is in flight, only its task uses the connection.</summary>
-    private sealed class Feed(long id, Member member)
+    private sealed class OutboundFeed(long id, Member member)
     {
         public long Id => id;
 
@@ -370,14 +381,12 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
         public RespClient? Connection { get; set; }
     }
 
-    /// <summary>The receiving end of a feed.</summary>
-    private sealed class Source
+    private sealed class InboundFeed
     {
         public HashSet<long> Targets { get; } = [];
 
         public long HeardAt { get; set; }
 
-        /// <summary>When the targets' caches were last known to be current, or were flushed.</summary>
-        public long CurrentAt { get; set; }
+        public long HeardOrClearedAt { get; set; }
     }
 }

@@ -9,6 +9,10 @@ namespace Redis.Server.Frontend.Clients;
 /// The apply thread's view of a client connection: it executes node-local commands, and delivers replies and push
 /// messages. Apply thread only, except for members that are documented as thread-safe.
 /// </summary>
+/// <remarks>
+/// An outage ends a connection in one of two ways. After Lifecycle.GiveUp, nothing more is proposed, but the client
+/// still gets replies. After Lifecycle.Abandon it gets no further reply either.
+/// </remarks>
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
     private readonly OutputLimitTracker _outputLimitTracker = new();
@@ -55,10 +59,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     // Whether the client relies on this node to apply entries, which produce its messages or invalidations.
     private bool ObservesLog => Subscriptions.Total > 0 || Requests.Tracking is not null;
 
-    // Whether the connection is closed after an error that an outage has caused. Among local commands, this applies
-    // only to those that subscribe, because client libraries repeat a subscription only on a new connection. The other
-    // local commands keep the connection, because operators must stay connected.
-    private bool EndsOnError => Requests.Head?.Command is LocalCommand local
+    // A failed subscription closes the connection, because client libraries repeat it only on a new one. Other local
+    // commands never do, because operators must stay connected. Data commands do once the outage has expired.
+    private bool ClosesAfterOutageError => Requests.Head?.Command is LocalCommand local
         ? local.Subscription is { Subscribes: true }
         : node.Group.Outage == OutageStage.Expired;
 
@@ -81,24 +84,30 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         ArgumentBytes = args.TotalLength;
         LocalResult result = Run(request.Command!, args, reply);
 
-        // Later writes have waited for this command (see ArrivalOrder). Release them now, even if its reply still
-        // waits for other nodes.
+        // Writes that arrived after a command such as CLIENT TRACKING have waited, so that it observes them (see
+        // ArrivalOrder). Release them now, even if its reply still waits for other nodes.
         if (request.Command is LocalCommand { Role: LocalRole.Observe })
             node.Clients.Order.EndChanges(connection.Place, request.Number);
 
         RequestBytes = 0;
         ArgumentBytes = 0;
+        RecordStatistics(request.Command!, args, reply, started);
 
+        // CLIENT CACHING applies only to the next command other than CLIENT.
+        if (followsClientCaching && request.Command!.Container?.Name != "client")
+            Requests.Tracking?.HasCachingCommand = false;
+
+        return result;
+    }
+
+    private void RecordStatistics(Command command, CommandArgs args, RespWriter reply, long started)
+    {
         // An error that was written as raw bytes has not been counted yet.
         if (reply.ErrorCount == 0 && reply.Head is [(byte)'-', .. ReadOnlySpan<byte> error])
             node.Meter.Statistics.CountError(error);
 
         bool hasFailed = reply.ErrorCount > 0 || reply.Head is [(byte)'-', ..];
-        node.Meter.RecordExecuted(request.Command!, args, started, hasFailed, Requests);
-        if (followsClientCaching && request.Command!.Container?.Name != "client")
-            Requests.Tracking?.HasCachingCommand = false; // CLIENT CACHING applies to one command
-
-        return result;
+        node.Meter.RecordExecuted(command, args, started, hasFailed, Requests);
     }
 
     /// <summary>
@@ -145,9 +154,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     /// </summary>
     public void OnOutageExpired()
     {
-        // Whether the client is waiting for a reply, and OutageRules lets none of its requests wait any longer.
-        bool waits = Requests.Head is { State: RequestState.Blocked or RequestState.Deferred } head
-            && head.Policy != OutagePolicy.Plain && !OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
+        bool waits = WaitsAndCannotTakeError() && !HasPopThatMayCommit();
 
         // A client of a module's port, such as Sentinel's, subscribes to that module's own channels.
         if (waits || (ObservesLog && connection.Session.ModulePort is null))
@@ -157,10 +164,17 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         }
     }
 
+    // Any policy but Plain, such as that of BLPOP or SUBSCRIBE, calls for closing instead of an error.
+    private bool WaitsAndCannotTakeError() =>
+        Requests.Head is { State: RequestState.Blocked or RequestState.Deferred } head
+        && head.Policy != OutagePolicy.Plain;
+
+    // Only such a pop outlasts an expired outage, because its reply is the only copy of the element.
+    private bool HasPopThatMayCommit() => OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
+
     /// <summary>
-    /// Called when a paused script has waited too long for the leader. A request that can no longer be refused with
-    /// BUSY is abandoned, unless OutageRules lets it wait. A plain request then gets TIMEOUT. The connection is closed,
-    /// because the request keeps its slot until the script continues.
+    /// Called for each client when a paused script, which holds up the apply loop, has waited too long for the leader.
+    /// ScriptHost refuses the requests that have had no effect yet, with BUSY.
     /// </summary>
     public void OnScriptOverdue(OutageEvent what)
     {
@@ -173,6 +187,15 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (Requests.Tracking is { } tracking)
             node.ApplyLoop.Observers.Invalidations.InvalidateAllNow(tracking);
 
+        AbandonIfStuckBehindScript(what);
+    }
+
+    /// <summary>
+    /// Closes the connection if its request cannot be refused, and so keeps its slot until the script continues, or if
+    /// it has missed messages for too long. A request whose client can handle errors first gets TIMEOUT (InDoubt).
+    /// </summary>
+    private void AbandonIfStuckBehindScript(OutageEvent what)
+    {
         // A request that has been proposed or relayed may still take effect.
         bool isTooLateForBusy = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
@@ -183,6 +206,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (!isAffected)
             return;
 
+        // The request cannot wait any longer, so it expires whatever the event was. GiveUp records that in the request.
         bool needsReply = isTooLateForBusy && !Requests.WantsNoReply;
         if (needsReply && Requests.Head!.GiveUp(OutageEvent.Expiry) == OutageAction.Error)
             connection.Output.Append(Refusal.InDoubt.Reply);
@@ -200,7 +224,10 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         bool isError = reply.Head is [(byte)'-', ..];
         OutageAction? action = null;
         if (isError && Requests.Head?.Refusal is { } refusal)
-            action = OutageRules.Conclude(Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, EndsOnError);
+        {
+            action = OutageRules.Conclude(
+                Requests, refusal, node.Group, node.Options.Raft.FollowerProxy, ClosesAfterOutageError);
+        }
 
         if (action == OutageAction.Close)
         {

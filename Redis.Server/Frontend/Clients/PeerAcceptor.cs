@@ -54,25 +54,27 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     public bool TryAnswerLogin(
         ClientConnection client, Command? command, CommandArgs args, ReadOnlySpan<byte> following)
     {
-        if (command is not LocalCommand { Role: LocalRole.Auth } || args.Count != 3
-            || client.Session.ModulePort is not null
-            || !args[1].SequenceEqual(ByteText.Encode(options.Raft.ClusterUser)))
-        {
+        bool isAuthWithUser = command is LocalCommand { Role: LocalRole.Auth } && args.Count == 3;
+        if (!isAuthWithUser || client.Session.ModulePort is not null)
             return false;
-        }
+
+        ReadOnlySpan<byte> userName = args[1];
+        ReadOnlySpan<byte> password = args[2];
+        if (!userName.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser)))
+            return false;
 
         // While a password is being changed, a peer may send a different password than the one that this node uses for
         // its own links. That is accepted here only if RAFT.PEER follows, after which the connection cannot act as a
         // client. A client therefore cannot use this path to log in at a lagging node with a revoked password.
         bool isOwnPassword = options.PeerCredentials is { } own
-            && AclPassword.AreEqual(args[2], ByteText.Encode(own.Password));
-        if (!isOwnPassword && !IsPermittedHandshake(client, args[1], following))
+            && AclPassword.AreEqual(password, ByteText.Encode(own.Password));
+        if (!isOwnPassword && !IsPermittedHandshake(client, userName, following))
             return false;
-        if (!logins.TryLogIn(client, args[1], args[2]))
+        if (!logins.TryLogIn(client, userName, password))
             return false;
 
-        client.Session.LastCommand = command.FullName;
-        Record(client, command, args.Frame.ToArray());
+        client.Session.LastCommand = command!.FullName;
+        RecordLogin(client, command, args.Frame.ToArray());
         client.AnswerAtOnce("+OK\r\n"u8);
         return true;
     }
@@ -95,11 +97,9 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
         string clusterId = Encoding.Latin1.GetString(args[ClusterIdPosition]);
         string address = Encoding.Latin1.GetString(args[AddressPosition]);
-        PeerPurpose purpose = PeerPurpose.Raft;
-        if (args.Count > PurposePosition)
-            purpose = args.Is(PurposePosition, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
-
-        refusal = PeerHandshake.VersionRefusal(version, PeerHandshake.RequiredOf((int)from, purpose, group.Version))
+        PeerPurpose purpose = PurposeOf(args);
+        int requiredVersion = PeerHandshake.RequiredOf((int)from, purpose, group.Version);
+        refusal = PeerHandshake.VersionRefusal(version, requiredVersion)
             ?? FindRefusal(args, client, clusterId, (int)from, to) ?? ""; // empty if the peer is accepted
         if (purpose == PeerPurpose.Raft && group.IsStarted && clusterId != group.Self.ClusterId)
             membership.ReportForeignCluster(clusterId, address);
@@ -158,7 +158,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
             Task receiving = ReceiveAsync(transport, from, peer.Address, peer.Purpose);
             if (peer.UnverifiedLogin is { } login)
-                _ = VerifyAsync(login, transport, receiving);
+                _ = VerifyLoginAsync(login, transport, receiving);
 
             await receiving.ConfigureAwait(false);
         }
@@ -170,9 +170,17 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         }
     }
 
+    // An unknown word counts as PROXY here, and FindRefusal refuses it.
+    private static PeerPurpose PurposeOf(CommandArgs args)
+    {
+        if (args.Count <= PurposePosition)
+            return PeerPurpose.Raft;
+        return args.Is(PurposePosition, "lane"u8) ? PeerPurpose.Lane : PeerPurpose.Proxy;
+    }
+
     /// <summary>
-    /// The login that VerifyAsync must check again; null if users are not replicated, or if the peer gave no password
-    /// or the one that this node uses for its own links.
+    /// The login that VerifyLoginAsync must check again; null if users are not replicated, or if the peer gave no
+    /// password or the one that this node uses for its own links.
     /// </summary>
     private ClientLogin? UnverifiedLoginOf(ClientConnection client)
     {
@@ -187,17 +195,19 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     /// <see cref="TryAnswerLogin"/> cannot wait for the current users, so it may have accepted a revoked password. This
     /// checks the login again once this node has caught up.
     /// </summary>
-    private async Task VerifyAsync(ClientLogin login, Transport transport, Task receiving)
+    private async Task VerifyLoginAsync(ClientLogin login, Transport transport, Task receiving)
     {
         while (!receiving.IsCompleted)
         {
             Completion<bool> caughtUp = new();
-            if (nodeStatus.State == NodeState.Up
-                && readBarrier.TryBegin(hasPassed => caughtUp.SetResult(hasPassed))
-                && await caughtUp.Task.ConfigureAwait(false))
+            bool hasBegun = nodeStatus.State == NodeState.Up
+                && readBarrier.TryBegin(hasPassed => caughtUp.SetResult(hasPassed));
+            if (hasBegun && await caughtUp.Task.ConfigureAwait(false))
             {
                 AclRights rights = login.User.Rights;
-                if (!rights.IsEnabled || !(rights.NeedsNoPassword || rights.Passwords.Contains(login.Password)))
+                bool isValid = rights.IsEnabled
+                    && (rights.NeedsNoPassword || rights.Passwords.Contains(login.Password));
+                if (!isValid)
                     transport.Close();
 
                 return;
@@ -216,6 +226,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
                 : Task.CompletedTask;
         }
 
+        // This lets the node dial the peer even if no name server answers.
         if (transport.Remote is IPEndPoint source && HostPort.TryParse(address, out string host, out _))
             TcpDialer.AddHint(host, source.Address);
 
@@ -277,7 +288,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     /// <summary>
     /// Records the login for statistics and MONITOR, because a client may use the nodes' credentials too.
     /// </summary>
-    private void Record(ClientConnection client, Command command, byte[] frame)
+    private void RecordLogin(ClientConnection client, Command command, byte[] frame)
     {
         // Queue the work without signalling the apply loop, which could then run on this network thread. Raft's next
         // step signals the loop.

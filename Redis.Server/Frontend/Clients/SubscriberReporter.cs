@@ -24,23 +24,24 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     // Bounds the proposals that pile up while nothing is committed.
     private const int MaxInFlight = 32;
 
-    // For each topic, the clients that wait to subscribe (true) or to unsubscribe (false).
+    // A subscription takes effect only after its report, so reports count such intents in advance. For each topic,
+    // these are the clients that wait to subscribe (true) or to unsubscribe (false).
     private readonly Dictionary<Topic, Dictionary<ISubscriber, bool>> _intents = [];
 
     // This node's counts as they will be after the reports in flight, and the topics whose count may differ from that.
-    // Both are maintained only while _isInSync is set.
-    private readonly Dictionary<Topic, int> _proposed = [];
+    // Both are maintained only while _mayReportOnlyChanges is set.
+    private readonly Dictionary<Topic, int> _proposedCounts = [];
     private readonly HashSet<Topic> _changed = [];
 
     // On the leader, the nodes for which a report of kind Dropped is in flight.
     private readonly HashSet<int> _beingDropped = [];
 
     // False if the next report must be a complete one.
-    private bool _isInSync;
+    private bool _mayReportOnlyChanges;
 
     // The last report that this node has tried to propose, and the number of the last complete one.
-    private ReportId _last;
-    private long _lastComplete;
+    private ReportId _lastReport;
+    private long _lastCompleteNumber;
     private long _intentBytes;
     private int _inFlight;
 
@@ -57,7 +58,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     public void OnChanged(Topic topic)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_isInSync)
+        if (_mayReportOnlyChanges)
             _changed.Add(topic);
     }
 
@@ -103,7 +104,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
     /// <param name="isAwaited">Whether clients wait for the entry, so that it is needed even without a change.</param>
     /// <param name="done">
     /// Called directly after the report's entry is applied, or when the proposal has failed. If the leader had dropped
-    /// this node's counts, they are right only after the next report, but no message is missed.
+    /// this node's counts, PUBLISH counts too few until the next report, but subscribers still get every message.
     /// </param>
     public bool TryReport(bool isAwaited, Action<ProposalFate> done)
     {
@@ -112,16 +113,12 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             return false;
 
         int node = group.Self.NodeId;
-        // With no report in flight, the last report that the group has accepted must be the last one proposed.
-        if (_inFlight <= 0 && replicated.LastOf(node) != _last)
-            _isInSync = false;
-        if (_isInSync)
-            _changed.RemoveWhere(topic => CountOf(topic) == _proposed.GetValueOrDefault(topic));
+        bool isLastReportMissing = _inFlight <= 0 && replicated.LastOf(node) != _lastReport;
+        if (isLastReportMissing)
+            _mayReportOnlyChanges = false;
 
-        _changed.TrimIfSparse();
-
-        // A complete report is needed if this node has subscribers, or if the group still holds an earlier report.
-        bool isNeeded = _isInSync ? _changed.Count > 0 : !channels.IsEmpty || replicated.LastOf(node) is not null;
+        ForgetUnchangedTopics();
+        bool isNeeded = HasAnythingToReport(node);
         bool isDue = isAwaited || (isNeeded && group.State.Leader != 0);
         if (!isDue || nodeStatus.State != NodeState.Up)
             return false;
@@ -147,33 +144,50 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         }
     }
 
+    private void ForgetUnchangedTopics()
+    {
+        if (_mayReportOnlyChanges)
+            _changed.RemoveWhere(topic => IntendedCountOf(topic) == _proposedCounts.GetValueOrDefault(topic));
+
+        _changed.TrimIfSparse();
+    }
+
+    private bool HasAnythingToReport(int node)
+    {
+        if (_mayReportOnlyChanges)
+            return _changed.Count > 0;
+
+        // Without subscribers, a complete report is needed only to replace an earlier one.
+        return !channels.IsEmpty || replicated.LastOf(node) is not null;
+    }
+
     private bool TryProposeReport(int node, Action<ProposalFate> done)
     {
-        ReportId id = new(node, proposer.Session, _last.Number + 1);
-        _last = id;
-        if (!_isInSync)
+        ReportId id = new(node, proposer.Session, _lastReport.Number + 1);
+        _lastReport = id;
+        ReportKind kind = _mayReportOnlyChanges ? ReportKind.Changes : ReportKind.Complete;
+        if (kind == ReportKind.Complete)
         {
             // A complete report treats every topic as changed.
-            _lastComplete = id.Number;
-            _proposed.Clear();
+            _lastCompleteNumber = id.Number;
+            _proposedCounts.Clear();
             _changed.Clear();
             _changed.UnionWith(channels.Topics.Concat(_intents.Keys));
         }
 
-        byte[] payload =
-            SubscribersPayload.Build(_isInSync ? ReportKind.Changes : ReportKind.Complete, id, TakeChanges());
+        byte[] payload = SubscribersPayload.Build(kind, id, TakeChanges());
         bool isProposed = proposer.ProposeQueued(payload, fate =>
         {
             _inFlight--;
             bool isAccepted = replicated.LastOf(node) == id;
-            // A lost report does no harm if a complete one has been proposed since.
-            if (!isAccepted && _lastComplete <= id.Number)
-                _isInSync = false;
+            bool isSuperseded = _lastCompleteNumber > id.Number;
+            if (!isAccepted && !isSuperseded)
+                _mayReportOnlyChanges = false;
             done(fate);
         });
 
-        // TakeChanges has already updated _proposed. If the proposal is refused, the next report must be complete.
-        _isInSync = isProposed;
+        // TakeChanges has already updated _proposedCounts, so after a refusal the next report must be complete.
+        _mayReportOnlyChanges = isProposed;
         if (isProposed)
             _inFlight++;
         return isProposed;
@@ -184,31 +198,33 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         if (group.Status is not { } status)
             return [];
 
-        // A closed connection usually means that the process has ended, so the leader waits less.
         HashSet<int> responsive = [status.NodeId, .. status.Peers
-            .Where(peer => peer.Silence < options.ElectionTimeout / (group.IsConnected(peer.Id) ? 1 : 2))
+            .Where(peer => peer.Silence < AllowedSilenceOf(peer.Id))
             .Select(static peer => peer.Id)];
         return [.. replicated.Reports.Where(last => !responsive.Contains(last.Node))];
     }
 
+    // A closed connection usually means that the process has ended, so the leader waits less.
+    private TimeSpan AllowedSilenceOf(int node) => options.ElectionTimeout / (group.IsConnected(node) ? 1 : 2);
+
     private List<(Topic Topic, int Count)> TakeChanges()
     {
-        List<(Topic Topic, int Count)> changes = [.. _changed.Select(topic => (topic, CountOf(topic)))];
+        List<(Topic Topic, int Count)> changes = [.. _changed.Select(topic => (topic, IntendedCountOf(topic)))];
         _changed.Clear();
         foreach ((Topic topic, int count) in changes)
         {
             if (count == 0)
-                _proposed.Remove(topic);
+                _proposedCounts.Remove(topic);
             else
-                _proposed[topic] = count;
+                _proposedCounts[topic] = count;
         }
 
         _changed.TrimIfSparse();
-        _proposed.TrimIfSparse();
+        _proposedCounts.TrimIfSparse();
         return changes;
     }
 
-    private int CountOf(Topic topic)
+    private int IntendedCountOf(Topic topic)
     {
         int count = channels.SubscribersOf(topic.Kind, topic.Name);
         if (_intents.TryGetValue(topic, out Dictionary<ISubscriber, bool>? clients))

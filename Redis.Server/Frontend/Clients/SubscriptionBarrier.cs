@@ -17,8 +17,7 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
     /// <summary>Whether the client will be subscribed to each topic after the requests.</summary>
     public Dictionary<Topic, bool> Intents { get; } = [];
 
-    /// <summary>The sequence number of the last of the requests.</summary>
-    public long Through { get; set; }
+    public long LastRequestNumber { get; set; }
 
     /// <summary>Whether one of the requests subscribes. Unsubscribing succeeds even without a leader.</summary>
     public bool Subscribes { get; set; }
@@ -50,16 +49,16 @@ internal sealed class SubscriptionBarrier
     private readonly StallTimer _divergedTimer = new(Platform.Time);
 
     // All unanswered changes, and those among them that no entry or barrier in flight covers.
-    private readonly HashSet<SubscriptionChange> _pending = [];
-    private List<SubscriptionChange> _waiting = [];
+    private readonly HashSet<SubscriptionChange> _unanswered = [];
+    private List<SubscriptionChange> _unsubmitted = [];
 
     // The change whose requests Finish is running at this moment; otherwise null.
     private SubscriptionChange? _passing;
     private bool _isSubmitPosted;
 
     // After a failure the next attempt waits for a tick, because a leader may refuse it again at once.
-    private bool _hasFailed;
-    private volatile bool _isAnyPending;
+    private bool _hasFailedSinceTick;
+    private volatile bool _isAnyUnanswered;
     private volatile bool _isTickPosted;
 
     public SubscriptionBarrier(IGroupView group, IProposer proposer, IReadBarrier readBarrier,
@@ -92,14 +91,14 @@ internal sealed class SubscriptionBarrier
     private bool HasOrAwaitsLeader => HasLeader || _pause.IsActive;
 
     /// <summary>Whether the end of a client's subscriptions must be in the log before it is confirmed.</summary>
-    /// <remarks>A client of a module's port, such as Sentinel's, never waits.</remarks>
+    /// <remarks>The messages on a module's port, such as Sentinel's, do not come from the log.</remarks>
     public bool DelaysUnsubscribing(ClientConnection client) =>
         client.ApplySide.Subscriptions.Total > 0 && client.Session.ModulePort is null && Reporter.IsSupported
             && HasLeader;
 
     /// <summary>The change that includes the client's running request, if its wait has just ended; else null.</summary>
     public SubscriptionChange? PassedFor(ClientConnection client) =>
-        _passing is { } change && change.Client == client && client.Requests.Head!.Number <= change.Through
+        _passing is { } change && change.Client == client && client.Requests.Head!.Number <= change.LastRequestNumber
             ? change : null;
 
     /// <summary>Makes a change wait. The reply to its first request must be deferred.</summary>
@@ -108,9 +107,9 @@ internal sealed class SubscriptionBarrier
         Affinity.Require(ThreadRole.Apply);
         change.Since = Platform.TickCount;
         Reporter.AddIntents(change.Client.ApplySide, change.Intents);
-        _pending.Add(change);
-        _waiting.Add(change);
-        _isAnyPending = true;
+        _unanswered.Add(change);
+        _unsubmitted.Add(change);
+        _isAnyUnanswered = true;
         SubmitSoon();
     }
 
@@ -122,7 +121,7 @@ internal sealed class SubscriptionBarrier
         if (_divergedTimer.HasExpired(waitId, _options.ProxyResponseTimeout))
             _applyLoop.Post(_channels.DisconnectAll);
 
-        if (!_isTickPosted && (_isAnyPending || !Reporter.IsIdle))
+        if (!_isTickPosted && (_isAnyUnanswered || !Reporter.IsIdle))
         {
             _isTickPosted = true;
             _applyLoop.Post(Reconcile);
@@ -132,34 +131,38 @@ internal sealed class SubscriptionBarrier
     private void Reconcile()
     {
         _isTickPosted = false;
-        _hasFailed = false;
-        foreach (SubscriptionChange change in _pending.ToArray())
-        {
-            long waitedMilliseconds = Platform.TickCount - change.Since;
-            double elapsedTimeouts = waitedMilliseconds / _options.ProxyResponseTimeout.TotalMilliseconds;
-            bool isOverdue = elapsedTimeouts >= 1 || !HasOrAwaitsLeader;
+        _hasFailedSinceTick = false;
+        foreach (SubscriptionChange change in _unanswered.ToArray())
+            EnforceDeadline(change);
 
-            ConnectionLifecycle connection = change.Client.Lifecycle;
-            bool isClosedBothWays = connection.HasInputEnded && !connection.SendsReplies;
-            if (isClosedBothWays)
-                Finish(change, isAbandoned: true);
-            else if (change.Subscribes && HasWaitedTooLong(connection, isOverdue, elapsedTimeouts))
-                AbandonAndClose(change);
-            else if (!change.Subscribes && isOverdue)
-                Finish(change, isAbandoned: false);
-        }
-
-        _waiting.RemoveAll(change => !_pending.Contains(change));
+        _unsubmitted.RemoveAll(change => !_unanswered.Contains(change));
         Submit();
         Reporter.DropSilentNodes();
     }
 
+    private void EnforceDeadline(SubscriptionChange change)
+    {
+        long waitedMilliseconds = Platform.TickCount - change.Since;
+        double elapsedTimeouts = waitedMilliseconds / _options.ProxyResponseTimeout.TotalMilliseconds;
+        bool isShortWaitOver = elapsedTimeouts >= 1 || !HasOrAwaitsLeader;
+
+        ConnectionLifecycle connection = change.Client.Lifecycle;
+        bool isClosedBothWays = connection.HasInputEnded && !connection.SendsReplies;
+        if (isClosedBothWays)
+            Finish(change, isAbandoned: true);
+        else if (change.Subscribes && HasWaitedTooLong(connection, isShortWaitOver, elapsedTimeouts))
+            AbandonAndClose(change);
+        else if (!change.Subscribes && isShortWaitOver)
+            Finish(change, isAbandoned: false); // unsubscribing succeeds without its report
+    }
+
     /// <summary>
-    /// Whether a subscription is abandoned. A client that has closed its sending side may still read, so it waits too,
-    /// but only until it is overdue. Other clients wait until the outage expires.
+    /// A client that is closed in only one direction (IsGone) may still read, so its subscription gets the short wait.
+    /// Other clients wait until the outage expires.
     /// </summary>
-    private static bool HasWaitedTooLong(ConnectionLifecycle connection, bool isOverdue, double elapsedTimeouts) =>
-        connection.IsGone ? isOverdue : elapsedTimeouts >= OutageRules.TimeoutsUntilExpiry;
+    private static bool HasWaitedTooLong(
+        ConnectionLifecycle connection, bool isShortWaitOver, double elapsedTimeouts) =>
+        connection.IsGone ? isShortWaitOver : elapsedTimeouts >= OutageRules.TimeoutsUntilExpiry;
 
     /// <summary>Submits after the work that is already queued, whose changes then share the entry.</summary>
     private void SubmitSoon()
@@ -174,14 +177,14 @@ internal sealed class SubscriptionBarrier
     private void Submit()
     {
         _isSubmitPosted = false;
-        List<SubscriptionChange> batch = _waiting;
-        if (_hasFailed)
+        List<SubscriptionChange> batch = _unsubmitted;
+        if (_hasFailedSinceTick)
             return;
         if (!TrySubmit(batch))
             return;
 
         // The batch is now in flight.
-        _waiting = [];
+        _unsubmitted = [];
 
         // Writes that arrived after these changes have been waiting. They can proceed now, because they follow the
         // report in the log. A read barrier has no position in the log, so with one they wait until it ends.
@@ -189,18 +192,22 @@ internal sealed class SubscriptionBarrier
             return;
 
         foreach (SubscriptionChange change in batch)
-            _clients.Order.EndChanges(change.Client.Place, change.Through);
+            _clients.Order.EndChanges(change.Client.Place, change.LastRequestNumber);
     }
 
     private bool TrySubmit(List<SubscriptionChange> batch)
     {
         if (Reporter.IsSupported)
+        {
+            // Even an empty batch may need a report, for example after a subscriber has disconnected.
             return Reporter.TryReport(isAwaited: batch.Count > 0, fate => OnReported(batch, fate));
+        }
+
         if (batch.Count == 0)
             return false;
 
         // A read barrier does not suffice if the group version is raised before it passes.
-        return _readBarrier.TryBegin(isCaughtUp => OnEnded(batch, isCaughtUp && !Reporter.IsSupported));
+        return _readBarrier.TryBegin(isCaughtUp => FinishOrRetry(batch, isCaughtUp && !Reporter.IsSupported));
     }
 
     private void OnReported(List<SubscriptionChange> batch, ProposalFate fate)
@@ -211,24 +218,24 @@ internal sealed class SubscriptionBarrier
         {
             foreach (SubscriptionChange change in batch)
             {
-                if (change.Subscribes && _pending.Contains(change))
+                if (change.Subscribes && _unanswered.Contains(change))
                     AbandonAndClose(change);
             }
         }
 
-        batch.RemoveAll(change => !_pending.Contains(change));
-        OnEnded(batch, hasPassed: fate == ProposalFate.Committed);
+        batch.RemoveAll(change => !_unanswered.Contains(change));
+        FinishOrRetry(batch, hasPassed: fate == ProposalFate.Committed);
     }
 
-    private void OnEnded(List<SubscriptionChange> batch, bool hasPassed)
+    private void FinishOrRetry(List<SubscriptionChange> batch, bool hasPassed)
     {
-        _hasFailed |= !hasPassed;
+        _hasFailedSinceTick |= !hasPassed;
         foreach (SubscriptionChange change in batch)
         {
             if (hasPassed || !change.Subscribes)
                 Finish(change, isAbandoned: false);
             else
-                _waiting.Add(change);
+                _unsubmitted.Add(change);
         }
 
         SubmitSoon();
@@ -243,10 +250,10 @@ internal sealed class SubscriptionBarrier
     /// <summary>Runs the requests of a change, unless they have been answered already.</summary>
     private void Finish(SubscriptionChange change, bool isAbandoned)
     {
-        if (!_pending.Remove(change))
+        if (!_unanswered.Remove(change))
             return;
 
-        _isAnyPending = _pending.Count > 0;
+        _isAnyUnanswered = _unanswered.Count > 0;
         Reporter.RemoveIntents(change.Client.ApplySide, change.Intents);
         change.IsAbandoned = isAbandoned;
         _passing = change;

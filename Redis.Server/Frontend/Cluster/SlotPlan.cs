@@ -28,21 +28,19 @@ internal sealed class SlotPlan
     // Requests for migrating slots may need a redirect, so only this many migrate at a time.
     private const int BatchSlots = 512;
 
-    private readonly int _groups;
-    private readonly int[] _owners = new int[KeySlot.Count];
-    private readonly int[] _targets = new int[KeySlot.Count];
+    private readonly int _groupCount;
+    private readonly int[] _owners = NoGroupForEachSlot();
+    private readonly int[] _targets = NoGroupForEachSlot();
 
     /// <summary>Combines the slots that each group reports for itself, even in the middle of a migration.</summary>
     /// <exception cref="FormatException">Two groups serve the same slot.</exception>
     public SlotPlan(IReadOnlyList<ShardGroup> groups)
     {
-        _groups = groups.Count;
+        _groupCount = groups.Count;
 
-        // Like _owners and _targets, these hold a group for each slot.
-        int[] importing = new int[KeySlot.Count];
-        int[] migrating = new int[KeySlot.Count];
-        foreach (int[] owners in new[] { _owners, _targets, importing, migrating })
-            Array.Fill(owners, NoGroup);
+        // A group reports each of its slots as stable, as importing (it is the target) or as migrating (the source).
+        int[] importing = NoGroupForEachSlot();
+        int[] migrating = NoGroupForEachSlot();
 
         for (int group = 0; group < groups.Count; group++)
         {
@@ -56,17 +54,7 @@ internal sealed class SlotPlan
                             + "a new group begins with raft.slot-config \"\"");
                     }
 
-                    int[] groupsInRole = range.Role switch
-                    {
-                        SlotRole.Stable => _owners,
-                        SlotRole.Importing => importing,
-                        _ => migrating
-                    };
-                    // Two groups import the same slot only if the reversal of a migration was interrupted. Treat the
-                    // first of them as the source.
-                    if (range.Role == SlotRole.Importing && importing[slot] != NoGroup)
-                        migrating[slot] = importing[slot];
-                    groupsInRole[slot] = group;
+                    RecordRole(slot, group, range.Role, importing, migrating);
                 }
             }
         }
@@ -98,7 +86,7 @@ internal sealed class SlotPlan
     public IReadOnlyList<SlotBatch> PlanRebalance(IReadOnlyList<double> weights)
     {
         int[] shares = SharesOf(weights);
-        int[] counts = [.. Enumerable.Range(0, _groups).Select(CountOf)];
+        int[] counts = [.. Enumerable.Range(0, _groupCount).Select(CountOf)];
         int[] surplus = [.. counts.Zip(shares, (count, share) => count - share)];
 
         // Collect the unassigned slots and the highest slots of each group with a surplus, then hand them to the groups
@@ -120,7 +108,7 @@ internal sealed class SlotPlan
 
         free.Reverse();
         List<(int Slot, int From, int To)> moves = [];
-        for (int group = 0; group < _groups; group++)
+        for (int group = 0; group < _groupCount; group++)
         {
             int missing = Math.Max(0, shares[group] - counts[group]);
             moves.AddRange(free.Take(missing).Select(one => (one.Slot, one.From, group)));
@@ -177,6 +165,33 @@ internal sealed class SlotPlan
         static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
     }
 
+    private static int[] NoGroupForEachSlot()
+    {
+        int[] groups = new int[KeySlot.Count];
+        Array.Fill(groups, NoGroup);
+        return groups;
+    }
+
+    private void RecordRole(int slot, int group, SlotRole role, int[] importing, int[] migrating)
+    {
+        switch (role)
+        {
+            case SlotRole.Stable:
+                _owners[slot] = group;
+                break;
+            case SlotRole.Importing:
+                // Two groups import the same slot only if the reversal of a migration was interrupted. Treat the first
+                // of them as the source.
+                if (importing[slot] != NoGroup)
+                    migrating[slot] = importing[slot];
+                importing[slot] = group;
+                break;
+            default:
+                migrating[slot] = group;
+                break;
+        }
+    }
+
     /// <summary>Decides the owner and target of each slot, given the groups that import and migrate it.</summary>
     private void ResolveMigrations(int[] importing, int[] migrating)
     {
@@ -207,7 +222,7 @@ internal sealed class SlotPlan
 
         // Rounding down leaves some slots over. Add them to the shares of the groups that exceed their share the most,
         // so that fewer slots have to move.
-        int[] roundedUp = [.. Enumerable.Range(0, _groups)
+        int[] roundedUp = [.. Enumerable.Range(0, _groupCount)
             .Where(group => exact[group] > shares[group])
             .OrderByDescending(group => CountOf(group) - shares[group])
             .Take(KeySlot.Count - shares.Sum())];
@@ -221,17 +236,26 @@ internal sealed class SlotPlan
     /// Splits slot moves into batches by source and target. The first batch for a target without slots has a single
     /// slot, because some clients cannot follow ASK to a node that has no slots.
     /// </summary>
-    private IReadOnlyList<SlotBatch> Batches(IEnumerable<(int Slot, int From, int To)> moves, bool haveBegun = false) =>
-    [
-        .. from move in moves
-           group move.Slot by (move.From, move.To) into route
-           let leadingSingles = !haveBegun && CountOf(route.Key.To) == 0 ? 1 : 0
-           let slots = route.Order().ToArray()
-           let singleSlotBatches = slots.Take(leadingSingles).Chunk(1)
-           let regularBatches = slots.Skip(leadingSingles).Chunk(BatchSlots)
-           from batch in singleSlotBatches.Concat(regularBatches)
-           select new SlotBatch(route.Key.From, route.Key.To, batch),
-    ];
+    private List<SlotBatch> Batches(IEnumerable<(int Slot, int From, int To)> moves, bool haveBegun = false)
+    {
+        List<SlotBatch> batches = [];
+        foreach (IGrouping<(int From, int To), int> route in
+            moves.GroupBy(move => (move.From, move.To), move => move.Slot))
+        {
+            (int source, int target) = route.Key;
+            int[] slots = [.. route.Order()];
+            if (!haveBegun && CountOf(target) == 0)
+            {
+                batches.Add(new SlotBatch(source, target, slots[..1]));
+                slots = slots[1..];
+            }
+
+            foreach (int[] chunk in slots.Chunk(BatchSlots))
+                batches.Add(new SlotBatch(source, target, chunk));
+        }
+
+        return batches;
+    }
 
     private void Set(SlotBatch batch, int owner, int target)
     {

@@ -8,13 +8,16 @@ using Local = Redis.Server.Frontend.Requests.LocalCommand<Redis.Server.Frontend.
 
 namespace Redis.Server.Frontend.Commands;
 
-/// <summary>CLIENT and its subcommands.</summary>
+/// <summary>
+/// CLIENT and its subcommands. LIST, KILL and UNBLOCK can also reach the clients of other members, but only in a direct
+/// call: one that is neither part of a transaction nor itself a request of another member.
+/// </summary>
 internal sealed class ClientCommands(IGroupView group, IProposer proposer, ServerApplyLoop applyLoop,
     UserDirectory users, ClientRegistry clients, ModuleHooks hooks, GroupClients groupClients, InvalidationRelay relay,
     UsageExchange usage)
 {
     private const CommandFlags Flags = CommandFlags.NoScript | CommandFlags.Loading | CommandFlags.Stale;
-    private const CommandFlags Connection = Flags | CommandFlags.NoBarrier;
+    private const CommandFlags NonAdmin = Flags | CommandFlags.NoBarrier;
     private const CommandFlags Admin = Flags | CommandFlags.Admin;
 
     private static readonly string[] Types = ["normal", "master", "replica", "slave", "pubsub"];
@@ -31,12 +34,12 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     [
         new("client", -2, CommandFlags.None, AclCategories.None,
         [
-            new Local("id", 2, Connection, AclCategories.Connection,
+            new Local("id", 2, NonAdmin, AclCategories.Connection,
                 _ => (client, _, reply) => reply.Integer(client.Session.Id)),
-            new Local("getname", 2, Connection, AclCategories.Connection, _ => GetName),
-            new Local("setname", 3, Connection, AclCategories.Connection, _ => SetName),
-            new Local("setinfo", 4, Connection, AclCategories.Connection, _ => SetInfo),
-            new Local("info", 2, Connection, AclCategories.Connection,
+            new Local("getname", 2, NonAdmin, AclCategories.Connection, _ => GetName),
+            new Local("setname", 3, NonAdmin, AclCategories.Connection, _ => SetName),
+            new Local("setinfo", 4, NonAdmin, AclCategories.Connection, _ => SetInfo),
+            new Local("info", 2, NonAdmin, AclCategories.Connection,
                 _ => (client, _, reply) =>
                     reply.VerbatimString("txt"u8, Encoding.Latin1.GetBytes(ClientDescription.Describe(client) + "\n"))),
             GroupClients.Row<ClientCommands>("list", -2, Admin, self => self.List),
@@ -44,9 +47,9 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
             Unblock,
             new Local("pause", -3, Admin, AclCategories.Connection, self => self.Pause),
             new Local("unpause", 2, Admin, AclCategories.Connection, self => self.Unpause),
-            new Local("reply", 3, Connection, AclCategories.Connection, _ => SetReplyMode),
+            new Local("reply", 3, NonAdmin, AclCategories.Connection, _ => SetReplyMode),
             new Local("no-evict", 3, Admin, AclCategories.Connection, _ => SetNoEvict),
-            new Local("no-touch", 3, Connection, AclCategories.Connection, _ => SetNoTouch),
+            new Local("no-touch", 3, NonAdmin, AclCategories.Connection, _ => SetNoTouch),
             new Local("help", 2, CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier,
                 AclCategories.Connection, _ => (_, _, reply) => HelpReply.Write(reply, "CLIENT"))
             { AllowsPipelining = true },
@@ -56,7 +59,10 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
 
     public static bool IsValidName(string name) => name.All(c => c is >= '!' and <= '~');
 
-    /// <summary>Handles RAFT.NODE CLIENTS, with which another member reaches this node's clients.</summary>
+    /// <summary>
+    /// Handles <c>RAFT.NODE CLIENTS cluster-id node-id verb args</c>, with which another member reaches this node's
+    /// clients. Besides three subcommands of CLIENT, its verbs carry the use of keys for eviction, and invalidations.
+    /// </summary>
     public LocalResult RunForPeer(ClientConnection peer, CommandArgs args, RespWriter reply)
     {
         NodeIdentity self = group.Self;
@@ -156,38 +162,35 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
     {
         IEnumerable<ClientConnection> chosen = clients.All;
         List<long> ids = [];
-        if (args.Count > 2)
+        if (args.Count == 4 && args.Is(2, "type"u8))
         {
-            if (args.Is(2, "type"u8) && args.Count == 4)
+            string type = Encoding.Latin1.GetString(args[3]).ToLowerInvariant();
+            if (!Types.Contains(type))
             {
-                string type = Encoding.Latin1.GetString(args[3]).ToLowerInvariant();
-                if (!Types.Contains(type))
-                {
-                    reply.Error("ERR Unknown client type '"u8, args[3], "'"u8);
-                    return LocalResult.Replied;
-                }
-
-                chosen = chosen.Where(c => c.IsOfType(type));
+                reply.Error("ERR Unknown client type '"u8, args[3], "'"u8);
+                return LocalResult.Replied;
             }
-            else if (args.Is(2, "id"u8) && args.Count > 3)
+
+            chosen = chosen.Where(c => c.IsOfType(type));
+        }
+        else if (args.Count > 3 && args.Is(2, "id"u8))
+        {
+            List<ClientConnection> named = []; // keeps the order and duplicates of the arguments
+            for (int i = 3; i < args.Count; i++)
             {
-                List<ClientConnection> named = []; // keeps the order and duplicates of the arguments
-                for (int i = 3; i < args.Count; i++)
-                {
-                    if (!Numbers.TryParseInteger(args[i], out long id))
-                        return reply.Fail("ERR Invalid client ID"u8);
+                if (!Numbers.TryParseInteger(args[i], out long id))
+                    return reply.Fail("ERR Invalid client ID"u8);
 
-                    ids.Add(id);
-                    if (clients.Find(id) is { } found)
-                        named.Add(found);
-                }
+                ids.Add(id);
+                if (clients.Find(id) is { } found)
+                    named.Add(found);
+            }
 
-                chosen = named;
-            }
-            else
-            {
-                return reply.Fail(Errors.Syntax);
-            }
+            chosen = named;
+        }
+        else if (args.Count > 2)
+        {
+            return reply.Fail(Errors.Syntax);
         }
 
         string[] lines = [.. chosen.Select(ClientDescription.Describe)];
@@ -354,15 +357,10 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
                 static (count, writer) => writer.Integer(count));
         }
 
-        ClientConnection? found = clients.Find(id);
-        // The target may be waiting in WAIT, in a blocking command here, or in a command sent to another shard group.
-        bool wasWaiting = found is not null
-            && (WaitCommands.End(found.Requests, reason)
-                || applyLoop.Blocked.Unblock(found.Requests, reason)
-                || hooks.Router?.Unblock(found.Requests, reason) == true);
+        bool wasWaiting = clients.Find(id) is { } target && TryEndWait(target.Requests, reason);
 
         // The caller is at another node, and its next write must not overtake the entry that ends the wait. So propose
-        // a tick after that entry, and reply only when the tick's proposal has ended.
+        // an entry without a command (a tick) after it, and reply only when that proposal has ended.
         if (wasWaiting && call == ClientCall.FromPeer)
         {
             bool isProposed = proposer.ProposeViaLeader(
@@ -374,6 +372,12 @@ internal sealed class ClientCommands(IGroupView group, IProposer proposer, Serve
         reply.Integer(wasWaiting);
         return LocalResult.Replied;
     }
+
+    // The client may be waiting in WAIT, in a blocking command here, or in a command sent to another shard group.
+    private bool TryEndWait(RequestQueue requests, UnblockReason reason) =>
+        WaitCommands.End(requests, reason)
+        || applyLoop.Blocked.Unblock(requests, reason)
+        || hooks.Router?.Unblock(requests, reason) == true;
 
     private static void Disconnect(ClientConnection caller, ClientConnection target)
     {

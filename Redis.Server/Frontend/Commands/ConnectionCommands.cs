@@ -28,7 +28,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         {
             AllowsPipelining = true,
             OnArrival = self => self.SelectOnArrival,
-            Handler = DatabaseCommands.Select,
+            Handler = DatabaseCommands.Select, // for a SELECT that the engine runs, as in a script
             Traits = CommandTraits.SelectsDatabase,
         },
         new Local("auth", -2, NoAuth, AclCategories.Connection, self => self.Auth) { Role = LocalRole.Auth },
@@ -39,7 +39,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             IsAllowedToSubscribers = true,
             IsNeverQueued = true,
         },
-        new Local("quit", -1, CommandFlags.AllowBusy | NoAuth, AclCategories.Connection, _ => Quit)
+        new Local("quit", -1, NoAuth, AclCategories.Connection, _ => Quit)
         {
             IsAllowedToSubscribers = true,
             IsNeverQueued = true,
@@ -85,9 +85,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         {
             reply.Error(Errors.NotInt32);
         }
-
-        // There is a topology only in a sharded cluster, which like Redis Cluster has only database 0.
-        else if (number > 0 && hooks.Topology is not null)
+        else if (IsForbiddenBySharding(number))
         {
             reply.Error(Errors.NoSelectInCluster);
         }
@@ -108,12 +106,12 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     /// </summary>
     private void SelectOnArrival(ClientConnection client, CommandArgs args)
     {
-        if (Numbers.TryParseInteger(args[1], out long number) && IsDatabase(number)
-            && (number == 0 || hooks.Topology is null))
-        {
+        if (Numbers.TryParseInteger(args[1], out long number) && IsDatabase(number) && !IsForbiddenBySharding(number))
             client.NextDatabase = (int)number;
-        }
     }
+
+    // There is a topology only in a sharded cluster, which like Redis Cluster has only database 0.
+    private bool IsForbiddenBySharding(long database) => database > 0 && hooks.Topology is not null;
 
     /// <summary>
     /// Whether a database exists, by this node's count or the group's. A database beyond both exists if it holds keys,
@@ -178,14 +176,14 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         }
 
         // Parse all options before applying any. If one is repeated, the last wins.
-        int login = 0; // the argument index of AUTH's user name; 0 without AUTH
+        int userNameAt = 0; // 0 without AUTH
         string? clientName = null;
         for (int i = 2; i < args.Count; i++)
         {
             int more = args.Count - 1 - i;
             if (args.Is(i, "auth"u8) && more >= 2)
             {
-                login = i + 1;
+                userNameAt = i + 1;
                 i += 2;
             }
             else if (args.Is(i, "setname"u8) && more >= 1)
@@ -206,7 +204,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
             }
         }
 
-        if (login > 0 && !TryAuthenticate(client, args[0], args[login], args[login + 1], reply))
+        if (userNameAt > 0 && !TryAuthenticate(client, args[0], args[userNameAt], args[userNameAt + 1], reply))
             return;
 
         if (!client.Session.IsAuthenticated && !users.AllowsAnonymous
@@ -262,7 +260,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
 
         SubscriptionChange change = new(client, writer => ResetNow(client, writer))
         {
-            Through = client.Requests.Head!.Number,
+            LastRequestNumber = client.Requests.Head!.Number,
         };
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
         {

@@ -32,7 +32,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     private static LocalCommand<SubscribeCommands> SubscribeRow(string name, SubscriptionKind kind,
         params IReadOnlyList<KeySpec> keys) =>
         new(name, -2, Flags | CommandFlags.DenyOom, AclCategories.None,
-            self => (client, args, reply) => self.Begin(client, NamesIn(args), reply, kind), keys)
+            self => (client, args, reply) => self.OnSubscribe(client, NamesIn(args), reply, kind), keys)
         {
             Subscription = (kind, true),
             IsForbiddenInMulti = true,
@@ -44,18 +44,18 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
     private static LocalCommand<SubscribeCommands> UnsubscribeRow(
         string name, SubscriptionKind kind, params IReadOnlyList<KeySpec> keys) =>
         new(name, -1, Flags, AclCategories.None,
-            self => (client, args, reply) => self.End(client, NamesIn(args), reply, kind, mayWait: true), keys)
+            self => (client, args, reply) => self.OnUnsubscribe(client, NamesIn(args), reply, kind, mayWait: true),
+            keys)
         {
             Subscription = (kind, false),
             IsAllowedToSubscribers = true,
             InTransaction = self => (client, args, reply) =>
-                self.End(client, NamesIn(args), reply, kind, mayWait: false),
+                self.OnUnsubscribe(client, NamesIn(args), reply, kind, mayWait: false),
         };
 
     private static byte[][] NamesIn(CommandArgs args) => [.. args.From(1).ToList()];
 
-    /// <summary>Handles a subscribe command.</summary>
-    private LocalResult Begin(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    private LocalResult OnSubscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
         // A node refuses while it is outside a cluster or held before an entry, except on a module's port (the Sentinel
         // port).
@@ -79,7 +79,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         if (client.Session.ModulePort is not null)
         {
             // Messages on a module's port do not come from the log, so there is no need to catch up.
-            WriteUnmuted(client, reply, () => Subscribe(client, names, reply, kind));
+            WriteUnmuted(client, reply, () => SubscribeAndConfirm(client, names, reply, kind));
             return LocalResult.Replied;
         }
 
@@ -87,7 +87,7 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         SubscriptionChange? passed = barrier.PassedFor(client);
         if (passed is null)
         {
-            if (TryDefer(client, writer => Begin(client, names, writer, kind)))
+            if (TryDefer(client, writer => OnSubscribe(client, names, writer, kind)))
                 return LocalResult.Deferred;
 
             reply.Error("OOM the names of this node's subscriptions would exceed 128 MB"u8);
@@ -95,12 +95,12 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         }
 
         if (passed.IsAbandoned)
-            return LocalResult.Replied;
+            return LocalResult.Replied; // the connection ends in place of a reply
 
         if (RecheckPermissions(client) is { } error)
             reply.Error(error);
         else
-            WriteUnmuted(client, reply, () => Subscribe(client, names, reply, kind));
+            WriteUnmuted(client, reply, () => SubscribeAndConfirm(client, names, reply, kind));
 
         return LocalResult.Replied;
     }
@@ -130,14 +130,14 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
             }
 
             AddIntents(change, names, kind, adds);
-            change.Through = number;
+            change.LastRequestNumber = number;
         }
 
-        // Through is still 0 if not even the running request fits.
-        if (change.Through > 0)
+        bool hasAnyRequest = change.LastRequestNumber > 0;
+        if (hasAnyRequest)
             barrier.Add(change);
 
-        return change.Through > 0;
+        return hasAnyRequest;
     }
 
     private static void AddIntents(SubscriptionChange change, byte[][] names, SubscriptionKind kind, bool subscribes)
@@ -181,15 +181,14 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         return denial.Reply(client.Session.User.Name, request.Command!);
     }
 
-    /// <summary>Handles an unsubscribe command.</summary>
-    private LocalResult End(
+    private LocalResult OnUnsubscribe(
         ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind, bool mayWait)
     {
         bool mustWait = mayWait && barrier.DelaysUnsubscribing(client) && barrier.PassedFor(client) is null;
-        if (mustWait && TryDefer(client, writer => End(client, names, writer, kind, mayWait: false)))
+        if (mustWait && TryDefer(client, writer => OnUnsubscribe(client, names, writer, kind, mayWait: false)))
             return LocalResult.Deferred;
 
-        WriteUnmuted(client, reply, () => Unsubscribe(client, names, reply, kind));
+        WriteUnmuted(client, reply, () => UnsubscribeAndConfirm(client, names, reply, kind));
         return LocalResult.Replied;
     }
 
@@ -204,7 +203,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         reply.IsMuted = wasMuted;
     }
 
-    private static void Subscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    private static void SubscribeAndConfirm(
+        ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
         ReadOnlySpan<byte> word = kind switch
         {
@@ -221,7 +221,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         }
     }
 
-    private static void Unsubscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
+    private static void UnsubscribeAndConfirm(
+        ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
         ReadOnlySpan<byte> word = kind switch
         {

@@ -17,7 +17,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
     public static IReadOnlyList<Command> Rows { get; } =
     [
         GroupClients.Row<TrackingCommands>("tracking", -3, Flags, self => self.Track, LocalRole.Observe),
-        new Local("caching", 3, Flags, AclCategories.Connection, _ => Cache),
+        new Local("caching", 3, Flags, AclCategories.Connection, _ => SetCaching),
         new Local("getredir", 2, Flags, AclCategories.Connection,
             _ => (client, _, reply) => reply.Integer(client.Requests.Tracking?.Redirect ?? -1)),
         new Local("trackinginfo", 2, Flags, AclCategories.Connection, _ => Describe),
@@ -38,7 +38,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         {
             reply.Error(Errors.Syntax);
         }
-        else if (Conflict(client.Requests.Tracking, modes, prefixes) is { } conflict)
+        else if (FindConflict(client.Requests.Tracking, modes, prefixes) is { } conflict)
         {
             reply.Error(conflict);
         }
@@ -51,11 +51,11 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         }
         else if (!clients.IsForeign(redirect))
         {
+            // There is no REDIRECT, or its target is a client of this node.
             Enable(client, modes, redirect, prefixes);
+            if (clients.Find(redirect) is { } target)
+                MakePingWaitForInvalidations(target);
 
-            // Setting this callback makes the REDIRECT target's PING wait for a read barrier. The callback itself has
-            // nothing to fetch, because the target, if there is one, is on this node.
-            clients.Find(redirect)?.FetchInvalidationsAsync ??= static () => Task.CompletedTask;
             reply.Ok();
         }
         else if (call == ClientCall.InTransaction)
@@ -69,6 +69,11 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
 
         return LocalResult.Replied;
     }
+
+    // The PING of any client with this callback waits for a read barrier, and so follows the invalidations of all
+    // acknowledged writes. The callback itself fetches those from other nodes, of which there are none here.
+    private static void MakePingWaitForInvalidations(ClientConnection target) =>
+        target.FetchInvalidationsAsync ??= static () => Task.CompletedTask;
 
     private TrackingSession Enable(ClientConnection client, TrackingModes modes, long redirect, List<byte[]> prefixes)
     {
@@ -89,14 +94,15 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
         group.Ask(question, static found => found.Text.Length > 0, options.Raft.ConnectionTimeout, replies =>
         {
             // If a member has the target, Ask passes only its reply. Otherwise it passes all replies.
-            if (replies is not [{ Reply.Text.Length: > 0 } owner])
+            if (replies is [{ Reply.Text.Length: > 0 } owner])
             {
-                string error = replies.Exists(static one => one.Reply is null) ? GroupClients.NoAnswer : NoSuchTarget;
-                client.Complete(reply => reply.Error(error));
+                TrackingSession session = Enable(client, modes, redirect, prefixes);
+                relay.Attach(session, owner.Member, Confirm);
             }
             else
             {
-                relay.Attach(Enable(client, modes, redirect, prefixes), owner.Member, Confirm);
+                string error = replies.Exists(static one => one.Reply is null) ? GroupClients.NoAnswer : NoSuchTarget;
+                client.Complete(reply => reply.Error(error));
             }
         });
         return LocalResult.Deferred;
@@ -163,9 +169,9 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
     /// <summary>
     /// The error if the options conflict with each other or with the client's current ones; else null.
     /// </summary>
-    private static string? Conflict(TrackingSession? before, TrackingModes modes, List<byte[]> prefixes)
+    private static string? FindConflict(TrackingSession? before, TrackingModes modes, List<byte[]> prefixes)
     {
-        const TrackingModes choices = TrackingModes.OptIn | TrackingModes.OptOut;
+        const TrackingModes optInAndOut = TrackingModes.OptIn | TrackingModes.OptOut;
         bool broadcasts = (modes & TrackingModes.Broadcast) != 0;
         if (!broadcasts && prefixes.Count > 0)
             return "ERR PREFIX option requires BCAST mode to be enabled";
@@ -175,22 +181,22 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
             return "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.";
         }
 
-        if (broadcasts && (modes & choices) != 0)
+        if (broadcasts && (modes & optInAndOut) != 0)
             return "ERR OPTIN and OPTOUT are not compatible with BCAST";
 
-        if ((modes & choices) == choices)
+        if ((modes & optInAndOut) == optInAndOut)
             return "ERR You can't specify both OPTIN mode and OPTOUT mode";
 
         // One of OPTIN and OPTOUT is active, and the other is requested.
-        if (before is not null && (((modes & choices) | (before.Modes & choices)) == choices))
+        if (before is not null && (((modes & optInAndOut) | (before.Modes & optInAndOut)) == optInAndOut))
         {
             return "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.";
         }
 
-        return broadcasts ? Overlap(before, prefixes) : null;
+        return broadcasts ? FindOverlap(before, prefixes) : null;
     }
 
-    private static string? Overlap(TrackingSession? before, List<byte[]> prefixes)
+    private static string? FindOverlap(TrackingSession? before, List<byte[]> prefixes)
     {
         for (int i = 0; i < prefixes.Count; i++)
         {
@@ -213,7 +219,7 @@ internal sealed class TrackingCommands(ServerOptions options, Invalidations inva
 
     private static string Text(byte[] bytes) => System.Text.Encoding.Latin1.GetString(bytes);
 
-    private static void Cache(ClientConnection client, CommandArgs args, RespWriter reply)
+    private static void SetCaching(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         bool isYes = args.Is(2, "yes"u8);
         if (client.Requests.Tracking is not { } session)

@@ -75,7 +75,7 @@ internal sealed class OptionTable
 
     /// <summary>
     /// Implements CONFIG GET. Each matching name or alias is returned once, in table order. An exact name is returned
-    /// in the caller's spelling.
+    /// in the caller's spelling. Valkey's name for an option matches no glob pattern.
     /// </summary>
     /// <param name="patterns">Exact names or glob patterns.</param>
     /// <param name="withSecrets">
@@ -119,13 +119,13 @@ internal sealed class OptionTable
 
             object?[] oldValues = [.. targets.Select(option => option.Capture())];
             string[] oldTexts = [.. targets.Select(option => option.FullText)];
-            refusal = SetAll(pairs, targets) ?? CheckConstraints(targets);
+            refusal = StoreValues(pairs, targets) ?? CheckConstraints(targets);
             List<Option> changed = [.. targets.Where((option, i) => option.FullText != oldTexts[i])];
             if (refusal is null)
             {
                 // A Volatile option names a file whose content may have changed, so even the same value is applied.
                 List<Option> due = targets.FindAll(one => one.Has(OptionFlags.Volatile) || changed.Contains(one));
-                refusal = Apply(due);
+                refusal = RunAppliers(due);
             }
 
             if (refusal is not null)
@@ -168,14 +168,14 @@ internal sealed class OptionTable
             Option? option = Find(name);
             if (option is null)
                 return $"ERR Unknown option or number of arguments for CONFIG SET - '{name}'";
-            // Tools write back the values that they have read. So an option that is flagged NotInRedis or
-            // FixedAfterInit may be set to its current value, even if the option is otherwise read-only.
-            bool isSameValue = option.Has(OptionFlags.NotInRedis | OptionFlags.FixedAfterInit) && option.Text == value;
-            if (option.Has(OptionFlags.Immutable) && !isSameValue)
+            // Tools write back the values that they have read, so these options accept that even while read-only.
+            bool allowsWriteBack = option.Has(OptionFlags.NotInRedis) || option.Has(OptionFlags.FixedAfterInit);
+            bool isWriteBack = allowsWriteBack && option.Text == value;
+            if (option.Has(OptionFlags.Immutable) && !isWriteBack)
                 return Failed(name, "can't set immutable config");
             if (option.Has(OptionFlags.Protected) && !mayChangeProtected)
                 return Failed(name, "can't set protected config");
-            if (option.Has(OptionFlags.FixedAfterInit) && IsMember && !isSameValue)
+            if (option.Has(OptionFlags.FixedAfterInit) && IsMember && !isWriteBack)
                 return Failed(name, "Configuration change is not allowed after init/join for this parameter");
             if (!names.Add(name))
                 return Failed(name, "duplicate parameter");
@@ -184,7 +184,7 @@ internal sealed class OptionTable
         return null;
     }
 
-    private static string? SetAll(IReadOnlyList<(string Name, string Value)> pairs, List<Option> targets)
+    private static string? StoreValues(IReadOnlyList<(string Name, string Value)> pairs, List<Option> targets)
     {
         for (int i = 0; i < targets.Count; i++)
         {
@@ -202,7 +202,7 @@ internal sealed class OptionTable
         for (int i = 0; i < targets.Count; i++)
             targets[i].Restore(oldValues[i]);
 
-        Apply(changed);
+        RunAppliers(changed);
     }
 
     private string? CheckConstraints(List<Option> targets)
@@ -215,7 +215,7 @@ internal sealed class OptionTable
         return null;
     }
 
-    private string? Apply(List<Option> changed)
+    private string? RunAppliers(List<Option> changed)
     {
         foreach ((Predicate<Option> concerns, Func<IReadOnlyList<Option>, string?> apply) in _appliers)
         {

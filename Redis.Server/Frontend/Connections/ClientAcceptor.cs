@@ -67,8 +67,10 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
             // A few handshakes may exceed either limit, because only the first request shows whether another node has
             // connected.
             bool hasMemory = memory?.MayShakeHands(pending) != false;
-            bool isOverLimit = node.Clients.Count + pending > node.Options.MaxClients + OverflowConnections.MaxPending;
-            if (isOverLimit || (!hasMemory && pending > OverflowConnections.MaxPending))
+            const int tolerated = OverflowConnections.MaxPending;
+            bool exceedsMaxClients = node.Clients.Count + pending > node.Options.MaxClients + tolerated;
+            bool exceedsMemory = !hasMemory && pending > tolerated;
+            if (exceedsMaxClients || exceedsMemory)
             {
                 node.Clients.CountRejected();
                 socket.Dispose();
@@ -106,13 +108,13 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
     public void Accept(Transport transport, bool isTcp)
     {
         long maxClients = node.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
-        bool isProtected = _protectedMode.Rejects(transport.Remote);
+        bool isBarredByProtectedMode = _protectedMode.Rejects(transport.Remote);
         bool isFull = node.Clients.Count >= maxClients || (transport.IsEncrypted && memory is { IsExhausted: true });
-        if (isFull && isProtected)
+        if (isFull && isBarredByProtectedMode)
             _ = RejectAsync(transport, TooManyClients);
         else if (isFull)
             _ = AcceptOverLimitAsync(transport, isTcp);
-        else if (isProtected)
+        else if (isBarredByProtectedMode)
             _ = RejectAsync(transport, ProtectedModeError);
         else
             StartClient(transport, isTcp, isOverLimit: false);
@@ -145,15 +147,15 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
             ModulePort = node.Hooks.Ports.Find(port => port.Number == (transport.Local as IPEndPoint)?.Port),
         });
         if (transport.IsEncrypted && memory is not null && !isOverLimit)
-            client.Socket.MayGrow = () => MayGrow(client, memory);
+            client.Socket.MayGrow = () => AllowGrowthOrCountEviction(client, memory);
 
         node.Logins.Admit(client.Session);
         node.Clients.Add(client);
         _ = new ConnectionLoop(node, client).RunAsync(isOverLimit);
     }
 
-    /// <summary>Whether a client's TLS buffers may grow. If not, the client is logged and counted as evicted.</summary>
-    private bool MayGrow(ClientConnection client, TlsMemory limit)
+    /// <summary>Called before a client's TLS buffers grow. If it returns false, the connection ends.</summary>
+    private bool AllowGrowthOrCountEviction(ClientConnection client, TlsMemory limit)
     {
         if (limit.MayGrow() || client.IsReplica || client.Session.IsExemptFromEviction)
             return true;

@@ -85,15 +85,15 @@ internal sealed class Listener : IDisposable
     /// </summary>
     private string? Rebind(IReadOnlyList<Option> changed)
     {
-        if (_bound.Count == 0 || _status.HasClosedPorts)
+        bool isOpen = _bound.Count > 0 && !_status.HasClosedPorts;
+        if (!isOpen)
             return null;
 
         (string Address, int Port, bool WithTls)[] wanted = [.. Configured];
         if (CheckReachableByPeers(wanted) is { } error)
             return error;
 
-        // Port 0 denotes the Unix socket, which is never rebound.
-        BoundAddress[] removed = [.. _bound.Where(bound => bound.Port > 0 && !wanted.Any(bound.Is))];
+        BoundAddress[] removed = [.. _bound.Where(bound => bound.IsTcp && !wanted.Any(bound.Is))];
         Close(removed);
         BoundAddress[] kept = [.. _bound];
         try
@@ -144,7 +144,7 @@ internal sealed class Listener : IDisposable
         }
 
         string announced = HostPort.Parse(_control.AnnouncedAddress ?? fixedAddress).Host;
-        IEnumerable<string> before = _bound.Where(bound => bound.Port > 0).Select(bound => bound.Address);
+        IEnumerable<string> before = _bound.Where(bound => bound.IsTcp).Select(bound => bound.Address);
         IEnumerable<string> after = wanted.Select(one => one.Address);
 
         // If raft.addr is an IP address, the node must keep listening on it. If raft.addr is a host name or is not set,
@@ -153,12 +153,12 @@ internal sealed class Listener : IDisposable
         if (fixedAddress.Length > 0 && IPAddress.TryParse(announced, out IPAddress? address))
             isLost = LocalAddresses.IsListenedOn(address, before) && !LocalAddresses.IsListenedOn(address, after);
         else
-            isLost = !LocalAddresses.IsLoopback(announced) && !before.All(IsLocal) && after.All(IsLocal);
+            isLost = !LocalAddresses.IsLoopback(announced) && !before.All(IsLoopback) && after.All(IsLoopback);
         return isLost ? $"the other nodes reach this one at {announced}" : null;
     }
 
     /// <summary>Whether a bind address is loopback. A leading "-" only marks the address as optional.</summary>
-    private static bool IsLocal(string address) => LocalAddresses.IsLoopback(address.TrimStart('-'));
+    private static bool IsLoopback(string address) => LocalAddresses.IsLoopback(address.TrimStart('-'));
 
     private void Close(IReadOnlyList<BoundAddress> addresses)
     {
@@ -230,6 +230,8 @@ internal sealed class Listener : IDisposable
     /// </summary>
     private sealed record BoundAddress(string Address, int Port, bool WithTls, IDisposable? Socket)
     {
+        public bool IsTcp => Port > 0; // the Unix socket has port 0
+
         public bool Is((string Address, int Port, bool WithTls) other) => (Address, Port, WithTls) == other;
     }
 }

@@ -29,9 +29,9 @@ internal sealed class NodeFrontend : IDisposable
     private readonly ClientMaintenance _maintenance;
     private readonly SlotIndexer _slotIndexer;
     private readonly InvalidationRelay _relay;
-    private readonly TrackingLimit _tracking;
-    private readonly Evictor _evictor;
-    private readonly UsageExchange _usage;
+    private readonly TrackingLimit _trackingLimit;
+    private readonly Evictor _keyEvictor;
+    private readonly UsageExchange _keyUsage;
     private readonly TimeAboveLimit _aboveLimit;
     private readonly MetricRegistry _metrics;
     private readonly IModuleService[] _modules;
@@ -51,15 +51,7 @@ internal sealed class NodeFrontend : IDisposable
         _options = options;
         _logger = loggers.CreateLogger<NodeFrontend>();
         _metrics = hooks.Metrics;
-        if (users is { UsesFile: true, AllowsAnonymous: true } && options.Security.RequirePass.Length > 0)
-        {
-            _logger.LogWarning(
-                "requirepass has no effect beside aclfile {File}, where the default user has no password",
-                options.Security.AclFile);
-        }
-
-        if (nodeClient.LacksTls)
-            _logger.LogWarning("This node cannot form a cluster with others: {Advice}", NodeClient.TlsAdvice);
+        WarnOfMisconfiguration(_logger, options, users, nodeClient);
 
         // Logins of clients and of other nodes
         _access = new AccessComparison(group, nodeStatus, nodeClient, users, options,
@@ -74,27 +66,27 @@ internal sealed class NodeFrontend : IDisposable
 
         // Services for clients, and limits on memory
         ReportedRole role = new(options, context, channels, group, applyLoop, nodeStatus, clients, hooks);
-        SubscriptionBarrier barrier = new(group, proposer, readBarrier, applyLoop, nodeStatus, context, channels,
+        SubscriptionBarrier subscriptions = new(group, proposer, readBarrier, applyLoop, nodeStatus, context, channels,
             clients, submitter.ElectionPause, options.Raft);
         clients.Order.IsAnyPauseActive = () => clients.Pause.Kind != PauseKind.None || submitter.ElectionPause.IsActive;
         clients.Order.HasLeader = () => group.State.Leader != 0;
         GroupClients groupClients = new(group, applyLoop, nodeClient, clients, options.Raft);
         _relay = new InvalidationRelay(
             applyLoop, nodeClient, groupClients, group, readBarrier, clients, invalidations, options.Raft);
-        _tracking = new TrackingLimit(options, context, applyLoop, capacity.Heap);
-        ClientEviction eviction = new(clients, options, _logger);
-        capacity.Heap.Add(() => eviction.HasLargeBuffers, eviction.FreeMemory);
+        _trackingLimit = new TrackingLimit(options, context, applyLoop, capacity.Heap);
+        ClientEviction clientEviction = new(clients, options, _logger);
+        capacity.Heap.Add(() => clientEviction.HasLargeBuffers, clientEviction.FreeMemory);
         TlsMemory? tlsMemory = ResidentLimit.OfProcess is { } resident
-            ? new TlsMemory(resident, () => clients.EncryptedCount, eviction.CloseEncrypted, _logger) : null;
-        _evictor = new Evictor(
+            ? new TlsMemory(resident, () => clients.EncryptedCount, clientEviction.CloseEncrypted, _logger) : null;
+        _keyEvictor = new Evictor(
             context, group, proposer, applyLoop, clients.Pause, options.Data.Eviction, capacity, tlsMemory);
-        _usage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
+        _keyUsage = new UsageExchange(context, groupClients, applyLoop, nodeClient, options);
         _aboveLimit = new TimeAboveLimit(context.Budget);
         _slotIndexer = new SlotIndexer(databases, applyLoop, hooks);
         Events = new(options, databases, channels, invalidations, group, applyLoop, users, clients, role, hooks);
-        _maintenance = new ClientMaintenance(clients, barrier, role,
-            () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory), eviction,
-            () => tlsMemory?.Check(capacity.UsedMemory, _evictor.OwnLimit), Events, options);
+        _maintenance = new ClientMaintenance(clients, subscriptions, role,
+            () => meter.Sampler.Sample(clients.Traffic, meter.Statistics.Processed, capacity.UsedMemory),
+            clientEviction, () => tlsMemory?.Check(capacity.UsedMemory, _keyEvictor.OwnLimit), Events, options);
         Events.Subscribe();
 
         // Modules. They set their hooks here, so hooks.Router and hooks.CommandFamilies are read only afterwards.
@@ -113,17 +105,17 @@ internal sealed class NodeFrontend : IDisposable
         ServerInfo info = new(options, databases, invalidations, group, applyLoop, control.Snapshots,
             nodeStatus, control, clients, meter, hooks, role, memoryInfo, statistics, replicationInfo, raftInfo);
         ClientCommands clientCommands =
-            new(group, proposer, applyLoop, users, clients, hooks, groupClients, _relay, _usage);
+            new(group, proposer, applyLoop, users, clients, hooks, groupClients, _relay, _keyUsage);
         NodeClock clock = new(context, group);
         applyLoop.Observers.NodeClock = clock.Next;
-        HealthCommand health = new(membership);
+        HealthCommand healthCommand = new(membership);
         LocalHandlers handlers = new(context.Table,
         [
-            clientCommands, health, .. hooks.CommandFamilies,
+            clientCommands, healthCommand, .. hooks.CommandFamilies,
             new ConnectionCommands(options, context, scripts, group, applyLoop, users, logins, hooks, role,
-                barrier),
+                subscriptions),
             new TrackingCommands(options, invalidations, clients, hooks, groupClients, _relay),
-            new SubscribeCommands(context, group, nodeStatus, users, barrier),
+            new SubscribeCommands(context, group, nodeStatus, users, subscriptions),
             new MonitorCommands(meter),
             new PubSubCommands(context, channels, group),
             new ServerCommands(scripts, group, control, role, info, replicationInfo, clock, requestShutdown),
@@ -156,7 +148,7 @@ internal sealed class NodeFrontend : IDisposable
             new(options, commands, handlers, context, applyLoop, users, clients, meter, hooks, group, _logger),
             readBarrier, submitter, control, nodeStatus, capacity, userEntries, logins, peers);
         Listener = new Listener(options, control, nodeStatus, hooks, _logger,
-            new ClientAcceptor(connections, tls, tlsMemory, health.Reply));
+            new ClientAcceptor(connections, tls, tlsMemory, healthCommand.Reply));
     }
 
     /// <summary>The commands that the client's node handles itself.</summary>
@@ -194,9 +186,9 @@ internal sealed class NodeFrontend : IDisposable
     {
         _slotIndexer.Tick();
         _relay.OnTick();
-        _tracking.OnTick();
-        _evictor.OnTick();
-        _usage.OnTick();
+        _trackingLimit.OnTick();
+        _keyEvictor.OnTick();
+        _keyUsage.OnTick();
         _aboveLimit.OnTick();
         Array.ForEach(_modules, module => module.Tick());
     }
@@ -209,5 +201,19 @@ internal sealed class NodeFrontend : IDisposable
         _tls.Dispose();
         _health.Dispose();
         _maintenance.Dispose();
+    }
+
+    private static void WarnOfMisconfiguration(
+        ILogger logger, ServerOptions options, UserDirectory users, NodeClient nodeClient)
+    {
+        if (users is { UsesFile: true, AllowsAnonymous: true } && options.Security.RequirePass.Length > 0)
+        {
+            logger.LogWarning(
+                "requirepass has no effect beside aclfile {File}, where the default user has no password",
+                options.Security.AclFile);
+        }
+
+        if (nodeClient.LacksTls)
+            logger.LogWarning("This node cannot form a cluster with others: {Advice}", NodeClient.TlsAdvice);
     }
 }

@@ -29,6 +29,12 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
             WriteNonMember(text);
 
         WriteSnapshot(text, figures.Scrubber);
+        WriteClients(text);
+        WriteWarningsAndStats(text, figures);
+    }
+
+    private void WriteClients(StringBuilder text)
+    {
         Section(text, "clients");
         ProxyCounters proxied = meter.Proxy;
         Field(text, "proxy_reqs", proxied.Requests);
@@ -41,16 +47,19 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
             Field(text, "held_command", held.Command);
             Field(text, "held_user", held.User);
         }
+    }
 
+    private void WriteWarningsAndStats(StringBuilder text, ReplicaStatistics figures)
+    {
         long? diskFreeBytes = group.DiskFreeBytes;
 
-        // Warn writes the warnings of releases before 0.8.0 at their original places, and removes them from this table.
-        // The remaining warnings are written last.
+        // The order of released output must not change. So the warnings of releases before 0.8.0 are taken from this
+        // table at their original places, and the remaining ones are written last.
         OrderedDictionary<string, string> warnings = getWarnings(diskFreeBytes);
-        Warn("held", "access", "cluster", "options", "maxmemory", "memory", "time");
+        TakeAndWriteWarnings("held", "access", "cluster", "options", "maxmemory", "memory", "time");
         // Optional features of the server insert their own fields at named places like this one.
         hooks.InfoRows.Write("raft_warnings", text);
-        Warn("source", "restore", "archive", "backup");
+        TakeAndWriteWarnings("source", "restore", "archive", "backup");
         Section(text, "stats");
         Field(text, "appendreq_received", figures.Counters.AppendsReceived);
         Field(text, "appendreq_with_entry_received", figures.Counters.AppendsWithEntriesReceived);
@@ -65,7 +74,7 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         StateComparison? latest = control.Digests.Latest;
         Field(text, "digest_index", latest?.Index ?? 0);
         Field(text, "digest_outcome", NameOf(latest?.Outcome));
-        Warn("digest");
+        TakeAndWriteWarnings("digest");
         hooks.InfoRows.Write("raft_stats", text);
         Field(text, "fsync_recent_microseconds", (long)(figures.Syncs?.Recent.TotalMicroseconds ?? 0));
         Field(text, "clock_unix_milliseconds", Platform.UnixMilliseconds + options.Raft.Failures.ClockOffset);
@@ -75,7 +84,7 @@ internal sealed class RaftInfoSection(ServerOptions options, Databases databases
         foreach ((string name, string warning) in warnings)
             InfoText.Fields(text, (name, warning));
 
-        void Warn(params ReadOnlySpan<string> names)
+        void TakeAndWriteWarnings(params ReadOnlySpan<string> names)
         {
             foreach (string name in names)
             {

@@ -179,8 +179,7 @@ internal sealed class ServerInfo
             ("maxclients", _options.MaxClients),
             ("client_recent_max_input_buffer", input),
             ("client_recent_max_output_buffer", output),
-            ("blocked_clients", _applyLoop.Blocked.Count + _clients.Pause.PausedClients
-                + _clients.InAnyOrder.Count(client => client.Requests.Blocking.Wait is not null)),
+            ("blocked_clients", _applyLoop.Blocked.Count + _clients.Pause.PausedClients + CountClientsInWaitCommand()),
             ("tracking_clients", _invalidations.ClientCount),
             ("pubsub_clients", _clients.InAnyOrder.Count(client => client.ApplySide.Subscriptions.Total > 0)),
             ("watching_clients", _databases.Watchers),
@@ -190,6 +189,16 @@ internal sealed class ServerInfo
             ("total_watched_keys", _databases.WatchedKeys),
             ("total_blocking_keys", waiting?.KeyCount ?? 0),
             ("total_blocking_keys_on_nokey", waiting?.GroupKeyCount ?? 0));
+    }
+
+    private int CountClientsInWaitCommand() =>
+        _clients.InAnyOrder.Count(client => client.Requests.Blocking.Wait is not null);
+
+    // An entry counts once for each of its requests, and not at all if it is only bookkeeping.
+    private long CountRequestsSinceSnapshot()
+    {
+        long entries = _applyLoop.AppliedIndex - _snapshots.Latest.Last.Index;
+        return entries - _applyLoop.BookkeepingEntries + _applyLoop.JoinedRequests;
     }
 
     private void WriteThreads(StringBuilder text)
@@ -217,10 +226,7 @@ internal sealed class ServerInfo
             ("current_fork_perc", "0.00"),
             ("current_save_keys_processed", 0),
             ("current_save_keys_total", 0),
-            // An entry counts once for each of its requests, and not at all if it is only bookkeeping.
-            ("rdb_changes_since_last_save",
-                _applyLoop.AppliedIndex - _snapshots.Latest.Last.Index - _applyLoop.BookkeepingEntries
-                    + _applyLoop.JoinedRequests),
+            ("rdb_changes_since_last_save", CountRequestsSinceSnapshot()),
             ("rdb_bgsave_in_progress", _snapshots.IsInProgress ? 1 : 0),
             ("rdb_last_save_time", _snapshots.LastTakenAt.ToUnixTimeSeconds()),
             ("rdb_last_bgsave_status", _snapshots.ConsecutiveFailures == 0 ? "ok" : "err"),

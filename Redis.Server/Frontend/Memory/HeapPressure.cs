@@ -9,13 +9,15 @@ namespace Redis.Server.Frontend.Memory;
 /// connection or a snapshot may.
 /// </summary>
 /// <remarks>
-/// The runtime's limit applies to committed memory, which includes gaps and empty regions. The runtime may refuse a
-/// large array rather than release that unused memory, so this class compacts the heap itself.
+/// The heap is judged in two ways. An allocation "fits" if the committed memory, including gaps and empty regions,
+/// stays Headroom below the runtime's limit. The runtime may refuse a large array rather than release those gaps, so
+/// this class compacts the heap itself. The heap is "full" if its objects alone leave the collector too little space
+/// (FullAt). ResidentLimit is a separate limit, on the whole process with its native memory.
 /// </remarks>
 internal sealed class HeapPressure
 {
     private const long MaxHeadroom = 128 << 20;
-    private const long LargeBytes = 4 << 20;
+    private const long LargeAllocationBytes = 4 << 20;
 
     // In a small heap, the young generation and the collector's tables need more than HeapBudget gives the collector.
     // They get an eighth of the heap, within these bounds.
@@ -49,7 +51,7 @@ internal sealed class HeapPressure
     private readonly List<(Func<bool> IsHolding, Action Release)> _holders = [];
     private readonly List<(Func<bool> IsHolding, Action Release)> _keepers = [];
     private long _dataLimit = MemoryBudget.Unlimited;
-    private long _measuredData;
+    private long _leastDataSinceMeasuring;
     private long _nextMeasurement;
 
     /// <summary>
@@ -79,15 +81,15 @@ internal sealed class HeapPressure
         _keepers.Add((isHolding, release));
     }
 
-    /// <summary>Whether the heap has space for this many more bytes. It may collect the garbage. Thread-safe.</summary>
+    /// <summary>Compacts the heap if the bytes do not fit yet, and returns whether they fit. Thread-safe.</summary>
     public static bool HasSpaceFor(long bytes)
     {
         ResidentLimit.OfProcess?.MakeSpaceFor(bytes);
-        if (IsBelowLimit(bytes))
+        if (FitsNow(bytes))
             return true;
 
         GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
-        return IsBelowLimit(bytes);
+        return FitsNow(bytes);
     }
 
     /// <summary>Asks the holders for memory until the bytes fit. Apply thread only.</summary>
@@ -96,13 +98,16 @@ internal sealed class HeapPressure
         ResidentLimit.OfProcess?.MakeSpaceFor(bytes);
         ReleaseKeepersIfFull();
 
-        if (IsBelowLimit(bytes))
+        if (FitsNow(bytes))
             return;
 
         // With little to gain, a collection for each small allocation would only stall the node.
-        bool mayGain = MeasureUnusedBytes(bytes) > Headroom || MayHaveGarbage()
+        bool mayGain = CompactableBytesFor(bytes) > Headroom || MayHaveGarbage()
             || _holders.Exists(static one => one.IsHolding());
-        if ((bytes >= LargeBytes || mayGain) && !HasSpaceFor(bytes))
+        if (bytes < LargeAllocationBytes && !mayGain)
+            return;
+
+        if (!HasSpaceFor(bytes))
             ReleaseUntil(HasSpaceFor, bytes);
     }
 
@@ -129,23 +134,16 @@ internal sealed class HeapPressure
     public void Measure(long data, long groupMemory)
     {
         long memory = Math.Max(HeapBytes, groupMemory);
-        long fullAt = FullAt(memory);
-        long nearlyFullAt = fullAt - (memory / MarginDivisor);
         long start = Platform.TickCount;
-        _measuredData = Math.Min(_measuredData, data); // growth counts from the lowest size since the last measurement
-        if (data - _measuredData < memory / MeasuredGrowthDivisor && start < _nextMeasurement)
+        _leastDataSinceMeasuring = Math.Min(_leastDataSinceMeasuring, data);
+        bool hasGrown = data - _leastDataSinceMeasuring >= memory / MeasuredGrowthDivisor;
+        if (!hasGrown && start < _nextMeasurement)
             return;
 
-        long minData = memory / LeastDataDivisor;
-        long live = data < minData ? 0 : FreeAndMeasureLiveBytes(memory, fullAt, nearlyFullAt);
-
-        // Scale the data down by the factor by which the live objects must shrink.
-        long dataLimit = MemoryBudget.Unlimited;
-        if (live > fullAt)
-            dataLimit = Math.Max(minData, (long)((double)data * nearlyFullAt / live));
-        Volatile.Write(ref _dataLimit, dataLimit);
-        _measuredData = data;
-        _nextMeasurement = start + Math.Max(MinMeasurementInterval, MeasurementSpacing * (Platform.TickCount - start));
+        Volatile.Write(ref _dataLimit, FreeAndFindDataLimit(data, memory));
+        _leastDataSinceMeasuring = data;
+        long duration = Platform.TickCount - start;
+        _nextMeasurement = start + Math.Max(MinMeasurementInterval, MeasurementSpacing * duration);
     }
 
     /// <summary>Asks one holder after the other, until the bytes fit. Apply thread only.</summary>
@@ -175,20 +173,30 @@ internal sealed class HeapPressure
         }
     }
 
-    /// <summary>
-    /// Frees what it can of a full heap, and returns the bytes of the remaining objects. Returns 0 for a large heap
-    /// that the last full collection did not leave nearly full, because a blocking collection would take too long.
-    /// </summary>
-    private long FreeAndMeasureLiveBytes(long memory, long fullAt, long nearlyFullAt)
+    private long FreeAndFindDataLimit(long data, long memory)
     {
-        long live = ProcessUsage.ObjectBytes;
-        if (live <= fullAt)
-            return live;
-        if (memory > MaxSmallHeap && MeasureSurvivors() < nearlyFullAt)
-            return 0;
+        long fullAt = FullAt(memory);
+        long nearlyFullAt = fullAt - (memory / MarginDivisor);
+        long minData = memory / LeastDataDivisor;
+        if (data < minData || ProcessUsage.ObjectBytes <= fullAt)
+            return MemoryBudget.Unlimited;
 
+        // A blocking collection of a large heap takes too long to be tried on what may be only garbage.
+        if (memory > MaxSmallHeap && SurvivorsOfLastFullCollection() < nearlyFullAt)
+            return MemoryBudget.Unlimited;
+
+        long live = FreeAndMeasureLiveBytes(fullAt);
+        if (live <= fullAt)
+            return MemoryBudget.Unlimited;
+
+        // Scale the data down by the factor by which the live objects must shrink.
+        return Math.Max(minData, (long)((double)data * nearlyFullAt / live));
+    }
+
+    private long FreeAndMeasureLiveBytes(long fullAt)
+    {
         GC.Collect();
-        live = ProcessUsage.ObjectBytes;
+        long live = ProcessUsage.ObjectBytes;
 
         // Release the memory that only this node holds before limiting any write.
         for (int i = 0; live > fullAt && i < _holders.Count; i++)
@@ -219,9 +227,9 @@ internal sealed class HeapPressure
     /// small allocation may then fail on any thread, and end the process.
     /// </summary>
     private static bool MayHaveGarbage() =>
-        HeapBytes <= MaxSmallHeap && ProcessUsage.ObjectBytes - MeasureSurvivors() > Headroom / 2;
+        HeapBytes <= MaxSmallHeap && ProcessUsage.ObjectBytes - SurvivorsOfLastFullCollection() > Headroom / 2;
 
-    private static long MeasureSurvivors()
+    private static long SurvivorsOfLastFullCollection()
     {
         GCMemoryInfo background = GC.GetGCMemoryInfo(GCKind.Background);
         GCMemoryInfo blocking = GC.GetGCMemoryInfo(GCKind.FullBlocking);
@@ -229,20 +237,21 @@ internal sealed class HeapPressure
         return latest.PromotedBytes;
     }
 
-    private static bool IsBelowLimit(long bytes) =>
-        bytes <= HeapBytes - Headroom - ProcessUsage.ObjectBytes - MeasureUnusedBytes(bytes);
+    private static bool FitsNow(long bytes) =>
+        bytes <= HeapBytes - Headroom - ProcessUsage.ObjectBytes - CompactableBytesFor(bytes);
 
     /// <summary>
     /// The committed memory without objects: what the last collection left unused, and what a background collection has
     /// freed since. Returns 0 for a small allocation in a large heap, which is not worth a compaction.
     /// </summary>
-    private static long MeasureUnusedBytes(long bytes)
+    private static long CompactableBytesFor(long bytes)
     {
-        bool isWorthCompacting = bytes >= LargeBytes || HeapBytes <= MaxSmallHeap;
+        bool isWorthCompacting = bytes >= LargeAllocationBytes || HeapBytes <= MaxSmallHeap;
         if (!isWorthCompacting || Platform.IsSimulated)
             return 0;
 
         GCMemoryInfo last = GC.GetGCMemoryInfo(GCKind.Any);
-        return last.TotalCommittedBytes - Math.Min(last.HeapSizeBytes - last.FragmentedBytes, ProcessUsage.ObjectBytes);
+        long objectBytesThen = last.HeapSizeBytes - last.FragmentedBytes;
+        return last.TotalCommittedBytes - Math.Min(objectBytesThen, ProcessUsage.ObjectBytes);
     }
 }

@@ -12,10 +12,7 @@ namespace Redis.Server.Frontend.Memory;
 /// the measured size of the process decides when to act. The number of connections only bounds how much of the shortage
 /// is attributed to them.
 /// </remarks>
-/// <param name="resident">
-/// The limit of the process. Its FreeBytes count garbage as free, and its UnusedBytes do not. IsOutgrown means that the
-/// process has survived above the assumed limit, which is then ignored.
-/// </param>
+/// <param name="resident">The limit of the whole process.</param>
 /// <param name="countClients">Returns the number of TLS clients.</param>
 /// <param name="closeClients">Closes up to this many of them, and returns how many it could.</param>
 /// <param name="logger">Gets a warning when a limit begins to apply.</param>
@@ -32,8 +29,8 @@ internal sealed class TlsMemory(
     // The kernel's memory for a socket counts towards the container too, but not towards the size of the process.
     private const int SocketBytes = 8 << 10;
 
-    // The allowance is the number of connections that fit into 1/16 of the container. Even a full node accepts them.
-    private const int AllowanceDivisor = 16;
+    // Even a full node accepts as many clients as fit into 1/16 of the container. Those beyond them are the "excess".
+    private const int GuaranteeDivisor = 16;
 
     // Measuring stops the process for a collection, so this many checks normally pass between two measurements.
     private const int MinChecks = 5;
@@ -44,22 +41,22 @@ internal sealed class TlsMemory(
     // If the remaining clients were exempt from closing, the next attempt waits for this many checks.
     private const int ExemptChecks = 100;
 
-    // Memory is worth measuring again when the number of clients has changed by 1/8 of the allowance.
+    // Memory is worth measuring again when the number of clients has changed by 1/8 of the guaranteed ones.
     private const int StepDivisor = 8;
 
-    private readonly int _allowance = (int)(resident.Container / AllowanceDivisor / ConnectionBytes);
+    private readonly int _guaranteedClients = (int)(resident.Container / GuaranteeDivisor / ConnectionBytes);
 
-    // New clients are refused below _minFree free bytes, and keys are evicted below _wantedFree. The latter leaves
-    // space for the young generation above the size at which the ResidentLimit collects.
-    private readonly long _minFree = (8 << 20) + (resident.Container / 64);
-    private readonly long _wantedFree = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
+    // Thresholds of free bytes. The second leaves space for the young generation above the size at which the
+    // ResidentLimit collects.
+    private readonly long _refuseBelow = (8 << 20) + (resident.Container / 64);
+    private readonly long _evictBelow = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
 
     private long _dataLimit = MemoryBudget.Unlimited;
     private int _checksSinceMeasuring = MinChecks;
     private bool _hasWarned;
     private bool _areClientsExempt; // the last attempt closed fewer clients than it asked for
 
-    // As of the last measurement: the number of clients, and the size of the data that would leave _wantedFree free.
+    // As of the last measurement: the number of clients, and the size of the data that would leave _evictBelow free.
     private int _measuredClients;
     private long _fittingData = MemoryBudget.Unlimited;
 
@@ -67,15 +64,25 @@ internal sealed class TlsMemory(
     public long DataLimit => Volatile.Read(ref _dataLimit);
 
     /// <summary>Whether new TLS clients are refused.</summary>
-    public bool IsExhausted => HasLessFreeThan(_minFree) && countClients() >= _allowance;
+    public bool IsExhausted => HasLessFreeThan(_refuseBelow) && countClients() >= _guaranteedClients;
 
-    /// <summary>Whether there is memory for this many handshakes at a time, of which one is about to begin.</summary>
+    // Garbage takes memory until the next release, so less may be free now than a release would leave.
+    private long FreeNow => resident.UnusedBytes;
+
+    private long FreeAfterRelease => resident.FreeBytes;
+
+    // A process that has survived above its assumed limit must have a higher one, so nothing is enforced.
+    private bool IsLimitUnknown => resident.IsOutgrown;
+
+    /// <summary>
+    /// Makes space for a handshake that is about to begin, and returns whether this many fit at a time.
+    /// </summary>
     public bool MayShakeHands(int pending)
     {
         resident.MakeSpaceFor(HandshakeBytes);
         if (IsExhausted)
             return false;
-        return pending <= _allowance || resident.IsOutgrown || (long)pending * HandshakeBytes <= resident.UnusedBytes;
+        return pending <= _guaranteedClients || IsLimitUnknown || (long)pending * HandshakeBytes <= FreeNow;
     }
 
     /// <summary>
@@ -94,9 +101,9 @@ internal sealed class TlsMemory(
     public void Check(long data, long? maxData)
     {
         int clients = countClients();
-        int excess = clients - _allowance;
+        int excess = clients - _guaranteedClients;
         _checksSinceMeasuring = Math.Min(_checksSinceMeasuring + 1, MaxChecks);
-        if (excess < 0 || resident.IsOutgrown)
+        if (excess < 0 || IsLimitUnknown)
         {
             _measuredClients = clients;
             _fittingData = MemoryBudget.Unlimited;
@@ -107,15 +114,11 @@ internal sealed class TlsMemory(
         long leastData = LeastDataFor(maxData, excess);
         bool wasLimited = IsExhausted || DataLimit < maxData; // the comparison is false without maxData
         bool mayClose = !_areClientsExempt || _checksSinceMeasuring >= ExemptChecks;
-        if ((mayClose && MustClose(clients)) || IsWorthMeasuring(clients, wasLimited, data, leastData))
+        bool expectsToClose = mayClose && MustClose(clients);
+        if (expectsToClose || IsWorthMeasuring(clients, wasLimited, data, leastData))
         {
-            // Measuring releases all garbage and updates FreeBytes, so MustClose is evaluated again below.
-            resident.ReleaseFor(bytes: 0);
-            long free = resident.FreeBytes;
-            _checksSinceMeasuring = 0;
-            _measuredClients = clients;
-            _fittingData = data + free - _wantedFree;
-
+            // The release may free enough, so MustClose is evaluated again.
+            long free = ReleaseAndMeasure(clients, data);
             _areClientsExempt = false;
             if (MustClose(clients))
                 CloseExcessClients(excess, free);
@@ -126,10 +129,17 @@ internal sealed class TlsMemory(
         WarnOnce(clients, refusesOrEvicts, wasLimited);
     }
 
-    /// <summary>
-    /// The data that eviction must leave. It never evicts more than the connections beyond the allowance can take, or
-    /// more than half of the cache.
-    /// </summary>
+    private long ReleaseAndMeasure(int clients, long data)
+    {
+        resident.ReleaseFor(bytes: 0); // releases all garbage, whatever the argument
+        long free = FreeAfterRelease;
+        _checksSinceMeasuring = 0;
+        _measuredClients = clients;
+        _fittingData = data + free - _evictBelow;
+        return free;
+    }
+
+    /// <summary>Eviction frees at most what the excess clients can take, and at most half of the cache.</summary>
     private static long LeastDataFor(long? maxData, int excess)
     {
         if (maxData is not { } most)
@@ -138,36 +148,45 @@ internal sealed class TlsMemory(
         return Math.Max(most / 2, most - ((long)excess * ConnectionBytes));
     }
 
-    /// <summary>Closes enough clients to get back to three quarters of the minimum of free memory.</summary>
+    /// <summary>Closes enough clients to bring the free memory back to three quarters of _refuseBelow.</summary>
     private void CloseExcessClients(int excess, long free)
     {
-        long missingBytes = (_minFree * 3 / 4) - free;
+        long missingBytes = (_refuseBelow * 3 / 4) - free;
         int tooMany = (int)Math.Clamp(missingBytes / ConnectionBytes, 0, excess);
         int closed = closeClients(tooMany);
         _areClientsExempt = closed < tooMany;
     }
 
     // The threshold for closing clients is well below that for refusing them, so accepting one does not close another.
-    private bool MustClose(int clients) =>
-        clients > _allowance && HasLessFreeThan(Math.Min((long)clients * SocketBytes, _minFree / 2));
+    private bool MustClose(int clients)
+    {
+        long kernelBytes = (long)clients * SocketBytes;
+        long closeBelow = Math.Min(kernelBytes, _refuseBelow / 2);
+        return clients > _guaranteedClients && HasLessFreeThan(closeBelow);
+    }
 
-    private bool HasLessFreeThan(long bytes) => resident.FreeBytes < bytes && !resident.IsOutgrown;
+    private bool HasLessFreeThan(long bytes) => FreeAfterRelease < bytes && !IsLimitUnknown;
 
     private bool IsWorthMeasuring(int clients, bool isLimited, long data, long leastData)
     {
-        int step = Math.Max(_allowance / StepDivisor, 1);
-        int added = clients - _measuredClients;
-        long stepBytes = (long)step * ConnectionBytes;
-
-        // A lower limit is of no use until the data has come down to the last one. Keys may be exempt from eviction.
-        bool mayEvictMore = _fittingData > leastData && data - stepBytes <= _fittingData;
         if (_checksSinceMeasuring < MinChecks)
             return false;
-        if (added >= step && resident.UnusedBytes < _wantedFree)
+
+        int step = Math.Max(_guaranteedClients / StepDivisor, 1);
+        bool haveClientsArrived = clients - _measuredClients >= step;
+        if (haveClientsArrived && FreeNow < _evictBelow)
             return true;
-        if (mayEvictMore && resident.FreeBytes < _wantedFree - stepBytes)
+
+        // A lower limit is of no use until the data has come down to the last one. Keys may be exempt from eviction.
+        long stepBytes = (long)step * ConnectionBytes;
+        bool hasReachedLastLimit = data - stepBytes <= _fittingData;
+        bool mayLowerLimit = _fittingData > leastData;
+        if (hasReachedLastLimit && mayLowerLimit && FreeAfterRelease < _evictBelow - stepBytes)
             return true;
-        return isLimited && (added <= -step || _checksSinceMeasuring >= MaxChecks);
+
+        bool haveClientsLeft = _measuredClients - clients >= step;
+        bool mayLiftLimit = haveClientsLeft || _checksSinceMeasuring >= MaxChecks;
+        return isLimited && mayLiftLimit;
     }
 
     private void WarnOnce(int clients, bool refusesOrEvicts, bool wasLimited)
@@ -182,6 +201,9 @@ internal sealed class TlsMemory(
         }
 
         // Warn again only after a check at which no limit applied.
-        _hasWarned = refusesOrEvicts || (_hasWarned && wasLimited);
+        if (refusesOrEvicts)
+            _hasWarned = true;
+        else if (!wasLimited)
+            _hasWarned = false;
     }
 }

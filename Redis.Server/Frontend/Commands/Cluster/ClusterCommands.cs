@@ -42,7 +42,8 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             self => (client, _, reply) => self.SetFollowerReads(client, true, reply)),
         new Local("readwrite", 1, CommandFlags.Fast | Flags, AclCategories.Connection,
             self => (client, _, reply) => self.SetFollowerReads(client, false, reply)),
-        new Local("asking", 1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection, self => self.Ask)
+        new Local("asking", 1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection,
+            self => self.SetAsking)
         { IsNeverQueued = true },
     ];
 
@@ -51,8 +52,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private delegate void ClientIndependentHandler(GroupMembers members, CommandArgs args, RespWriter reply);
 
-    /// <summary>Handles ASKING.</summary>
-    private void Ask(ClientConnection client, CommandArgs args, RespWriter reply)
+    private void SetAsking(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (RefuseIfStandalone(client.Session, reply))
             return;
@@ -87,7 +87,10 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             handler(group.Members, args, reply);
     };
 
-    /// <summary>Wraps a subcommand from which cluster clients learn the nodes and their roles.</summary>
+    /// <summary>
+    /// Wraps a subcommand from which cluster clients learn the nodes and their roles. It may be refused to
+    /// StackExchange.Redis, which would otherwise leave its configured address for the leader.
+    /// </summary>
     private GroupHandler UnlessTopologyHidden(GroupHandler handler) => (client, members, args, reply) =>
     {
         if (role.HidesTopology(client.Session))
@@ -132,48 +135,51 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         new(name, arity, flags, AclCategories.None, self => self.WhenIndexed(self.RequireMembership(handler(self))))
         { InTransaction = self => self.RequireMembership(handler(self)), ReadsReplicatedState = true };
 
-    private LocalHandler WhenIndexed(LocalReplyHandler answer)
+    private LocalHandler WhenIndexed(LocalReplyHandler answer) => (client, args, reply) =>
     {
-        return AnswerOrDefer;
+        if (RefuseIfStandalone(client.Session, reply))
+            return LocalResult.Replied;
 
-        LocalResult AnswerOrDefer(ClientConnection client, CommandArgs args, RespWriter reply)
+        if (slotIndexer.GetOrCreate().IsComplete)
         {
-            if (RefuseIfStandalone(client.Session, reply))
-                return LocalResult.Replied;
-
-            if (slotIndexer.GetOrCreate().IsComplete)
-            {
-                answer(client, args, reply);
-                return LocalResult.Replied;
-            }
-
-            byte[] frame = args.Frame.ToArray();
-            IndexNextSlice(client, deferredReply =>
-            {
-                RequestParser parser = new();
-                parser.Parse(frame, out _);
-                answer(client, parser.Args(frame), deferredReply);
-            });
-            return LocalResult.Deferred;
+            answer(client, args, reply);
+            return LocalResult.Replied;
         }
 
-        // Post may run its action inline. Posting each slice from the thread pool keeps a network thread from running
-        // all slices in a row.
-        void IndexNextSlice(ClientConnection client, Action<RespWriter> writeReply) =>
-            Platform.Queue<object?>(_ =>
+        byte[] frame = args.Frame.ToArray();
+        IndexNextSlice(client, deferredReply =>
+        {
+            RequestParser parser = new();
+            parser.Parse(frame, out _);
+            answer(client, parser.Args(frame), deferredReply);
+        });
+        return LocalResult.Deferred;
+    };
+
+    // Post may run its action inline. Posting each slice from the thread pool keeps a network thread from running all
+    // slices in a row.
+    private void IndexNextSlice(ClientConnection client, Action<RespWriter> writeReply) =>
+        Platform.Queue<object?>(_ =>
+        {
+            applyLoop.Post(() =>
             {
-                applyLoop.Post(() =>
-                {
-                    slotIndexer.Step();
-                    if (slotIndexer.IsIndexing)
-                        IndexNextSlice(client, writeReply);
-                    else
-                        client.Complete(writeReply);
-                });
-            }, null);
+                slotIndexer.Step();
+                if (slotIndexer.IsIndexing)
+                    IndexNextSlice(client, writeReply);
+                else
+                    client.Complete(writeReply);
+            });
+        }, null);
+
+    // Inside MULTI a subcommand has not waited for the index, so the rest of it is built at once.
+    private SlotIndex GetCompleteIndex()
+    {
+        SlotIndex index = slotIndexer.GetOrCreate();
+        index.Complete();
+        return index;
     }
 
-    /// <summary>Replies with an error and returns true if this node is not a cluster member yet.</summary>
+    /// <summary>Like RefuseIfStandalone, but also refuses while this node is not a member of a cluster yet.</summary>
     private bool RefuseIfNoCluster(ClientSession? session, RespWriter reply)
     {
         if (RefuseIfStandalone(session, reply))
@@ -247,11 +253,11 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             reply.BulkString("nodes"u8);
             reply.ArrayHeader(shard.Nodes.Count);
             foreach (NodeView node in shard.Nodes)
-                ShowNode(node, options, reply);
+                WriteShardNode(node, options, reply);
         }
     }
 
-    private static void ShowNode(in NodeView node, ServerOptions options, RespWriter reply)
+    private static void WriteShardNode(in NodeView node, ServerOptions options, RespWriter reply)
     {
         // With both kinds of port, "port" is the plain one, and the other is reported as "tls-port".
         bool hasBoth = ClientPorts.HasPlainAndTls(options);
@@ -289,7 +295,11 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             {
                 text.Append(Describe(client, node, shard, members));
                 if (node.IsLeader)
-                    AppendSlots(text, shard, IsSelf(node, members) ? hooks.Topology : null);
+                {
+                    AppendSlots(text, shard);
+                    if (IsSelf(node, members) && hooks.Topology is { } topology)
+                        AppendMigrations(text, shard, topology);
+                }
 
                 text.Append('\n'); // no CR, which clients would read as part of the slot list
             }
@@ -336,21 +346,17 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private static bool IsSelf(in NodeView node, GroupMembers members) => node.Id == members.NameOf(members.Self);
 
-    /// <summary>
-    /// Appends a leader's slots. <paramref name="topology"/> is passed only for this node's own line, which also lists
-    /// its migrating and importing slots.
-    /// </summary>
-    private static void AppendSlots(StringBuilder text, ShardView shard, ITopology? topology)
+    private static void AppendSlots(StringBuilder text, ShardView shard)
     {
         foreach (SlotRange range in shard.VisibleRanges)
         {
             text.Append(CultureInfo.InvariantCulture, $" {range.First}");
             text.Append(range.Last > range.First ? $"-{range.Last}" : "");
         }
+    }
 
-        if (topology is null)
-            return;
-
+    private static void AppendMigrations(StringBuilder text, ShardView shard, ITopology topology)
+    {
         foreach (SlotRange range in shard.Ranges.Where(range => range.Role != SlotRole.Stable))
         {
             bool isMigrating = range.Role == SlotRole.Migrating;
@@ -401,9 +407,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             return;
         }
 
-        SlotIndex index = slotIndexer.GetOrCreate();
-        index.Complete();
-        reply.Integer(index.CountOf((int)slot));
+        reply.Integer(GetCompleteIndex().CountOf((int)slot));
     }
 
     private void GetKeysInSlot(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
@@ -418,8 +422,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
         }
 
         Keyspace keyspace = databases[0];
-        SlotIndex index = slotIndexer.GetOrCreate();
-        index.Complete();
+        SlotIndex index = GetCompleteIndex();
         int[] keys =
             [.. index.KeysOf((int)slot).Where(i => !keyspace.IsExpiredAt(i)).Take((int)Math.Min(count, int.MaxValue))];
         reply.ArrayHeader(keys.Length);
@@ -429,8 +432,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
 
     private void SlotStats(ClientConnection client, GroupMembers members, CommandArgs args, RespWriter reply)
     {
-        SlotIndex index = slotIndexer.GetOrCreate();
-        index.Complete();
+        SlotIndex index = GetCompleteIndex();
         SlotStatistics.Reply(
             ShardsOf(members).Where(static shard => shard.IsOwn).SelectMany(shard => shard.VisibleRanges),
             index, args, reply);

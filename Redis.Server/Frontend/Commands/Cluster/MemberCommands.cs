@@ -26,6 +26,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
         {
             // RAFT.NODE CLIENTS acts for a client of another member, to which this node's CLIENT PAUSE does not apply.
             IgnoresPauseIf = static args => args.Is(1, "clients"u8),
+            // UNBLOCK waits until its target's earlier requests have taken effect.
             AwaitedClientAt = UnblockedIdPosition,
         },
     ];
@@ -59,7 +60,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
 
         if (args.Is(1, "drain"u8) && args.Count == 2)
         {
-            _ = DrainAsync(client);
+            _ = AnswerDrainAsync(client);
             return LocalResult.Deferred;
         }
 
@@ -107,7 +108,8 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             case ("remove", 4) when args.Is(3, "force"u8):
                 if (!TryParseId(args[2], minId: 1, reply, out int removed))
                     return LocalResult.Replied;
-                return Remove(client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 }, [removed]);
+                return DrainThenSubmit(
+                    client, new(MembershipChange.Remove, removed) { Force = args.Count == 4 }, leaving: [removed]);
             case ("remove", 4):
                 return reply.Fail(Errors.Syntax);
             case ("add" or "move" or "remove" or "instance" or "role" or "replace", _):
@@ -189,7 +191,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             pairs.Add((voter, successor));
         }
 
-        return Remove(
+        return DrainThenSubmit(
             client, new(MembershipChange.Replace, 0) { Replacements = pairs }, [.. pairs.Select(pair => pair.Voter)]);
     }
 
@@ -197,12 +199,12 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     /// Like <see cref="Submit"/>, but first lets the leaving members answer their writes in flight, because they will
     /// not learn what is committed afterwards.
     /// </summary>
-    private LocalResult Remove(ClientConnection client, MembershipRequest request, int[] leaving)
+    private LocalResult DrainThenSubmit(ClientConnection client, MembershipRequest request, int[] leaving)
     {
-        _ = RemoveAsync();
+        _ = RunAsync();
         return LocalResult.Deferred;
 
-        async Task RemoveAsync()
+        async Task RunAsync()
         {
             Task drained = Task.WhenAll(leaving.Distinct().Select(RequestDrainAsync));
             await Task.WhenAny(drained, Platform.Delay(options.Raft.ElectionTimeout / 2))
@@ -230,7 +232,7 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
     }
 
     /// <summary>DRAIN, which the leader sends before it removes this node. Replies 1 if no write is left.</summary>
-    private async Task DrainAsync(ClientConnection client)
+    private async Task AnswerDrainAsync(ClientConnection client)
     {
         bool isDrained = await clients.PauseAsync(options.Raft.ElectionTimeout).ConfigureAwait(false);
         client.Complete(reply => reply.Integer(isDrained));
@@ -249,18 +251,12 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
             .WhenAll(others.Select(member => nodeClient.GetHealthAsync(member.Address, limit.Token)))
             .ConfigureAwait(false);
 
-        // A health reply does not prove that the node at a member's address is that member; only the Raft link does.
-        // Nor does a missing reply prove that the member is down: after a change of certificate authority, a new
-        // connection may be refused while the existing link still works.
         int running = 0;
         List<int> ready = [];
         foreach ((Member member, string? reply) in others.Zip(health))
         {
             bool isLinked = group.IsConnected(member.Id);
-            bool isRunning = reply is null
-                ? isLinked && !group.IsSilent(member.Id)
-                : isLinked || IsLoading(reply);
-            if (isRunning)
+            if (IsRunning(member.Id, isLinked, reply))
                 running++;
 
             if (isLinked && reply?.EndsWith(" ready", StringComparison.Ordinal) == true)
@@ -278,8 +274,17 @@ internal sealed class MemberCommands(ServerOptions options, IGroupView group, Cl
 
         string verdict = StopCheck.Describe(StopCheck.Decide(isVoter, others.Length, running, ready.Count, unable));
         client.Complete(reply => reply.BulkString(verdict));
+    }
 
-        static bool IsLoading(string health) => health.EndsWith(" loading", StringComparison.Ordinal);
+    private bool IsRunning(int member, bool isLinked, string? healthReply)
+    {
+        // A missing reply does not prove that the member is down. After a change of certificate authority, a new
+        // connection may be refused while the existing link still works.
+        if (healthReply is null)
+            return isLinked && !group.IsSilent(member);
+
+        // Only the link proves that the node at this address is the member, but a loading node may have no link yet.
+        return isLinked || healthReply.EndsWith(" loading", StringComparison.Ordinal);
     }
 
     /// <summary>Whether all members support the features of a version. If not, writes an error reply.</summary>

@@ -180,12 +180,12 @@ internal sealed class RaftSection(OptionTable table)
             + "auto: twice the latest snapshot, and at least 128000000, which CONFIG GET reports."));
 
     /// <summary>
-    /// The limit of the log's size before LogLimitAfter adds anything for a large snapshot. If raft.log-max-file-size
-    /// is a number, this is that number. With auto (the default), it is 128 MB, or TmpfsLogCap if that is less. The 128
-    /// MB come from a hidden option in Failures, so that tests can lower them.
+    /// The limit of the log's size while the snapshot is small: raft.log-max-file-size if that is a number. With auto,
+    /// it is LogAutoMinSize (128 MB, unless a test lowers it), or TmpfsLogCap if that is less.
     /// </summary>
-    public long BaseLogLimit => _logMaxFileSize.IsDefault
-        ? Math.Min(Failures.LogAutoMinSize, TmpfsLogCap ?? long.MaxValue) : _logMaxFileSize.Value;
+    public long BaseLogLimit => IsLogLimitAutomatic ? WithinTmpfsCap(Failures.LogAutoMinSize) : _logMaxFileSize.Value;
+
+    private bool IsLogLimitAutomatic => _logMaxFileSize.IsDefault;
 
     /// <summary>
     /// The most bytes that the automatic limit may reach if the log is on a tmpfs, where it counts against the
@@ -203,10 +203,14 @@ internal sealed class RaftSection(OptionTable table)
     /// </summary>
     public long LogLimitAfter(long snapshotBytes)
     {
-        long wanted = Math.Min(2 * snapshotBytes, TmpfsLogCap ?? long.MaxValue);
-        return BaseLogLimit
-            + (_logMaxFileSize.IsDefault ? Math.Clamp(wanted - BaseLogLimit, 0, MaxLogGrowth()) : 0);
+        if (!IsLogLimitAutomatic)
+            return BaseLogLimit;
+
+        long wanted = WithinTmpfsCap(2 * snapshotBytes);
+        return BaseLogLimit + Math.Clamp(wanted - BaseLogLimit, 0, MaxLogGrowth());
     }
+
+    private long WithinTmpfsCap(long bytes) => Math.Min(bytes, TmpfsLogCap ?? long.MaxValue);
 
     private readonly MemoryOption _logMaxCacheSize = table.Add(new MemoryOption(
         "raft.log-max-cache-size", 64_000_000, 0, OptionFlags.None,
