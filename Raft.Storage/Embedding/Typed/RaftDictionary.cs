@@ -18,9 +18,12 @@ namespace Raft.Storage;
 /// copy.</typeparam>
 public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<long>
 {
+    // The result of an entry is the version of its change, or else this.
+    private const long Unchanged = 0;
+
     private readonly ValueCodec<TValue> _values;
     private readonly ChangeSignal _changed = new();
-    private volatile DictionaryState _state = DictionaryState.Empty;
+    private volatile DictionaryState _state = DictionaryState.Empty; // immutable: each change replaces it
     private volatile RaftNode<long>? _node;
 
     /// <summary>
@@ -46,10 +49,8 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public RaftDictionary(IRaftSerializer serializer)
     {
         ArgumentNullException.ThrowIfNull(serializer);
-
-        // The last callback tells whether a member may run release 0.5.0, which reads only the first form of images.
-        _values = new ValueCodec<TValue>(serializer, GetType(), () => _node?.Logger ?? NullLogger.Instance,
-            () => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion);
+        _values = new ValueCodec<TValue>(
+            serializer, GetType(), () => _node?.Logger ?? NullLogger.Instance, MayMemberRunRelease05);
     }
 
     private RaftNode<long> Node => _node ?? throw NodeBinding.Unbound(this);
@@ -60,7 +61,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     public async Task<RaftDictionaryItem<TValue>?> GetAsync(string key, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(key);
-        DictionaryState state = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        DictionaryState state = await ReadStateAsync(cancellationToken).ConfigureAwait(false);
         return state.Find(key) is { } item ? Decode(item) : null;
     }
 
@@ -86,7 +87,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     {
         ArgumentNullException.ThrowIfNull(prefix);
         Task<DictionaryState> reading =
-            local ? Node.ReadLocalAsync(() => _state, cancellationToken) : ReadAsync(cancellationToken);
+            local ? Node.ReadLocalAsync(() => _state, cancellationToken) : ReadStateAsync(cancellationToken);
         DictionaryState state = await reading.ConfigureAwait(false);
         return new([.. state.StartingWith(prefix).Select(Decode)], state.Version);
     }
@@ -111,7 +112,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     {
         ArgumentOutOfRangeException.ThrowIfNegative(expectedVersion);
         long version = await ProposeSetAsync(key, value, expectedVersion, cancellationToken).ConfigureAwait(false);
-        return version == 0 ? null : version;
+        return version == Unchanged ? null : version;
     }
 
     /// <summary>Removes a key.</summary>
@@ -125,7 +126,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         ArgumentNullException.ThrowIfNull(key);
         ArgumentOutOfRangeException.ThrowIfNegative(expectedVersion ?? 0, nameof(expectedVersion));
         byte[] command = DictionaryState.Command(key, expectedVersion ?? DictionaryState.AnyVersion, removes: true);
-        return await Node.ProposeEntryAsync(command, token: null, cancellationToken).ConfigureAwait(false) != 0;
+        return await Node.ProposeEntryAsync(command, token: null, cancellationToken).ConfigureAwait(false) != Unchanged;
     }
 
     /// <summary>
@@ -146,7 +147,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     {
         ArgumentNullException.ThrowIfNull(prefix);
         ArgumentOutOfRangeException.ThrowIfNegative(afterVersion ?? 0, nameof(afterVersion));
-        DictionaryState state = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        DictionaryState state = await ReadStateAsync(cancellationToken).ConfigureAwait(false);
         if (afterVersion > state.Version)
             throw new RaftWatchEndedException($"the dictionary has not reached version {afterVersion}");
 
@@ -169,7 +170,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     void INodeBound<long>.Bind(RaftNode<long> node)
     {
         _node = node;
-        _ = node.Completion.ContinueWith(_ => _changed.Notify(), Platform.Pool);
+        _ = node.Completion.ContinueWith(_ => _changed.Notify(), Platform.Pool); // a stop ends the watches
     }
 
     void INodeBound<long>.Reset()
@@ -178,8 +179,11 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         _state = DictionaryState.Empty;
     }
 
+    // KeyOf throws unless the payload is a command of a dictionary.
     void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) => DictionaryState.KeyOf(payload.Span, out _);
 
+    // With JSON options, a value is stored as an "image" of its object graph, which releases before 0.5.0 cannot read.
+    // While a cluster may have such members, EncodeForUpgrade writes their form instead.
     int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) =>
         _values.IsImage(payload[DictionaryState.ValueOffset(payload)..]) ? NodeCodec.ImagesVersion : 0;
 
@@ -191,15 +195,15 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
 
     bool IStateMachine<long>.KeepsPayloads => false;
 
-    // Proposals are checked, so an unreadable entry was acknowledged by another state machine, and must not be skipped.
+    // CheckPayload keeps invalid proposals out of the log. An entry that throws was therefore written for another state
+    // machine, and must not pass as a refused command.
     bool IStateMachine<long>.IsRefusal(Exception exception) => false;
 
-    // The result is the version of the change, or 0 if nothing has changed.
     long IStateMachine<long>.Apply(in LogEntry entry)
     {
         DictionaryState next = _state.Apply(entry.Payload.Span, entry.Id.Term);
         if (next.Version == _state.Version)
-            return 0;
+            return Unchanged;
 
         Publish(next);
         return next.Version;
@@ -218,7 +222,9 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         ?? throw new RaftWatchEndedException(
             $"the changes after version {version} are no longer kept, or that version was lost in a restore");
 
-    private Task<DictionaryState> ReadAsync(CancellationToken cancellation) =>
+    private bool MayMemberRunRelease05() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
+
+    private Task<DictionaryState> ReadStateAsync(CancellationToken cancellation) =>
         Node.ReadAsync(() => _state, cancellation);
 
     private Task<long> ProposeSetAsync(string key, TValue value, long expectedVersion, CancellationToken cancellation)
@@ -255,7 +261,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
             if (!changed.IsCompleted)
-                await ConfirmSilenceAsync(cancellation).ConfigureAwait(false);
+                await ThrowIfCutOffAsync(cancellation).ConfigureAwait(false);
         }
     }
 
@@ -263,11 +269,11 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     /// Ends the watch if a linearizable read fails. Only such a read distinguishes a dictionary without changes from a
     /// node that misses them.
     /// </summary>
-    private async Task ConfirmSilenceAsync(CancellationToken cancellation)
+    private async Task ThrowIfCutOffAsync(CancellationToken cancellation)
     {
         try
         {
-            await ReadAsync(cancellation).ConfigureAwait(false);
+            await ReadStateAsync(cancellation).ConfigureAwait(false);
         }
         catch (Exception exception) when (exception is RaftUnavailableException or ObjectDisposedException)
         {

@@ -12,20 +12,21 @@ namespace Raft.Storage.Typed;
 /// written and read back in memory.
 /// </summary>
 /// <remarks>
-/// With JSON options, the state is stored as an image, which is the exact JSON of its object graph. A program with a
-/// custom serializer has no images, and that serializer's output is stored instead.
+/// The state is stored in one of three forms. With JSON options, it is an "image": the exact JSON of its object graph.
+/// While a member may run release 0.3.0 or 0.4.0, it is the "legacy JSON" of those releases instead. With a custom
+/// serializer, it is always that serializer's output, and Image, Legacy and LegacyReader are null.
 /// </remarks>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
 /// <param name="current">The state. It is first called before any entry is applied.</param>
 /// <param name="logger">Gets the reason why no snapshot can be taken.</param>
-/// <param name="hasOlderReaders">See <see cref="ImageFormat.HasOlderReaders"/>.</param>
+/// <param name="hasOlderReaders">Whether a member may run release 0.5.0, which reads only earlier images.</param>
 internal sealed class StateCodec<TState>(
     IRaftSerializer serializer, Type owner, Func<TState> current, Func<ILogger> logger, Func<bool> hasOlderReaders)
 {
     // A snapshot is one of these bytes, then the timers, then the state.
-    private const byte SerializerFormat = 1; // by a custom serializer, or as the JSON of releases 0.3.0 and 0.4.0
-    private const byte ExactFormat = 2; // an image; since protocol 5
+    private const byte SerializerFormatTag = 1; // by a custom serializer, or as legacy JSON
+    private const byte ImageFormatTag = 2; // since protocol 5
 
     // The protocols of the two releases that have changed the digests.
     private const int ProtocolOfRelease06 = NodeCodec.ContentVersion;
@@ -35,7 +36,7 @@ internal sealed class StateCodec<TState>(
     private const int MaxTrialBytes = 256 * 1024;
 
     private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
-    private byte[]? _initial;
+    private byte[]? _initialBytes;
     private long _commands;
     private bool _isLarge; // a trial has exceeded MaxTrialBytes, so OnApplied runs no more
     private volatile string? _loss;
@@ -46,7 +47,10 @@ internal sealed class StateCodec<TState>(
     /// <summary>Why the initial state, or any state of its type, cannot be stored; null if it can.</summary>
     public string? InitialLoss { get; private set; }
 
-    /// <summary>The protocol that introduced this program's digests from JSON; 0 for a custom serializer.</summary>
+    /// <summary>
+    /// Identifies how the library computes this program's digests, so that only like digests are compared. It is the
+    /// protocol of the release that last changed that, or 0 for a custom serializer.
+    /// </summary>
     public int DigestProtocol
     {
         get
@@ -62,13 +66,12 @@ internal sealed class StateCodec<TState>(
         }
     }
 
-    // The JSON of release 0.4.0. Like LegacyReader and Image, it is null for a custom serializer.
-    private LegacyFormat? Legacy =>
-        field ??= _json?.Extend(typeof(TState), _initial is null ? current() : ReadInitial());
+    private LegacyFormat? Legacy => field ??= _json?.Extend(typeof(TState), InitialOrCurrent());
 
-    // A program that was compiled for an earlier release has always ignored unknown members, and must still start.
-    private LegacyFormat? LegacyReader => field ??= _json?.Extend(
-        typeof(TState), _initial is null ? current() : ReadInitial(), isStrict: !_json.IsEarlierProgram(owner));
+    // Unlike Legacy, this refuses unknown members. The exception is a program that was compiled for release 0.4.0 or
+    // earlier, which has always ignored them and must still start.
+    private LegacyFormat? LegacyReader =>
+        field ??= _json?.Extend(typeof(TState), InitialOrCurrent(), isStrict: !_json.IsEarlierProgram(owner));
 
     // The first use takes the current state to be the initial one. SaveInitial makes that use, before any entry.
     private ImageFormat? Image => field ??= _json is null ? null : CreateImage(_json);
@@ -79,14 +82,14 @@ internal sealed class StateCodec<TState>(
         try
         {
             InitialLoss = Image?.FindFault();
-            _initial = Image?.ToBytes(current()) ?? serializer.ToBytes(current());
+            _initialBytes = Image?.ToBytes(current()) ?? serializer.ToBytes(current());
             if (Image is null)
-                serializer.ReadBack(new MemoryStream(_initial), current());
+                serializer.ReadBack(new MemoryStream(_initialBytes), current());
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
             // A custom serializer's failure is not reported, because it might affect only the empty state.
-            _initial = null;
+            _initialBytes = null;
             if (Image is not null)
                 InitialLoss ??= exception.Message;
         }
@@ -95,15 +98,15 @@ internal sealed class StateCodec<TState>(
     /// <exception cref="InvalidOperationException">The initial state could not be saved.</exception>
     public TState ReadInitial()
     {
-        if (_initial is null)
+        if (_initialBytes is null)
         {
             throw new InvalidOperationException(
                 $"This {owner.DisplayName()} has the state of an earlier node. Give each node a new instance.");
         }
 
         if (Image is null)
-            return serializer.FromBytes<TState>(_initial);
-        return (TState)Image.Read(_initial)!;
+            return serializer.FromBytes<TState>(_initialBytes);
+        return (TState)Image.Read(_initialBytes)!;
     }
 
     /// <param name="state">The state.</param>
@@ -122,18 +125,18 @@ internal sealed class StateCodec<TState>(
 
             using ChunkStream? verified = BufferUnlessImage(state, needsLegacyJson, isBackup);
             bool isImage = verified is null;
-            snapshot.WriteByte(isImage ? ExactFormat : SerializerFormat);
+            snapshot.WriteByte(isImage ? ImageFormatTag : SerializerFormatTag);
             writeTimers(snapshot);
             if (isImage)
                 Image!.WriteRestorable(snapshot, state);
 
             verified?.Seek(0, SeekOrigin.Begin);
             verified?.CopyTo(snapshot);
-            Report(null);
+            SetAndLogLoss(null);
         }
         catch (SerializationException exception)
         {
-            Report(exception.Message);
+            SetAndLogLoss(exception.Message);
             throw new IOException($"A snapshot would not restore the state: {exception.Message}", exception);
         }
     }
@@ -142,15 +145,15 @@ internal sealed class StateCodec<TState>(
     // null if the state is to be written as an image, straight to the snapshot.
     private ChunkStream? BufferUnlessImage(TState state, bool needsLegacyJson, bool isBackup) =>
         Image is null ? WriteCustom(state)
-        : needsLegacyJson ? WriteForUpgrade(state, mayUseImage: isBackup)
+        : needsLegacyJson ? WriteLegacyJson(state, mayUseImage: isBackup)
         : null;
 
     /// <exception cref="SerializationException">This build has no place for a part of the state.</exception>
     public TState Read(Stream snapshot, ReplicatedTimers timers, out bool isImage)
     {
         int format = snapshot.ReadByte();
-        isImage = format == ExactFormat && Image is not null;
-        if (format != SerializerFormat && !isImage)
+        isImage = format == ImageFormatTag && Image is not null;
+        if (format != SerializerFormatTag && !isImage)
             throw new InvalidDataException("The snapshot was written by another state machine, or by a later release.");
 
         timers.Restore(snapshot);
@@ -184,7 +187,7 @@ internal sealed class StateCodec<TState>(
 
         string? loss = RunTrial(state, MaxTrialBytes, out _isLarge);
         if (!_isLarge)
-            Report(loss);
+            SetAndLogLoss(loss);
     }
 
     /// <summary>Describes what a snapshot would lose now; null if nothing.</summary>
@@ -197,7 +200,7 @@ internal sealed class StateCodec<TState>(
             return DigestWriter.TryCapture(Image, state, limit);
 
         // A program that was compiled before release 0.6.0 has not marked its private caches, which differ between
-        // nodes.
+        // nodes. So only what its own JSON options write is digested.
         using ChunkStream json = new(limit);
         try
         {
@@ -251,6 +254,8 @@ internal sealed class StateCodec<TState>(
         }
     }
 
+    private TState InitialOrCurrent() => _initialBytes is null ? current() : ReadInitial();
+
     private ImageFormat CreateImage(JsonRaftSerializer json)
     {
         ImageFormat image = new(json.Describe(typeof(TState), owner, ImagePurpose.State), typeof(TState), logger)
@@ -279,10 +284,10 @@ internal sealed class StateCodec<TState>(
     }
 
     /// <summary>
-    /// Writes the JSON of release 0.4.0, if that release's reader restores the state from it. Otherwise returns null if
+    /// Writes the legacy JSON, if the reader of release 0.4.0 restores the state from it. Otherwise returns null if
     /// the caller may write an image instead, and throws if it may not.
     /// </summary>
-    private ChunkStream? WriteForUpgrade(TState state, bool mayUseImage)
+    private ChunkStream? WriteLegacyJson(TState state, bool mayUseImage)
     {
         string loss;
         try
@@ -305,7 +310,7 @@ internal sealed class StateCodec<TState>(
             + $"{nameof(RaftNodeOptions.AllowDowngrade)} is off.");
     }
 
-    private void Report(string? loss)
+    private void SetAndLogLoss(string? loss)
     {
         string? previous = Interlocked.Exchange(ref _loss, loss);
         if (previous != loss && loss is not null)

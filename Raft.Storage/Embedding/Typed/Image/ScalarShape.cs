@@ -25,6 +25,10 @@ internal sealed record EnumMember(string Name, string Note, object Value)
 /// A value that is one JSON token, and is restored bit for bit. A token that the type cannot hold exactly is an error,
 /// so a field may change its type between builds only if its values fit.
 /// </summary>
+/// <remarks>
+/// An enum is stored by name. The writer adds "notes" to the data (<see cref="ImageNotes"/>), with the numbers that the
+/// names had in its build. If a later build cannot read the data as it is, <c>Adapt</c> rewrites each value.
+/// </remarks>
 internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> write, ScalarShape.Reading read)
     : Shape(type)
 {
@@ -78,7 +82,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     /// <summary>For an enum of the program without flags, the members that share their value with another.</summary>
     public EnumMember[] Aliases { get; private init; } = [];
 
-    private List<EnumMember>? Members { get; init; }
+    private List<EnumMember>? EnumMembers { get; init; }
 
     private bool HasFractions =>
         Type == typeof(double) || Type == typeof(float) || Type == typeof(decimal) || Type == typeof(Half);
@@ -95,9 +99,9 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     public object Read(ref JsonCursor cursor) => read(ref cursor);
 
     /// <summary>
-    /// Handles a stored alias, such as Latest, whose number this build has changed. Returns the member that shared the
-    /// old number and still has it; otherwise null. Metadata does not show which of two names is the alias, so a writer
-    /// notes both.
+    /// Handles a stored alias whose number this build has changed. If Latest = V2 has become Latest = V3, a stored
+    /// "Latest" yields "V2". Returns null for other names. Metadata does not show which of two names is the alias, so a
+    /// writer notes both.
     /// </summary>
     public string? FindOriginal(string name, JsonElement? notes) =>
         Array.Find(Aliases, one => one.Name == name) is { } alias
@@ -105,7 +109,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             ? FindUnchangedMember(number, notes) : null;
 
     // The name of the member that has this number both in this build and in the writer's notes.
-    private string? FindUnchangedMember(decimal number, JsonElement? notes) => Members!.Find(
+    private string? FindUnchangedMember(decimal number, JsonElement? notes) => EnumMembers!.Find(
         one => one.Number == number && ImageNotes.FindNumber(notes, one.Note)?.GetDecimal() == number)?.Name;
 
     /// <summary>
@@ -133,8 +137,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             && bits.Length == HexDigitsOfOtherWidth())
         {
             // An infinity or a NaN of the other width, stored as two hex digits for each byte.
-            Write(json, Type == typeof(double) ? (double)BitConverter.ToSingle(Convert.FromHexString(bits))
-                : (object)(float)BitConverter.ToDouble(Convert.FromHexString(bits)));
+            Write(json, FromBitsOfOtherWidth(bits));
         }
         else if (stored.ValueKind == JsonValueKind.String && stored.GetString() is { } text
             && (RespellTime(text) ?? FindOriginal(text, notes)) is { } respelled)
@@ -150,17 +153,23 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     // The length of the bits of a float if this type is double, and the reverse.
     private int HexDigitsOfOtherWidth() => 2 * (Type == typeof(double) ? sizeof(float) : sizeof(double));
 
+    private object FromBitsOfOtherWidth(string bits) => Type == typeof(double)
+        ? (double)BitConverter.ToSingle(Convert.FromHexString(bits))
+        : (object)(float)BitConverter.ToDouble(Convert.FromHexString(bits));
+
     // A Uri is stored as its text and whether it is absolute.
     private static bool IsUri(JsonElement stored) =>
         StoredGraph.IsArrayOf(stored, 2)
         && stored[1].ValueKind is JsonValueKind.True or JsonValueKind.False;
 
-    // Converts between the date and time types. Any other conversion would need a time zone, which may differ between
-    // nodes.
+    // Converts a UTC time to a DateTime, an extreme DateTime to a DateTimeOffset, and a midnight to a DateOnly. Any
+    // other conversion would need a time zone, which may differ between nodes.
     private string? RespellTime(string text) =>
         Type == typeof(DateTime) ? text.Replace("+00:00", "Z", StringComparison.Ordinal)
-        : Type == typeof(DateTimeOffset) && text is "0001-01-01T00:00:00" or "9999-12-31T23:59:59.9999999" ? $"{text}Z"
+        : Type == typeof(DateTimeOffset) && IsMinOrMaxTime(text) ? $"{text}Z"
         : Type == typeof(DateOnly) && text.Split('T') is [{ } date, "00:00:00" or "00:00:00Z"] ? date : null;
+
+    private static bool IsMinOrMaxTime(string text) => text is "0001-01-01T00:00:00" or "9999-12-31T23:59:59.9999999";
 
     /// <summary>
     /// Members are stored by name, so that a new member may shift the numbers of the others. Flags are named one by
@@ -171,18 +180,19 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     {
         Dictionary<string, string> storedNames = []; // the stored name for a name in the source
         Dictionary<string, string> sourceNames = []; // the reverse
-        Dictionary<ulong, string> byBits = []; // the stored name for a value, or for a single flag
+        Dictionary<ulong, string> namesByBits = []; // the stored name for a value, or for a single flag
         List<EnumMember> all = []; // filled only for the program's enums without flags
         bool isFlags = type.IsDefined(typeof(FlagsAttribute));
         foreach (FieldInfo member in type.GetFields(BindingFlags.Public | BindingFlags.Static))
         {
+            // A comma separates flags, so a name that contains one is not used.
             string? name = member.GetCustomAttribute<JsonStringEnumMemberNameAttribute>()?.Name;
             if (name is not null && !name.Contains(',') && sourceNames.TryAdd(name, member.Name))
                 storedNames[member.Name] = name;
 
             ulong bits = BitsOf(member.GetValue(null)!);
             if (!isFlags || BitOperations.PopCount(bits) <= 1)
-                byBits.TryAdd(bits, Rename(member.Name, storedNames));
+                namesByBits.TryAdd(bits, Rename(member.Name, storedNames));
 
             if (!isFlags && !type.IsFramework())
             {
@@ -199,10 +209,10 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             EnumText = TextOf,
             EarlierText = value => Rename(value.ToString()!, storedNames),
             Aliases = [.. all.GroupBy(one => one.Value).Where(names => names.Count() > 1).SelectMany(names => names)],
-            Members = all,
+            EnumMembers = all,
         };
 
-        string TextOf(object value) => byBits.GetValueOrDefault(BitsOf(value)) ?? Combine(value);
+        string TextOf(object value) => namesByBits.GetValueOrDefault(BitsOf(value)) ?? FlagNamesOrNumber(value);
 
         object Parse(string text) => Enum.TryParse(type, Rename(text, sourceNames), out object? value) ? value
             : throw new SerializationException(
@@ -210,10 +220,10 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
                 + "build. If a member was renamed, give it the old name in [JsonStringEnumMemberName].");
 
         // Names the flags from the lowest bit upwards, and clears each. If any has no name, the number is written.
-        string Combine(object value)
+        string FlagNamesOrNumber(object value)
         {
             (string? text, ulong rest) = (null, BitsOf(value));
-            for (; isFlags && rest != 0 && byBits.TryGetValue(LowestBit(rest), out string? flag); rest &= rest - 1)
+            for (; isFlags && rest != 0 && namesByBits.TryGetValue(LowestBit(rest), out string? flag); rest &= rest - 1)
                 text = text is null ? flag : $"{text}, {flag}";
 
             return rest == 0 && text is not null ? text
@@ -291,8 +301,11 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             : throw new FormatException($"'{text}' is not a DateTime.");
 
     private static DateTimeOffset ReadOffsetTime(ref JsonCursor json) =>
-        json.Reader.ValueSpan is [.., (byte)'Z'] or [.., (byte)'+' or (byte)'-', _, _, (byte)':', _, _]
+        EndsWithOffset(json.Reader.ValueSpan)
             ? json.Reader.GetDateTimeOffset() : throw new FormatException("The stored time has no offset.");
+
+    private static bool EndsWithOffset(ReadOnlySpan<byte> time) =>
+        time is [.., (byte)'Z'] or [.., (byte)'+' or (byte)'-', _, _, (byte)':', _, _];
 
     private static (Action<Utf8JsonWriter, object>, Reading) Text<T>(string format, Func<string, T> parse)
         where T : IFormattable => (

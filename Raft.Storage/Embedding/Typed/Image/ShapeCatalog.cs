@@ -23,6 +23,10 @@ internal enum ImagePurpose
 }
 
 /// <summary>Decides the <see cref="Shape"/> of each type, from the type alone. Thread-safe.</summary>
+/// <remarks>
+/// A shape says how the values of a type are stored, or that they are refused. "The program" is the application that
+/// uses this library, and "the framework" is .NET. Classify has the rules, of which the first that fits applies.
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
@@ -31,7 +35,7 @@ internal enum ImagePurpose
 internal sealed class ShapeCatalog(
     JsonSerializerOptions json, Type root, Type owner, ImagePurpose purpose, bool seesAllFields)
 {
-    private const string Cure = "Use another type, give it a JsonConverter, or mark the member [JsonIgnore].";
+    private const string Remedy = "Use another type, give it a JsonConverter, or mark the member [JsonIgnore].";
 
     private readonly ConcurrentDictionary<Type, Shape> _shapes = new();
     private readonly ConcurrentDictionary<Type, Shape> _unconverted = new();
@@ -54,7 +58,7 @@ internal sealed class ShapeCatalog(
     /// <summary>The release that the program was compiled for, if that is 0.4.0 or earlier.</summary>
     public Version? EarlierRelease => CompiledFor < Releases.Images ? CompiledFor : null;
 
-    /// <summary>Whether the program expects the rules of <see cref="Releases.Inference"/>.</summary>
+    /// <summary>Whether the program was compiled for 0.6.0 or later (<see cref="Releases.Inference"/>).</summary>
     public bool Infers => CompiledFor >= Releases.Inference;
 
     public TypeNames Names { get; } = new(json, root, owner);
@@ -67,7 +71,7 @@ internal sealed class ShapeCatalog(
     public static bool ShowsAllFields { get; } = Probe.IsVisible(new Probe());
 
     public Shape Of(Type type) =>
-        _shapes.TryGetValue(type, out Shape? shape) ? shape : _shapes.GetOrAdd(type, ShareOrCreate(type));
+        _shapes.TryGetValue(type, out Shape? shape) ? shape : _shapes.GetOrAdd(type, OfPublicTypeOrCreate(type));
 
     /// <summary>The shape in which values were stored before the program gave their type a converter.</summary>
     public Shape WithoutConverter(Type type) => Of(type) is not ConvertedShape ? ImpliedBy(type)
@@ -77,7 +81,7 @@ internal sealed class ShapeCatalog(
     public object ReadJson(ReadOnlySpan<byte> value, Type type) =>
         JsonSerializer.Deserialize(value, PlainJson.GetTypeInfo(type))!;
 
-    /// <summary>A small number for a name.</summary>
+    /// <summary>Interns a name as a small number, which is valid only within this catalog.</summary>
     public int NumberOf(string name) => _numbers.GetOrAdd(name, _ => Interlocked.Increment(ref _lastNumber));
 
     /// <summary>The shape of a declared type. For a collection interface it is that of the usual class.</summary>
@@ -88,9 +92,9 @@ internal sealed class ShapeCatalog(
 
         Type definition = declared.Definition();
         Type? usual = IsListInterface(definition) ? typeof(List<>)
-            : definition == typeof(ISet<>) || definition == typeof(IReadOnlySet<>) ? typeof(HashSet<>)
-            : definition == typeof(IDictionary<,>) || definition == typeof(IReadOnlyDictionary<,>)
-                ? typeof(Dictionary<,>) : null;
+            : IsSetInterface(definition) ? typeof(HashSet<>)
+            : IsDictionaryInterface(definition) ? typeof(Dictionary<,>)
+            : null;
         try
         {
             return usual is not null
@@ -119,9 +123,7 @@ internal sealed class ShapeCatalog(
 
         type = converter.CanConvert(type) ? type : Nullable.GetUnderlyingType(type) ?? type;
         converter = (converter as JsonConverterFactory)?.CreateConverter(type, json) ?? converter;
-        return new ConvertedShape(this, type, (JsonTypeInfo)typeof(JsonMetadataServices)
-            .GetMethod(nameof(JsonMetadataServices.CreateValueInfo))!.MakeGenericMethod(type)
-            .Invoke(null, [json, converter])!);
+        return new ConvertedShape(this, type, ContractWith(converter, type));
     }
 
     /// <summary>
@@ -137,7 +139,7 @@ internal sealed class ShapeCatalog(
         // The shapes of the framework's types never call this method, so calling Of below does not recurse.
         Type type = field.FieldType.Is(typeof(Lazy<>)) ? field.FieldType.GenericTypeArguments[0] : field.FieldType;
         return IsRefusedInfrastructure(field, type)
-            || (!WasRestored(field) && (IsUnstorable(type) || HoldsUnstorable(type)));
+            || (!LegacyJsonMaySet(field) && (IsUnstorable(type) || HoldsUnstorable(type)));
 
         bool IsUnstorable(Type one) =>
             one.IsFramework() && !one.IsArray && Of(one) is RefusedShape && (!one.IsAbstract || IsService(one));
@@ -147,6 +149,12 @@ internal sealed class ShapeCatalog(
         bool HoldsUnstorable(Type one) => ElementTypesOf(one).Any(part => HoldsUnstorable(part)
             || (IsUnstorable(part) && (IsService(part) || EarlierRelease < new Version(0, 4))));
     }
+
+    private static bool IsSetInterface(Type definition) =>
+        definition == typeof(ISet<>) || definition == typeof(IReadOnlySet<>);
+
+    private static bool IsDictionaryInterface(Type definition) =>
+        definition == typeof(IDictionary<,>) || definition == typeof(IReadOnlyDictionary<,>);
 
     private static bool IsListInterface(Type definition) =>
         definition == typeof(IEnumerable<>) || definition == typeof(ICollection<>) || definition == typeof(IList<>)
@@ -163,25 +171,47 @@ internal sealed class ShapeCatalog(
 
     /// <summary>Whether the program's comparer needs a delegate, which no initializer can give it.</summary>
     private static bool IsLambdaComparer(Type type) => type is { IsClass: true, IsAbstract: false }
-        && !type.IsFramework() && type.GetInterfaces().Any(
-            contract => contract.Is(typeof(IComparer<>)) || contract.Is(typeof(IEqualityComparer<>)))
-        && type.GetConstructors(TypeFacts.Declared).Any(constructor => constructor.GetParameters()
-            .Any(parameter => parameter.ParameterType.IsAssignableTo(typeof(Delegate))))
+        && !type.IsFramework() && IsComparer(type) && HasConstructorWithDelegate(type)
         && type.GetConstructor(TypeFacts.Declared, []) is null;
 
-    /// <summary>Whether System.Text.Json may have set a field, directly or through a property.</summary>
-    private bool WasRestored(FieldInfo field) => (field.IsPublic && json.IncludeFields)
+    private static bool IsComparer(Type type) => type.GetInterfaces().Any(
+        contract => contract.Is(typeof(IComparer<>)) || contract.Is(typeof(IEqualityComparer<>)));
+
+    private static bool HasConstructorWithDelegate(Type type) =>
+        type.GetConstructors(TypeFacts.Declared).Any(constructor => constructor.GetParameters()
+            .Any(parameter => parameter.ParameterType.IsAssignableTo(typeof(Delegate))));
+
+    private static bool HasConstructorParameter(PropertyInfo property) =>
+        property.DeclaringType!.GetConstructors(TypeFacts.Declared).SelectMany(one => one.GetParameters())
+            .Any(parameter => property.Name.Equals(parameter.Name, StringComparison.OrdinalIgnoreCase));
+
+    private static bool IsIterator(Type type) => type.IsGenerated() && type.IsAssignableTo(typeof(IEnumerator));
+
+    private static bool HasOwnConverterAttribute(Type type) =>
+        !type.IsFramework() && type.GetCustomAttribute<JsonConverterAttribute>(inherit: false) is { } attribute
+        && IsProgramsOwn(attribute.ConverterType);
+
+    private JsonTypeInfo ContractWith(JsonConverter converter, Type type) => (JsonTypeInfo)typeof(JsonMetadataServices)
+        .GetMethod(nameof(JsonMetadataServices.CreateValueInfo))!.MakeGenericMethod(type)
+        .Invoke(null, [json, converter])!;
+
+    /// <summary>Whether System.Text.Json, with which the earlier releases read, may have set a field.</summary>
+    private bool LegacyJsonMaySet(FieldInfo field) => (field.IsPublic && json.IncludeFields)
         || field.Attribute<JsonIncludeAttribute>() is not null
-        || field.DeclaringType!.GetProperties().Any(property => property.SetMethod?.IsPublic == true
-            ? property.PropertyType == field.FieldType
-            : property.PropertyType.IsAssignableFrom(field.FieldType) && IsRestoredWithoutSetter(property));
+        || field.DeclaringType!.GetProperties().Any(property => MaySetThrough(property, field));
+
+    // Any property of a fitting type is assumed to use the field.
+    private bool MaySetThrough(PropertyInfo property, FieldInfo field) => property.SetMethod?.IsPublic == true
+        ? property.PropertyType == field.FieldType
+        : property.PropertyType.IsAssignableFrom(field.FieldType) && IsRestoredWithoutSetter(property);
 
     private bool IsRestoredWithoutSetter(PropertyInfo property) =>
-        ((property.GetCustomAttribute<JsonObjectCreationHandlingAttribute>()
+        CreationHandlingOf(property) == JsonObjectCreationHandling.Populate || HasConstructorParameter(property);
+
+    private JsonObjectCreationHandling CreationHandlingOf(PropertyInfo property) =>
+        (property.GetCustomAttribute<JsonObjectCreationHandlingAttribute>()
             ?? property.DeclaringType!.GetCustomAttribute<JsonObjectCreationHandlingAttribute>())?.Handling
-            ?? json.PreferredObjectCreationHandling) == JsonObjectCreationHandling.Populate
-        || property.DeclaringType!.GetConstructors(TypeFacts.Declared).SelectMany(one => one.GetParameters())
-            .Any(parameter => property.Name.Equals(parameter.Name, StringComparison.OrdinalIgnoreCase));
+        ?? json.PreferredObjectCreationHandling;
 
     private JsonSerializerOptions CreatePlainJson()
     {
@@ -197,9 +227,11 @@ internal sealed class ShapeCatalog(
         return plain;
     }
 
-    private Shape ShareOrCreate(Type type) =>
+    // A framework class shares the shape of the public type that stands for it, its "nominal" type.
+    private Shape OfPublicTypeOrCreate(Type type) =>
         FrameworkTypes.Nominal(type) is var nominal && nominal != type ? Of(nominal) : Create(type);
 
+    // Infrastructure is a lock, a callback, a logger or the like.
     private bool IsRefusedInfrastructure(FieldInfo field, Type type) =>
         field.IsInfrastructure() && type.IsFramework() && !type.IsArray && !type.IsIn("System.Collections")
         && Of(type) is RefusedShape;
@@ -213,7 +245,7 @@ internal sealed class ShapeCatalog(
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            shape = new RefusedShape(type, $"cannot be stored: {exception.GetBaseException().Message} {Cure}");
+            shape = new RefusedShape(type, $"cannot be stored: {exception.GetBaseException().Message} {Remedy}");
         }
 
         if (!type.IsValueType && shape is not (ScalarShape or ConvertedShape))
@@ -225,7 +257,7 @@ internal sealed class ShapeCatalog(
     private Shape Classify(Type type, bool usesConverter)
     {
         if (type.IsPointer || type.IsFunctionPointer || type == typeof(Pointer))
-            return new RefusedShape(type, $"is a pointer. {Cure}");
+            return new RefusedShape(type, $"is a pointer. {Remedy}");
 
         if (usesConverter && HasConverter(type))
         {
@@ -252,8 +284,8 @@ internal sealed class ShapeCatalog(
         if (type.IsAbstract)
             return new RefusedShape(type, "is abstract, and the data names no other type.");
 
-        if (ObjectShape.IsLeftOut(type) || (type.IsGenerated() && type.IsAssignableTo(typeof(IEnumerator))))
-            return new RefusedShape(type, $"is not data. {Cure}");
+        if (ObjectShape.IsLeftOut(type) || IsIterator(type))
+            return new RefusedShape(type, $"is not data. {Remedy}");
 
         if (type.IsDefined(typeof(InlineArrayAttribute)) || type.IsDefined(typeof(UnsafeValueTypeAttribute)))
             return FrameworkTypes.BytesOf(this, type);
@@ -262,6 +294,7 @@ internal sealed class ShapeCatalog(
         if (purpose == ImagePurpose.Copy && type.IsAssignableTo(typeof(Exception)))
             return new RefusedShape(type, "is not copied.");
 
+        // The rest is stored field by field, if the framework's part of it is a known collection or has plain fields.
         foreach (Type level in type.SelfAndBases().Where(level => level.IsFramework()))
         {
             if (CollectionShape.For(this, level) is MutableCollectionShape collection && !type.IsFramework())
@@ -269,7 +302,7 @@ internal sealed class ShapeCatalog(
 
             bool hasData = level == type || level.GetFields(TypeFacts.Declared).Length > 0;
             if (hasData && !FrameworkTypes.HasPlainFields(level))
-                return new RefusedShape(type, $"cannot be stored exactly. {Cure}");
+                return new RefusedShape(type, $"cannot be stored exactly. {Remedy}");
         }
 
         return new ObjectShape(this, type, collection: null);
@@ -278,8 +311,7 @@ internal sealed class ShapeCatalog(
     private bool HasConverter(Type type) =>
         json.Converters.FirstOrDefault(converter => converter.CanConvert(type)) is { } registered
             ? IsProgramsOwn(registered.GetType())
-            : !type.IsFramework() && type.GetCustomAttribute<JsonConverterAttribute>(inherit: false) is { } attribute
-                && IsProgramsOwn(attribute.ConverterType);
+            : HasOwnConverterAttribute(type);
 
     private sealed class Probe
     {

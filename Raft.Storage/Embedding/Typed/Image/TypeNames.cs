@@ -13,6 +13,11 @@ namespace Raft.Storage.Typed;
 /// Names the runtime type of a value that is not of its declared type. A name is looked up only in the assemblies that
 /// the program's declarations reach, and never loads one. Thread-safe.
 /// </summary>
+/// <remarks>
+/// A name is the type's discriminator in a [JsonDerivedType], or else its full name, such as "Shop.Item[]" or
+/// "Shop.Box`1[Shop.Item]". Resolve needs an exact match. FindChanged also accepts a class that has moved to another
+/// namespace, or whose type arguments have changed.
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A name is written only if it can be resolved.")]
 [UnconditionalSuppressMessage("Trimming", "IL2057", Justification = "A name is written only if it can be resolved.")]
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = "If the code is missing, the data is refused.")]
@@ -24,7 +29,7 @@ internal sealed class TypeNames
 
     private const string CollectionExpressionPrefix = "<>z__";
 
-    // The compiler emits these classes only while a program has such expressions, so a later build may lack them.
+    // The compiler emits classes for collection expressions only while a program has some, so a later build may not.
     // These samples make it emit all three here: for one element, for several, and for an unknown number.
     private static readonly Type[] CollectionExpressions = Array.ConvertAll<IEnumerable<int>, Type>(
         [[1], [1, 2], [.. Enumerable.Range(0, 1).Where(int.IsPositive)]], items => items.GetType().Definition());
@@ -33,8 +38,8 @@ internal sealed class TypeNames
     private readonly Dictionary<Type, int> _instantiations = [];
     private readonly ConcurrentDictionary<(Type, Type), string> _names = new();
     private readonly ConcurrentDictionary<(string Name, Type Declared), Type> _types = new();
-    private readonly ConcurrentDictionary<(string, Type, bool), Type?> _changed = new();
-    private readonly ConcurrentDictionary<Type, Type[]> _derived = new();
+    private readonly ConcurrentDictionary<(string, Type, bool), Type?> _changedTypes = new();
+    private readonly ConcurrentDictionary<Type, Type[]> _concreteClasses = new();
 
     /// <param name="json">The program's options, which may declare derived types.</param>
     /// <param name="root">The type of the state, command, result or value.</param>
@@ -42,7 +47,7 @@ internal sealed class TypeNames
     public TypeNames(JsonSerializerOptions json, Type root, Type owner)
     {
         _json = json;
-        Reach(root);
+        CollectReached(root);
         Reached.UnionWith(owner.SelfAndBases());
 
         // The assemblies of the reached types, the owner's type arguments and the entry point, except this library.
@@ -61,15 +66,14 @@ internal sealed class TypeNames
         .SelectMany(TypeFacts.LoadableTypes).Where(type => !type.IsGenerated()).ToLookup(type => type.Name);
 
     /// <summary>The program's concrete classes that fit a declared type.</summary>
-    public Type[] ClassesOf(Type declared) => _derived.GetOrAdd(declared, _ =>
+    public Type[] ClassesOf(Type declared) => _concreteClasses.GetOrAdd(declared, _ =>
         [.. Classes.SelectMany(named => named).Where(type => !type.IsAbstract && type.IsAssignableTo(declared))]);
 
     /// <exception cref="SerializationException">A reader would not find the type.</exception>
     public string NameOf(Type type, Type declared) => _names.GetOrAdd((type, declared), static (key, self) =>
     {
         (Type type, Type declared) = key;
-        string name = self.DerivedTypes(declared).FirstOrDefault(derived => derived.DerivedType == type)
-            .TypeDiscriminator?.ToString() ?? type.ToString();
+        string name = self.DiscriminatorOf(type, declared) ?? type.ToString();
         return self.CanResolve(name, type, declared) ? name
             : throw new SerializationException(
                 $"{type.DisplayName()} is not in an assembly that the declared types reach. Declare the member with "
@@ -85,9 +89,10 @@ internal sealed class TypeNames
 
     /// <summary>Finds the type for a name that another build wrote; null if none fits the declared type.</summary>
     public Type? FindChanged(string name, Type declared, bool mayHaveMoved) =>
-        _changed.GetOrAdd((name, declared, mayHaveMoved), _ =>
+        _changedTypes.GetOrAdd((name, declared, mayHaveMoved), _ =>
         {
-            Type? found = Find(name, declared) ?? (mayHaveMoved ? Find(Relocate(name, declared), declared) : null);
+            Type? found = Find(name, declared)
+                ?? (mayHaveMoved ? Find(WithCurrentNamespaces(name, declared), declared) : null);
 
             // A generic class stays the same if its arguments have changed along with those of the declared type.
             if (!declared.IsAssignableFrom(found) && name.Split('[') is [{ } definitionName, _, ..]
@@ -109,7 +114,6 @@ internal sealed class TypeNames
     public Type? FindElement(string? name, Type declared) => name is not [.., _, ']'] || declared.IsSealed ? null
         : FindChanged(ElementNameIn(name), declared, mayHaveMoved: true);
 
-    // The name of an array is "Element[]", and that of a generic class is "List`1[Element]".
     private static bool IsArrayName(string name) => name[^2] == '[';
 
     private static string ElementNameIn(string name) =>
@@ -118,11 +122,11 @@ internal sealed class TypeNames
     private static IEnumerable<Type> TypeArgumentsOf(Type owner) =>
         owner.SelfAndBases().SelectMany(level => level.GenericTypeArguments);
 
-    private static IEnumerable<Type> Components(Type type) => type.HasElementType
-        ? Components(type.GetElementType()!) : type.GenericTypeArguments.SelectMany(Components).Prepend(type);
+    private static IEnumerable<Type> NamedTypesIn(Type type) => type.HasElementType
+        ? NamedTypesIn(type.GetElementType()!) : type.GenericTypeArguments.SelectMany(NamedTypesIn).Prepend(type);
 
     /// <summary>Replaces each unknown class in a name with the only one of that name in any namespace.</summary>
-    private string Relocate(string name, Type declared)
+    private string WithCurrentNamespaces(string name, Type declared)
     {
         StringBuilder moved = new();
         foreach (Range range in name.AsSpan().SplitAny("[],"))
@@ -130,7 +134,7 @@ internal sealed class TypeNames
             string part = name[range];
             bool isPartial = part != name; // as for a type argument, which need not fit the declared type
             Type[] candidates = part.Length == 0 || Find(part, declared) is not null ? []
-                : [.. Classes[part.Split('.', '+')[^1]].Where(type => isPartial || type.IsAssignableTo(declared))];
+                : [.. NamesakesOf(part).Where(type => isPartial || type.IsAssignableTo(declared))];
 
             // The declared type narrows nothing if it is object, or if this is only a part of the name. Among
             // several candidates, those that the program's declarations reach are then preferred.
@@ -145,6 +149,12 @@ internal sealed class TypeNames
         return moved.ToString();
     }
 
+    private IEnumerable<Type> NamesakesOf(string fullName) => Classes[fullName.Split('.', '+')[^1]];
+
+    private string? DiscriminatorOf(Type type, Type declared) =>
+        JsonDerivedTypesOf(declared).FirstOrDefault(derived => derived.DerivedType == type)
+            .TypeDiscriminator?.ToString();
+
     // Each assembly has its own classes for collection expressions, and any of them will do.
     private bool CanResolve(string name, Type type, Type declared) =>
         type.IsAssignableTo(declared) && Find(name, declared) is { } found
@@ -152,18 +162,21 @@ internal sealed class TypeNames
 
     private Type? Find(string name, Type declared)
     {
-        JsonDerivedType[] derived = DerivedTypes(declared);
+        JsonDerivedType[] derived = JsonDerivedTypesOf(declared);
         if (Array.Find(derived, one => one.TypeDiscriminator?.ToString() == name).DerivedType is { } named)
             return named;
 
-        Assembly[] assemblies = [.. Components(declared).Concat(derived.Select(one => one.DerivedType))
+        Assembly[] assemblies = [.. NamedTypesIn(declared).Concat(derived.Select(one => one.DerivedType))
             .Select(type => type.Assembly).Union(Assemblies).Union(FrameworkTypes.Assemblies)];
-        return Type.GetType(name, assemblyResolver: _ => null, typeResolver: (_, simple, _) =>
-            assemblies.Select(assembly => assembly.GetType(simple)).Concat(CollectionExpressions)
-                .FirstOrDefault(type => type?.FullName == simple));
+        return Type.GetType(
+            name, assemblyResolver: _ => null, typeResolver: (_, fullName, _) => FindIn(assemblies, fullName));
     }
 
-    private JsonDerivedType[] DerivedTypes(Type declared)
+    private static Type? FindIn(Assembly[] assemblies, string fullName) =>
+        assemblies.Select(assembly => assembly.GetType(fullName)).Concat(CollectionExpressions)
+            .FirstOrDefault(type => type?.FullName == fullName);
+
+    private JsonDerivedType[] JsonDerivedTypesOf(Type declared)
     {
         if (!declared.IsSealed && !declared.IsFramework())
         {
@@ -184,12 +197,12 @@ internal sealed class TypeNames
                 ? new JsonDerivedType(one.DerivedType, name.ToString()!) : new JsonDerivedType(one.DerivedType))];
     }
 
-    private void Reach(Type root)
+    private void CollectReached(Type root)
     {
         Stack<Type> open = new([root]);
         while (open.TryPop(out Type? next))
         {
-            foreach (Type type in Components(next).Append(next))
+            foreach (Type type in NamedTypesIn(next).Append(next))
             {
                 if (!Reached.Add(type) || type.IsFramework() || type.HasElementType
                     || CountInstantiation(type) > MaxInstantiations)
@@ -197,15 +210,16 @@ internal sealed class TypeNames
                     continue;
                 }
 
-                foreach (Type part in type.AllFields().Where(field => !ObjectShape.IsIgnored(field))
-                    .Select(field => field.FieldType).Concat(type.SelfAndBases())
-                    .Concat(DerivedTypes(type).Select(derived => derived.DerivedType)))
-                {
+                foreach (Type part in FieldBaseAndDerivedTypesOf(type))
                     open.Push(part);
-                }
             }
         }
     }
+
+    private IEnumerable<Type> FieldBaseAndDerivedTypesOf(Type type) =>
+        type.AllFields().Where(field => !ObjectShape.IsIgnored(field)).Select(field => field.FieldType)
+            .Concat(type.SelfAndBases())
+            .Concat(JsonDerivedTypesOf(type).Select(derived => derived.DerivedType));
 
     // Counts one more type with this definition, and returns how many there are now.
     private int CountInstantiation(Type type) =>

@@ -29,7 +29,7 @@ internal sealed class JsonContract
     private static Stack<Slot[]>? _reading;
 
     private readonly TypeShapes _shapes;
-    private readonly bool _isStrict;
+    private readonly bool _isStrict; // whether data that this build has no member for is refused
 
     // The sets and dictionaries of the initial state, by the member that holds them.
     private readonly Dictionary<(Type Owner, string Member), CollectionKind?> _initialKinds = [];
@@ -40,7 +40,7 @@ internal sealed class JsonContract
     {
         (_shapes, _isStrict) = (shapes, isStrict);
         _rootKind = CollectionAccess.KindOf(initial);
-        LearnKinds(initial, new HashSet<object>(ReferenceEqualityComparer.Instance));
+        LearnCollectionKinds(initial, new HashSet<object>(ReferenceEqualityComparer.Instance));
         Options = new JsonSerializerOptions(shapes.Options)
         {
             TypeInfoResolver = shapes.Options.TypeInfoResolver!.WithAddedModifier(Modify),
@@ -55,7 +55,7 @@ internal sealed class JsonContract
         int depth = (_reading ??= []).Count;
         try
         {
-            return Adjust(JsonSerializer.Deserialize(source, Options.GetTypeInfo(type)), _rootKind);
+            return AdjustCollection(JsonSerializer.Deserialize(source, Options.GetTypeInfo(type)), _rootKind);
         }
         finally
         {
@@ -65,8 +65,9 @@ internal sealed class JsonContract
         }
     }
 
-    /// <summary>Corrects a collection that has just been read, if that cannot be done in place.</summary>
-    private static object? Adjust(object? value, CollectionKind? kind) => value is not IEnumerable items ? value
+    /// <summary>Gives a collection that has just been read its kind, or an immutable stack its order.</summary>
+    private static object? AdjustCollection(object? value, CollectionKind? kind) =>
+        value is not IEnumerable items ? value
         : value.GetType().Is(typeof(ImmutableStack<>)) ? CollectionAccess.Reverse(value)
         : ConvertIfKindIsKnown(value, items, kind);
 
@@ -84,6 +85,15 @@ internal sealed class JsonContract
     // An ImmutableArray has the hash code of its array, or 0 if it has none.
     private static bool IsDefaultImmutableArray(Type type, object value) =>
         type.Is(typeof(ImmutableArray<>)) && value.GetHashCode() == 0;
+
+    private static bool IsAnythingButEmptyCollection(object? value) =>
+        (value as IEnumerable)?.Cast<object>().Any() != false;
+
+    private static bool HasComparableKeys(JsonTypeInfo json) =>
+        (json.KeyType ?? json.ElementType!).IsAssignableTo(typeof(IComparable));
+
+    private static bool IsStoredAsProperty(FieldInfo field, TypeShape shape) => shape.Members.Any(
+        member => member.Field == field && member.Kind is MemberKind.Stored or MemberKind.Restored);
 
     /// <summary>Calls a getter of an object that may be incomplete.</summary>
     private static object? Peek(MemberShape member, object owner)
@@ -118,7 +128,7 @@ internal sealed class JsonContract
         return property;
     }
 
-    private void LearnKinds(object? value, HashSet<object> seen)
+    private void LearnCollectionKinds(object? value, HashSet<object> seen)
     {
         if (value is null or IEnumerable || !seen.Add(value))
             return;
@@ -131,7 +141,7 @@ internal sealed class JsonContract
             object? part = Peek(member, value);
             (Type, string) key = (value.GetType(), member.JsonName);
             if (CollectionAccess.KindOf(part) is not { } kind)
-                LearnKinds(part, seen);
+                LearnCollectionKinds(part, seen);
             else if (!_initialKinds.TryAdd(key, kind) && _initialKinds[key] != kind)
                 _initialKinds[key] = null; // instances differ, so the member does not determine the comparer
         }
@@ -152,13 +162,15 @@ internal sealed class JsonContract
             json.OnDeserialized = (stack => CollectionAccess.Reverse(stack)) + json.OnDeserialized;
 
         // Keys without an order of their own need the comparer while they are read.
-        if (access.IsSorted && !(json.KeyType ?? json.ElementType!).IsAssignableTo(typeof(IComparable))
-            && _initialKinds.Values.Append(_rootKind).Where(kind => kind?.Type == json.Type).ToArray() is [{ } only])
+        if (access.IsSorted && !HasComparableKeys(json) && InitialKindsOf(json.Type) is [{ } only])
         {
             Func<object> create = json.CreateObject!;
             json.CreateObject = () => CollectionAccess.Create(only) ?? create();
         }
     }
+
+    private CollectionKind?[] InitialKindsOf(Type type) =>
+        _initialKinds.Values.Append(_rootKind).Where(kind => kind?.Type == type).ToArray();
 
     private void ModifyObject(JsonTypeInfo json, TypeShape shape)
     {
@@ -199,7 +211,7 @@ internal sealed class JsonContract
         {
             Slot[] slots = new Slot[members.Length];
             for (int i = 0; i < slots.Length; i++)
-                slots[i].CollectionKind = adjusts[i] ? KindFor(members[i], owner) : null;
+                slots[i].CollectionKind = adjusts[i] ? CollectionKindFor(members[i], owner) : null;
 
             (_reading ??= []).Push(slots);
         };
@@ -217,26 +229,24 @@ internal sealed class JsonContract
         HashSet<string> taken = new(
             json.Properties.Select(property => property.Name).Concat(members.Select(member => member.JsonName)),
             json.Options.PropertyNameCaseInsensitive ? StringComparer.OrdinalIgnoreCase : StringComparer.Ordinal);
-        IEnumerable<FieldInfo> removed = json.Type.SelfAndBases()
+        IEnumerable<FieldInfo> ignored = json.Type.SelfAndBases()
             .SelectMany(level => level.GetFields(TypeFacts.Declared | BindingFlags.Static))
             .Where(ObjectShape.IsIgnored);
         // The ignored fields come last, so that they take no name that another field can use.
-        foreach (FieldInfo field in json.Type.AllFields().Except(removed).Concat(removed))
+        foreach (FieldInfo field in json.Type.AllFields().Except(ignored).Concat(ignored))
         {
             string? declared = field.Attribute<JsonPropertyNameAttribute>()?.Name.TrimStart('#');
-            bool isRemoved = ObjectShape.IsIgnored(field);
-            if (!isRemoved && declared is null && shape.Members.Any(
-                member => member.Field == field && member.Kind is MemberKind.Stored or MemberKind.Restored))
-            {
+            bool isIgnored = ObjectShape.IsIgnored(field);
+            if (!isIgnored && declared is null && IsStoredAsProperty(field, shape))
                 continue;
-            }
 
+            // An added field is stored as "#name". Each spelling goes to the first field that claims it.
             string name = declared ?? field.SourceName();
             string[] names = [$"#{name}", name, json.Options.PropertyNamingPolicy?.ConvertName(name) ?? name];
             foreach (MemberShape member in names.Where(taken.Add)
                 .Select(one => TypeShapes.Describe(field, MemberKind.Added) with { JsonName = one }))
             {
-                if (isRemoved)
+                if (isIgnored)
                     AddProperty(json, member);
                 else
                     former.Add(member);
@@ -247,7 +257,7 @@ internal sealed class JsonContract
     }
 
     /// <summary>The kind that the member's initializer has chosen, or else its kind in the initial state.</summary>
-    private CollectionKind? KindFor(MemberShape member, object owner)
+    private CollectionKind? CollectionKindFor(MemberShape member, object owner)
     {
         CollectionKind? own = CollectionAccess.KindOf(Peek(member, owner));
         return own is not null && !CollectionAccess.HasDefaultComparer(own)
@@ -263,7 +273,7 @@ internal sealed class JsonContract
         for (int i = 0; i < members.Length; i++)
         {
             if (members[i].Kind == MemberKind.Stored && Peek(members[i], owner) is { } read
-                && Adjust(read, slots[i].CollectionKind) is var adjusted && adjusted != read)
+                && AdjustCollection(read, slots[i].CollectionKind) is var adjusted && adjusted != read)
             {
                 members[i].Set!(owner, adjusted);
             }
@@ -275,8 +285,9 @@ internal sealed class JsonContract
         {
             // Skip a view if the JSON also had the field behind it.
             bool needsRestore =
-                slots[i].HasValue && !(members[i].Kind == MemberKind.View && HasField(members[i].Field));
-            if (needsRestore && Restore(owner, members[i], Adjust(slots[i].Value, slots[i].CollectionKind)))
+                slots[i].HasValue && !(members[i].Kind == MemberKind.View && JsonHadPrivateField(members[i].Field));
+            if (needsRestore
+                && Restore(owner, members[i], AdjustCollection(slots[i].Value, slots[i].CollectionKind)))
             {
                 callbackMissedData |= !members[i].IsPrivate;
             }
@@ -284,11 +295,11 @@ internal sealed class JsonContract
 
         // Run the callback again if public members were restored after it, so that the data it derives includes them.
         // If the JSON had private fields, they already hold that derived data.
-        if (callbackMissedData && !HasField(null))
+        if (callbackMissedData && !JsonHadPrivateField(null))
             callback?.Invoke(owner);
 
         // Whether the JSON had the given private field. Null stands for any private field.
-        bool HasField(FieldInfo? field)
+        bool JsonHadPrivateField(FieldInfo? field)
         {
             for (int i = 0; i < members.Length; i++)
             {
@@ -303,22 +314,23 @@ internal sealed class JsonContract
         }
     }
 
+    /// <summary>Gives a member the value that was read: by filling it, setting it, or copying into it.</summary>
     /// <returns>Whether the member has changed.</returns>
     private bool Restore(object owner, MemberShape member, object? value)
     {
         object? current = Peek(member, owner);
-        bool keepsComparer = member.Set is null || CollectionAccess.KindOf(value) is not { } kind
+        bool canKeepComparer = member.Set is null || CollectionAccess.KindOf(value) is not { } kind
             || CollectionAccess.HasDefaultComparer(kind) || kind == CollectionAccess.KindOf(current);
-        if (keepsComparer && IsRebuilt(member, current, value))
+        if (canKeepComparer && AlreadyEquals(member, current, value))
             return false;
 
-        // An unknown getter may choose among other members' data, so nothing that it returns is overwritten.
-        if (member is { IsComputed: true, Field: null } && (current as IEnumerable)?.Cast<object>().Any() != false)
+        // A getter without a known field may return another member's data, so only an empty collection is filled.
+        if (member is { IsComputed: true, Field: null } && IsAnythingButEmptyCollection(current))
             return false;
 
         // Fill a read-only collection in place, because wrappers and event handlers may refer to it.
         current = member.Field is { } holder ? holder.GetValue(owner) : current;
-        if (keepsComparer && !member.IsAssignable && value is IEnumerable items and not string
+        if (canKeepComparer && !member.IsAssignable && value is IEnumerable items and not string
             && !IsSharedDefault(owner.GetType(), member, current)
             && CollectionAccess.TryFill(current, items))
         {
@@ -340,8 +352,7 @@ internal sealed class JsonContract
         && _prototypes.GetOrAdd(type, static (key, self) => self.Options.GetTypeInfo(key).CreateObject?.Invoke(), this)
             is { } prototype && Peek(member, prototype) == collection;
 
-    /// <summary>Whether the member already equals the value that was read, so that it need not be set.</summary>
-    private bool IsRebuilt(MemberShape member, object? current, object? value)
+    private bool AlreadyEquals(MemberShape member, object? current, object? value)
     {
         // Skip the comparison for the most common cases. A default ImmutableArray could not even be enumerated.
         if (member.Type.IsScalar() || current is null || value is null)

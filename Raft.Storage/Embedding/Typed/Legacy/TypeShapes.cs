@@ -7,7 +7,10 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Decides how each member of the types below one root type is stored. Thread-safe.</summary>
+/// <summary>
+/// Decides how the JSON of release 0.4.0 stores each member of the types below one root type. That release guessed from
+/// names and types which fields are caches, and its data must be read with the same guesses. Thread-safe.
+/// </summary>
 /// <remarks>
 /// Types can be recursive, so there are two passes. An outline depends on its own type alone. The final shape also
 /// depends on the outlines of the members' types.
@@ -22,6 +25,9 @@ namespace Raft.Storage.Typed;
 /// <param name="usesPrivateFields">False for Native AOT, whose published programs cannot see private fields.</param>
 internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool hadFields, bool usesPrivateFields)
 {
+    private const string Unsupported = "is not supported by System.Text.Json. Use a list, set, dictionary or class of "
+        + "your own, or add a JsonConverter.";
+
     private readonly ConcurrentDictionary<Type, TypeShape> _outlines = new();
     private readonly ConcurrentDictionary<Type, TypeShape> _shapes = new();
     private readonly ConcurrentDictionary<Type, bool> _isImmutable = new();
@@ -33,7 +39,9 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
     /// <summary>Whether nothing that a value of this exact type refers to can change.</summary>
     public bool IsImmutable(Type type) => _isImmutable.GetOrAdd(
-        type, static (key, self) => self.Reach(key, static _ => true).All(part => IsFrozen(part.Shape)), this);
+        type,
+        static (key, self) => self.ReachableFrom(key, static _ => true).All(part => IsShallowlyImmutable(part.Shape)),
+        this);
 
     /// <summary>Why a member's type cannot be read back, and how to fix that; null if it can.</summary>
     public string? FaultOf(MemberShape member) => FindFault(member.Type, static part => part.Kind == MemberKind.Stored);
@@ -43,10 +51,9 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     /// starts empty, such as a queue of pending jobs, usually stays empty even if each object is stored elsewhere.
     /// </summary>
     public static bool MayBeRebuilt(MemberShape index, object? restored) =>
-        restored is null ? index.IsAssignable : IsPrivateNamed(index, "cache", "memo", "scratch");
+        restored is null ? index.IsAssignable : IsNamedLikeCache(index);
 
-    /// <summary>Whether a type is immutable in itself, whatever the types of its members and elements.</summary>
-    private static bool IsFrozen(TypeShape shape) => shape.Type.IsScalar() || (shape.IsCollection
+    private static bool IsShallowlyImmutable(TypeShape shape) => shape.Type.IsScalar() || (shape.IsCollection
         ? shape.Type.IsIn("System.Collections.Immutable")
         : shape.Json?.Kind == JsonTypeInfoKind.Object && !shape.Type.IsAbstract && !shape.HasIgnoredMember
             && (shape.Type.IsValueType || !shape.HasAssignableMember));
@@ -56,6 +63,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
     private static bool IsPrivateNamed(MemberShape member, params string[] words) =>
         member.IsPrivate && words.Any(word => member.Name.Contains(word, StringComparison.OrdinalIgnoreCase));
+
+    private static bool IsNamedLikeCache(MemberShape member) => IsPrivateNamed(member, "cache", "memo", "scratch");
 
     // "buil" matches both "build" and "built".
     private static bool IsValidityFlag(MemberShape member) => member.Type == typeof(bool)
@@ -71,11 +80,13 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     private static bool IsQueue(MemberShape member) =>
         member.Type.Name.Split('`')[0] is "Queue" or "Stack" or "ConcurrentQueue" or "ConcurrentStack";
 
-    private static bool HasConstructor(JsonTypeInfo json) => json.CreateObject is not null
+    private static bool HasJsonConstructor(JsonTypeInfo json) => json.CreateObject is not null
         || (json.ConstructorAttributeProvider is ConstructorInfo constructor
-            ? json.Properties.Count(property => property.AssociatedParameter is { IsMemberInitializer: false })
-                >= constructor.GetParameters().Length
-            : json.Type.IsValueType);
+            ? BindsAllParameters(json, constructor) : json.Type.IsValueType);
+
+    private static bool BindsAllParameters(JsonTypeInfo json, ConstructorInfo constructor) =>
+        json.Properties.Count(property => property.AssociatedParameter is { IsMemberInitializer: false })
+            >= constructor.GetParameters().Length;
 
     /// <summary>Finds a member's field: itself, the compiler's, or one with a conventional name.</summary>
     private static FieldInfo? FieldOf(string name, List<FieldInfo> fields) =>
@@ -98,13 +109,13 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             IsAssignable = !field.IsInitOnly,
         };
 
-    private string? FindFault(Type type, Func<MemberShape, bool> follows) => Reach(type, follows)
+    private string? FindFault(Type type, Func<MemberShape, bool> follows) => ReachableFrom(type, follows)
         .Where(part => part.Shape.Fault is not null)
         .Select(part => $"{part.Path} cannot be read back, because {part.Shape.Type.DisplayName()} {part.Shape.Fault}")
         .FirstOrDefault();
 
     /// <summary>The outlines of a type and of all that its elements, subtypes and chosen members lead to.</summary>
-    private IEnumerable<(TypeShape Shape, string Path)> Reach(Type start, Func<MemberShape, bool> follows)
+    private IEnumerable<(TypeShape Shape, string Path)> ReachableFrom(Type start, Func<MemberShape, bool> follows)
     {
         HashSet<Type> seen = [];
         Queue<(Type, string)> open = new([(start, start.DisplayName())]);
@@ -131,8 +142,6 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
     private TypeShape Analyze(Type type)
     {
-        const string unsupported = "is not supported by System.Text.Json. Use a list, set, dictionary or class of "
-            + "your own, or add a JsonConverter.";
         try
         {
             JsonTypeInfo? json = options.TypeInfoResolver!.GetTypeInfo(type, options);
@@ -140,19 +149,11 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             return json?.Kind switch
             {
                 null => Opaque(shape, "has no JSON metadata. Add [JsonSerializable] for it to the context."),
-                JsonTypeInfoKind.None => IsSupported(json) ? shape : shape with { Fault = unsupported },
+                JsonTypeInfoKind.None => IsSupported(json) ? shape : shape with { Fault = Unsupported },
                 JsonTypeInfoKind.Object when type.IsIn("System") && !type.IsTuple() && !IsPlainStruct(json) =>
-                    Opaque(shape, unsupported),
+                    Opaque(shape, Unsupported),
                 JsonTypeInfoKind.Object => AnalyzeObject(shape, json),
-                _ => shape with
-                {
-                    // JSON has no place for the members of a class that derives from a collection.
-                    Members = [.. type.AllFields()
-                        .Where(field => !field.DeclaringType!.IsIn("System")
-                            && !field.Declaration().IsDefined(typeof(JsonIgnoreAttribute)))
-                        .Select(field => Describe(field, MemberKind.Unstored)).Where(member => !member.IsPrivate)],
-                    Fault = !IsSupported(json) ? unsupported : FaultOfKeys(json),
-                },
+                _ => AnalyzeCollection(shape, type, json),
             };
         }
         catch (Exception exception) when (
@@ -172,6 +173,16 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
                 .Select(field => Describe(field, MemberKind.Unstored) with { IsPrivate = false })],
         };
     }
+
+    private TypeShape AnalyzeCollection(TypeShape shape, Type type, JsonTypeInfo json) => shape with
+    {
+        // JSON has no place for the members of a class that derives from a collection.
+        Members = [.. type.AllFields()
+            .Where(field => !field.DeclaringType!.IsIn("System")
+                && !field.Declaration().IsDefined(typeof(JsonIgnoreAttribute)))
+            .Select(field => Describe(field, MemberKind.Unstored)).Where(member => !member.IsPrivate)],
+        Fault = !IsSupported(json) ? Unsupported : FaultOfKeys(json),
+    };
 
     private string? FaultOfKeys(JsonTypeInfo json) =>
         json.KeyType is { } key && Outline(key).Json?.Kind is not (null or JsonTypeInfoKind.None)
@@ -195,7 +206,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         }
         catch (Exception exception) when (exception is JsonException or NotSupportedException)
         {
-            return exception is JsonException;
+            return exception is JsonException; // the converter reads, and has only rejected this input
         }
     }
 
@@ -204,9 +215,10 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         Type type = shape.Type;
         List<FieldInfo> fields = [.. type.AllFields()];
 
-        // The fields that no JSON property has accounted for yet. Those left at the end are added to the JSON.
-        List<FieldInfo> remaining = [.. fields.Where(field => !field.IsInfrastructure())];
-        bool hasConstructor = HasConstructor(json);
+        // The fields that no JSON property claims are added to the JSON. Two sorts are omitted instead: infrastructure
+        // (locks, callbacks, loggers), and the ignored ones, which are taken for caches.
+        List<FieldInfo> unclaimed = [.. fields.Where(field => !field.IsInfrastructure())];
+        bool hasConstructor = HasJsonConstructor(json);
         List<FieldInfo> ignored = [];
         List<MemberShape> members = [];
         foreach (JsonPropertyInfo property in json.Properties)
@@ -218,26 +230,26 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             if (property.Get is null && field is not null && field.SourceName() != declaration?.Name)
                 continue; // ignoring a getter does not make the field behind it a cache
 
-            MemberShape? member = Describe(json, property, field, hasConstructor);
+            MemberShape? member = DescribeProperty(json, property, field, hasConstructor);
             if (property.Get is null && field is not null && !field.IsInfrastructure())
                 ignored.Add(field);
 
             if (member?.IsComputed != true)
-                remaining.RemoveAll(other => other == field || other.SourceName() == declaration?.Name);
+                unclaimed.RemoveAll(other => other == field || other.SourceName() == declaration?.Name);
 
             // The program's own converter decides what a member consists of.
             if (member is not null && !(member.Kind == MemberKind.Stored && property.CustomConverter is not null))
                 members.Add(member);
         }
 
-        ignored.AddRange(remaining.Where(IsIgnored));
-        remaining.RemoveAll(IsIgnored);
+        ignored.AddRange(unclaimed.Where(IsIgnored));
+        unclaimed.RemoveAll(IsIgnored);
         FieldInfo[] omitted = [.. ignored, .. fields.Where(field => field.IsInfrastructure())];
 
         // Drop a view whose field is ignored, or belongs to another property.
         members.RemoveAll(
-            member => member is { Kind: MemberKind.View, Field: { } field } && !remaining.Contains(field));
-        foreach (MemberShape added in remaining.Select(field => Describe(field, MemberKind.Added)))
+            member => member is { Kind: MemberKind.View, Field: { } field } && !unclaimed.Contains(field));
+        foreach (MemberShape added in unclaimed.Select(field => Describe(field, MemberKind.Added)))
         {
             members.Add(members.Exists(other => other.JsonName == added.JsonName)
                 ? added with { JsonName = $"#{added.Field!.DeclaringType!.Name}.{added.Name}" } : added);
@@ -268,8 +280,9 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         type.IsAbstract ? "is abstract. Give it a [JsonDerivedType] with a name for each derived type."
         : "has no usable constructor. Add one without parameters, or name each parameter like its property.";
 
-    /// <returns>Null for a member that is ignored or computed.</returns>
-    private MemberShape? Describe(JsonTypeInfo owner, JsonPropertyInfo property, FieldInfo? field, bool hasConstructor)
+    /// <returns>Null for a property that is ignored, or holds no data of its own.</returns>
+    private MemberShape? DescribeProperty(
+        JsonTypeInfo owner, JsonPropertyInfo property, FieldInfo? field, bool hasConstructor)
     {
         if (property.Get is not { } get)
             return null;
@@ -285,8 +298,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             : SetterOf(declaration, property);
         bool isPopulated = IsPopulated(owner, property);
         bool isReadByJson = property.AssociatedParameter is not null ? hasConstructor
-            : (property.Set is not null || isPopulated)
-                && (!IsNewField(property) || owner.Type.IsTuple() || property.PropertyType.IsScalar());
+            : (property.Set is not null || isPopulated) && MayJsonAssign(owner, property);
         // If System.Text.Json does not read the member, skip it if its field is infrastructure, or if it is known to
         // have neither a field nor a setter.
         if (!isReadByJson && (field?.IsInfrastructure() ?? (set is null && usesPrivateFields)))
@@ -302,6 +314,9 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             IsAssignable = declaration?.IsAssignable() ?? true,
         };
     }
+
+    private bool MayJsonAssign(JsonTypeInfo owner, JsonPropertyInfo property) =>
+        !IsNewField(property) || owner.Type.IsTuple() || property.PropertyType.IsScalar();
 
     // Whether System.Text.Json fills the member's existing value, which needs no setter.
     private bool IsPopulated(JsonTypeInfo owner, JsonPropertyInfo property) =>
@@ -323,7 +338,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         List<MemberShape> members = [.. outline.Members.Select(member => member with { Kind = KindOf(member) })];
 
         // If a cache is not stored, other private fields may record whether it is valid, and must be reset with it. So
-        // no private field is stored. All except the obvious validity flags must still compare equal after a restore.
+        // they become Unstored, and must still compare equal after a restore. Obvious caches and validity flags are
+        // removed from the list instead, which exempts them from that comparison.
         bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || members.Exists(MayBeOmittedCache);
         if (hasCache || outline.HasIgnoredMember)
         {
@@ -358,17 +374,17 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         (outline.Json!.UnmappedMemberHandling
             ?? options.UnmappedMemberHandling) == JsonUnmappedMemberHandling.Disallow;
 
-    private bool IsUnstorableCache(MemberShape member) => IsPrivateNamed(member, "cache", "memo", "scratch")
-        && Reach(member.Type, IsPublicData)
+    private bool IsUnstorableCache(MemberShape member) => IsNamedLikeCache(member)
+        && ReachableFrom(member.Type, IsPublicData)
             .Any(part => part.Shape.Fault is not null || part.Shape.Type == typeof(object));
 
     /// <summary>
     /// Whether a type leads to a mutable class that the root's public data also leads to. A field of that type may
     /// refer to the same objects, and JSON would restore them as copies.
     /// </summary>
-    private bool SharesObjects(Type type) => Reach(type, IsPublicData).Select(part => part.Shape.Type)
+    private bool SharesObjects(Type type) => ReachableFrom(type, IsPublicData).Select(part => part.Shape.Type)
         .Concat(type.GenericTypeArguments)
-        .Intersect(Reach(root, IsPublicData).Select(part => part.Shape.Type))
+        .Intersect(ReachableFrom(root, IsPublicData).Select(part => part.Shape.Type))
         .Any(shared => !shared.IsValueType && Outline(shared).Json?.Kind == JsonTypeInfoKind.Object
             && !IsImmutable(shared));
 }

@@ -9,19 +9,20 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Compares a value with its deserialized copy, object by object. Comparing their JSON would miss exactly what JSON
-/// omits. An instance makes one comparison.
+/// omits. An instance makes one comparison. Each Compare method returns null for equal values, and otherwise the path
+/// to the difference with its description, such as ".Items[].Name is not restored."
 /// </summary>
 /// <param name="shapes">The members of the types.</param>
 /// <param name="toleratesForms">Whether an object member may arrive as raw JSON, and a set in another order.</param>
 /// <param name="contract">Reads raw JSON.</param>
 internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, JsonContract contract)
 {
-    private const string Lost = " is not restored.";
+    private const string NotRestored = " is not restored.";
 
     // Every object that is nested deeper than this is remembered, so that a cycle ends.
     private const int CycleDepth = 8;
 
-    private Dictionary<object, object>? _copies;
+    private Dictionary<object, object>? _visitedPairs;
     private int _depth;
 
     /// <summary>Describes the first difference with its path; null if there is none.</summary>
@@ -30,7 +31,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
 
     private static bool HaveSameComparer(object value, object copy, Type declared)
     {
-        if (declared.Is(typeof(IEnumerable<>)) || declared.Is(typeof(IReadOnlyCollection<>)))
+        if (HasNoLookups(declared))
             return true;
 
         (object? one, object? other) = (CustomComparer(value), CustomComparer(copy));
@@ -42,45 +43,50 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
                 ? kind.Comparer : null;
     }
 
-    private static string ChangedType(object value, object copy, string cure) =>
-        $" is a {value.GetType().DisplayName()}, but is read back as a {copy.GetType().DisplayName()}. {cure}";
+    private static string DescribeChangedType(object value, object copy, string remedy) =>
+        $" is a {value.GetType().DisplayName()}, but is read back as a {copy.GetType().DisplayName()}. {remedy}";
 
-    /// <returns>The path from this value to the difference, followed by its description.</returns>
+    private static bool HasNoLookups(Type declared) =>
+        declared.Is(typeof(IEnumerable<>)) || declared.Is(typeof(IReadOnlyCollection<>));
+
+    private static bool HaveSameKeys(IDictionary one, IDictionary other) =>
+        one.Count == other.Count && one.Keys.Cast<object>().All(other.Contains);
+
     private string? Compare(object? value, object? copy, Type declared)
     {
         if (ReferenceEquals(value, copy))
             return null;
 
         if (value is null || copy is null)
-            return (value ?? copy) is JsonElement { ValueKind: JsonValueKind.Null } ? null : Lost;
+            return (value ?? copy) is JsonElement { ValueKind: JsonValueKind.Null } ? null : NotRestored;
 
         Type type = value.GetType();
         if (type.IsScalar() && value.Equals(copy))
             return null;
 
         TypeShape shape = shapes.Of(declared);
-        // The kind None means that a converter writes the value as a whole.
+        // The kind None means that a converter writes the value as a whole. A Fault says why JSON cannot read a type.
         if (shape is { Json.Kind: JsonTypeInfoKind.None, Fault: null } && declared != typeof(object))
             return CompareConverted(value, copy, shape.Json);
 
         if (toleratesForms && copy is JsonElement or JsonNode && type != copy.GetType())
         {
             using JsonDocument? parsed = copy is JsonNode node ? JsonDocument.Parse(node.ToJsonString()) : null;
-            return CompareUntyped(value, parsed?.RootElement ?? (JsonElement)copy);
+            return CompareWithRawJson(value, parsed?.RootElement ?? (JsonElement)copy);
         }
 
         bool isCollection = value is IEnumerable and not string && copy is IEnumerable;
         if (type != copy.GetType() && !(isCollection && declared.IsInterface))
         {
-            return ChangedType(value, copy, declared.IsIn("System") ? "Declare it with its own type."
+            return DescribeChangedType(value, copy, declared.IsIn("System") ? "Declare it with its own type."
                 : $"Add [JsonDerivedType(typeof({type.Name}), \"{type.Name}\")] to {declared.DisplayName()}.");
         }
 
         if (type.IsScalar())
-            return Lost;
+            return NotRestored;
 
         if (!isCollection && type != shape.Type)
-            return Compare(value, copy, type);
+            return Compare(value, copy, type); // again, with the members of the runtime type
 
         // Native AOT shows no fields of a type that JSON cannot write, such as BigInteger.
         if (shape is { Fault: not null, Members: [], Json.Kind: JsonTypeInfoKind.Object } && type.IsIn("System"))
@@ -88,8 +94,8 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
 
         if (!type.IsValueType && _depth > CycleDepth)
         {
-            _copies ??= new Dictionary<object, object>(ReferenceEqualityComparer.Instance);
-            if (!_copies.TryAdd(value, copy) && _copies[value] == copy)
+            _visitedPairs ??= new Dictionary<object, object>(ReferenceEqualityComparer.Instance);
+            if (!_visitedPairs.TryAdd(value, copy) && _visitedPairs[value] == copy)
                 return null;
         }
 
@@ -104,7 +110,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
     }
 
     /// <summary>Checks that JSON holds all of a value, so that a reader who knows the type can rebuild it.</summary>
-    private string? CompareUntyped(object value, JsonElement json)
+    private string? CompareWithRawJson(object value, JsonElement json)
     {
         Type type = value.GetType();
         if (value is JsonNode or JsonDocument or JsonElement || type == typeof(object))
@@ -129,7 +135,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
         catch (Exception exception) when (
             exception is JsonException or NotSupportedException or InvalidOperationException)
         {
-            return ChangedType(value, json, "Declare it with its own type.");
+            return DescribeChangedType(value, json, "Declare it with its own type.");
         }
     }
 
@@ -137,16 +143,17 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
     private string? CompareConverted(object value, object copy, JsonTypeInfo json) => value switch
     {
         _ when !json.Converter.GetType().IsIn("System.Text.Json") => null,
-        byte[] bytes => bytes.AsSpan().SequenceEqual((byte[])copy) ? null : Lost,
+        byte[] bytes => bytes.AsSpan().SequenceEqual((byte[])copy) ? null : NotRestored,
         string text when text.EnumerateRunes().Contains(System.Text.Rune.ReplacementChar) =>
             " is not valid Unicode. Do not split surrogate pairs, and keep binary data in a byte[].",
-        _ => ToJson(value, json.Type) == ToJson(copy, json.Type) ? null : Lost,
+        _ => ToJson(value, json.Type) == ToJson(copy, json.Type) ? null : NotRestored,
     };
 
     private string? CompareMembers(object value, object copy, TypeShape shape)
     {
         foreach (MemberShape member in shape.Members)
         {
+            // An index is a private field that is not stored, because it may refer to objects stored elsewhere.
             bool mayBeRebuilt = member.Kind == MemberKind.Index && TypeShapes.MayBeRebuilt(member, member.Get(copy));
             if (!mayBeRebuilt && CompareMember(value, copy, shape, member) is { } difference)
                 return $".{member.Name}{difference}";
@@ -183,7 +190,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
         Type element = shape.Json?.ElementType ?? typeof(object);
         // Dictionaries with the same keys are compared key by key, in any order.
         if (shape.Json?.Kind != JsonTypeInfoKind.Enumerable && value is IDictionary one && copy is IDictionary other
-            && one.Count == other.Count && one.Keys.Cast<object>().All(other.Contains))
+            && HaveSameKeys(one, other))
         {
             foreach (DictionaryEntry entry in one)
             {
@@ -194,27 +201,29 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
             return null;
         }
 
-        // The order of this set depends on hash codes, and on the history if they collide. A comparer may also sort.
+        // Ignore the order where it cannot be restored: that of an ImmutableHashSet depends on hash codes and on its
+        // history, and a lost comparer may have sorted the original.
         if (value.GetType().Is(typeof(ImmutableHashSet<>))
             || (losesComparer && shape.Json?.Kind == JsonTypeInfoKind.Enumerable))
         {
-            (value, copy) = (Sorted(value), Sorted(copy));
+            (value, copy) = (SortedByJson(value), SortedByJson(copy));
         }
 
+        // A dictionary yields pairs here, whereas its element type is that of its values.
         element = shape.Json?.Kind == JsonTypeInfoKind.Dictionary ? typeof(object) : element;
         using IEnumerator<object?> copies = copy.Cast<object?>().GetEnumerator();
         foreach (object? item in value)
         {
             if (!copies.MoveNext())
-                return Lost;
+                return NotRestored;
 
             if (Compare(item, copies.Current, element) is { } difference)
                 return $"[]{difference}";
         }
 
-        return copies.MoveNext() ? Lost : null;
+        return copies.MoveNext() ? NotRestored : null;
 
-        IEnumerable Sorted(IEnumerable items) =>
+        IEnumerable SortedByJson(IEnumerable items) =>
             items.Cast<object>().OrderBy(item => ToJson(item, element), StringComparer.Ordinal);
     }
 
