@@ -31,18 +31,23 @@ public enum ApplyThreading
 /// <remarks>
 /// An exception from the state machine stops the loop and fails its replica. The state may be half changed, so nothing
 /// more is applied, read or saved in a snapshot.
+/// <para>
+/// An entry contains one or more commands, and an operator can skip a command that ends the process
+/// (<see cref="EntryHolds"/>). To support that, a derived loop calls <c>BeginCommand</c>, runs the command,
+/// and then calls <see cref="ConfirmCommand"/> and <see cref="EndCommand"/>.
+/// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public abstract class ApplyLoop : IDisposable
 {
-    private readonly SerialExecutor? _executor;
+    private readonly SerialExecutor? _executor; // null with ApplyThreading.Manual
     private readonly TaskCompletionSource _stopped = new();
     private RaftReplica? _replica;
     private long _appliedIndex;
     private long _lastEntryTime;
     private long _handOvers;
-    private long _appliedParts;
+    private long _progressReports;
     private bool _hasFailed;
     private bool _isMeasuring;
     private long _measuringSince;
@@ -52,7 +57,10 @@ public abstract class ApplyLoop : IDisposable
     private protected ApplyLoop(string threadName, ApplyThreading threading, SharedThreads? threads)
     {
         if (threading != ApplyThreading.Manual)
-            _executor = new SerialExecutor(threadName, Drain, runsInline: threading == ApplyThreading.Inline, threads);
+        {
+            bool runsInline = threading == ApplyThreading.Inline;
+            _executor = new SerialExecutor(threadName, RunAndCompleteBatch, runsInline, threads);
+        }
     }
 
     /// <summary>The index of the last applied entry. Readable from any thread.</summary>
@@ -98,7 +106,7 @@ public abstract class ApplyLoop : IDisposable
     internal long? RunningItem => _executor is { IsBusy: true } ? ExecutedCount : null;
 
     /// <summary>The number of calls of <see cref="ReportProgress"/>. Readable from any thread.</summary>
-    internal long AppliedParts => Volatile.Read(ref _appliedParts);
+    internal long ProgressReports => Volatile.Read(ref _progressReports);
 
     /// <summary>The time that all entries took (<see cref="MeasureEntries"/>). Readable from any thread.</summary>
     internal TimeSpan TimeInEntries => new(Volatile.Read(ref _entryTicks));
@@ -134,7 +142,8 @@ public abstract class ApplyLoop : IDisposable
         if (!HasQueuedWork || _executor is not { } executor)
             return;
 
-        if (executor.IsBusy || !TryDeferSignal())
+        bool isLeftToOtherThread = !executor.IsBusy && TryDeferSignal();
+        if (!isLeftToOtherThread)
             executor.Signal();
     }
 
@@ -221,10 +230,9 @@ public abstract class ApplyLoop : IDisposable
         if (_executor is not null)
             throw new InvalidOperationException("This apply loop runs by itself.");
 
-        // Each call runs one batch, and returns true once no work remains.
-        while (!Drain(isInline: false))
-        {
-        }
+        bool isFinished = false;
+        while (!isFinished)
+            isFinished = RunAndCompleteBatch(isInline: false);
 
         return !_hasFailed;
     }
@@ -251,10 +259,7 @@ public abstract class ApplyLoop : IDisposable
         SetApplied(snapshot.Id.Last, snapshot.Time);
     }
 
-    /// <summary>
-    /// For <see cref="EntryHolds"/>: records that a command begins, so that a restart can tell whether the process died
-    /// during that command.
-    /// </summary>
+    /// <summary>Records that a command begins, so that a restart can tell whether the process died in it.</summary>
     /// <param name="index">The index of its entry.</param>
     /// <param name="ordinal">Its place in the entry, from 0.</param>
     /// <returns>
@@ -288,7 +293,7 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>
     /// Records that one of an entry's several commands has been applied, so that the loop does not count as stalled.
     /// </summary>
-    protected void ReportProgress() => Volatile.Write(ref _appliedParts, _appliedParts + 1);
+    protected void ReportProgress() => Volatile.Write(ref _progressReports, _progressReports + 1);
 
     /// <summary>
     /// Measures the time spent applying entries. Call it before each item, so that a snapshot is also taken when the
@@ -355,7 +360,7 @@ public abstract class ApplyLoop : IDisposable
     }
 
     /// <summary>Runs one batch and handles its failure. Returns false if work remains.</summary>
-    private bool Drain(bool isInline)
+    private bool RunAndCompleteBatch(bool isInline)
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Apply);
         if (_hasFailed)
@@ -371,14 +376,7 @@ public abstract class ApplyLoop : IDisposable
         }
         catch (Exception exception)
         {
-            _hasFailed = true;
-            Gate.Mark.NoteFailure();
-            bool isStopping = Gate.IsClosed && exception is OperationCanceledException;
-            if (!isStopping)
-                Replica.Fail(exception);
-
-            _stopped.TrySetResult();
-            OnFailed();
+            StopAfter(exception);
             return true;
         }
 
@@ -389,5 +387,19 @@ public abstract class ApplyLoop : IDisposable
             Replica.OnApplied();
 
         return isFinished;
+    }
+
+    private void StopAfter(Exception exception)
+    {
+        _hasFailed = true;
+        Gate.Mark.NoteFailure();
+
+        // A replica that stops cancels the wait in ConfirmCommand, which is no fault.
+        bool isStopping = Gate.IsClosed && exception is OperationCanceledException;
+        if (!isStopping)
+            Replica.Fail(exception);
+
+        _stopped.TrySetResult();
+        OnFailed();
     }
 }

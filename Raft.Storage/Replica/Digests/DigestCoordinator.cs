@@ -20,10 +20,10 @@ internal sealed class DigestCoordinator(
     private const int TimeoutFactor = 5;
 
     // For each member that waits for a snapshot, the last entry that the snapshot must hold.
-    private readonly Dictionary<int, long> _reloads = [];
+    private readonly Dictionary<int, long> _neededSnapshotIndexes = [];
 
     // The members that were told to reload their state or have asked to, and have not sent a digest since.
-    private readonly HashSet<int> _diverged = [];
+    private readonly HashSet<int> _reloading = [];
 
     // The comparison in progress, or null.
     private DigestRound? _round;
@@ -69,7 +69,7 @@ internal sealed class DigestCoordinator(
             return;
 
         if (digest is not null)
-            _diverged.Remove(member);
+            _reloading.Remove(member);
 
         round.Add(member, digest, isConfirmed);
         if (round.IsComplete)
@@ -108,9 +108,9 @@ internal sealed class DigestCoordinator(
         if (server.Role != RaftRole.Leader || IsReceivingSnapshot(server, member))
             return;
 
-        _diverged.Add(member);
+        _reloading.Add(member);
 
-        // The leader may send its state only if a comparison has confirmed that state. Otherwise request a comparison.
+        // The leader may send its state only if it has matched the majority's. Otherwise request a comparison.
         if (!digests.AgreesWithMajority)
         {
             _isComparisonRequested |= _round is null && Now - _endedAt >= _pause;
@@ -118,17 +118,21 @@ internal sealed class DigestCoordinator(
         }
 
         // The snapshot must cover everything that the member has applied. The member stopped applying before its first
-        // request, so the leader's last index at that moment is high enough. A stored snapshot can be sent only once
-        // the Raft server has learned of it, so both are checked.
-        _reloads.TryAdd(member, server.Cursors.Last);
-        if (replica.Snapshots.Latest.Last.Index < _reloads[member])
+        // request, so the leader's last index at that moment is high enough.
+        _neededSnapshotIndexes.TryAdd(member, server.Cursors.Last);
+        long needed = _neededSnapshotIndexes[member];
+        if (replica.Snapshots.Latest.Last.Index < needed)
         {
-            if (replica.Loop.AppliedIndex >= _reloads[member])
+            if (replica.Loop.AppliedIndex >= needed)
                 replica.Loop.Enqueue(replica.Snapshots.TakeUnlessPaused);
+
+            return;
         }
-        else if (server.Status().Snapshot?.Last.Index >= _reloads[member] && server.SendSnapshot(member))
+
+        bool isKnownToRaft = server.Status().Snapshot?.Last.Index >= needed;
+        if (isKnownToRaft && server.SendSnapshot(member))
         {
-            _reloads.Remove(member);
+            _neededSnapshotIndexes.Remove(member);
             _comparedIndex = 0; // the next comparison verifies the repair
         }
     }
@@ -137,8 +141,8 @@ internal sealed class DigestCoordinator(
     {
         _round = null;
         _isComparisonRequested = false;
-        _reloads.Clear();
-        _diverged.Clear();
+        _neededSnapshotIndexes.Clear();
+        _reloading.Clear();
     }
 
     private static bool IsReceivingSnapshot(RaftServer server, int member) =>
@@ -173,35 +177,50 @@ internal sealed class DigestCoordinator(
         digests.OnRequest(server, server.NodeId, index);
     }
 
+    /// <summary>Ends the comparison, and sends the verdict. Normally all members that differ then reload.</summary>
+    /// <remarks>
+    /// New voters do not count for the verdict's majority (<c>StateConfirmation</c>), so the agreeing members
+    /// may be fewer than a Raft quorum, and may lack committed entries. A reloading member cannot lead, so nobody could
+    /// be elected if all others reloaded together. They then reload one at a time, under a leader that agrees.
+    /// </remarks>
     private void Decide(RaftServer server)
     {
-        DigestVerdict verdict = _round!.Decide(_diverged);
-        (_, _, IReadOnlyList<int> agreeing, IReadOnlyList<int> differing) = verdict.Comparison;
-        bool isQuorum = _round.IsQuorum(agreeing);
+        DigestVerdict verdict = _round!.Decide(_reloading);
+        IReadOnlyList<int> agreeing = verdict.Comparison.Agreeing;
+        bool doesQuorumAgree = _round.IsQuorum(agreeing);
         _round = null;
 
-        // The verdict's majority counts only confirmed voters (StateConfirmation), and need not be a Raft quorum.
-        // A diverged member cannot lead. If the agreeing members are not a quorum, the differing ones may hold
-        // committed entries that the agreeing ones lack, and then nobody could be elected. So the differing members
-        // reload one at a time, and only under a leader that agrees.
-        bool reloadsInTurn = verdict.Majority is not null && !isQuorum && agreeing.Contains(server.NodeId);
-        bool isVoterReloading = _diverged.Any(id => server.Configuration.Find(id) is { IsVoter: true });
-        int next = 0; // the member whose turn it is to reload, if any
-        if (reloadsInTurn && !isVoterReloading && differing.Count > 0)
-            next = differing[0];
-        if (next != 0)
-            _diverged.Add(next);
+        int nextToReload = doesQuorumAgree ? 0 : NextToReload(server, verdict);
+        if (nextToReload != 0)
+            _reloading.Add(nextToReload);
 
         foreach (Member member in server.Configuration.Members.Where(member => member.Id != server.NodeId))
             DigestCodec.WriteVerdict(links.LinkTo(member.Id)?.Queue, VerdictFor(member.Id));
 
         digests.OnVerdict(server, VerdictFor(server.NodeId));
-        // A leader that differs hands over to a member that agrees and can direct the reloads.
-        if (!isQuorum && differing.Contains(server.NodeId))
-            _ = agreeing.Any(server.TransferLeadership); // stops at the first transfer that begins
+        if (!doesQuorumAgree && verdict.Comparison.Differing.Contains(server.NodeId))
+            HandOverToAny(server, agreeing);
 
-        // A member that differs reloads its state only if its verdict has the majority's digest.
+        // Withholding the majority's digest keeps a member from reloading.
         DigestVerdict VerdictFor(int id) =>
-            isQuorum || id == next || agreeing.Contains(id) ? verdict : verdict with { Majority = null };
+            doesQuorumAgree || id == nextToReload || agreeing.Contains(id) ? verdict : verdict with { Majority = null };
+    }
+
+    /// <summary>The one differing member that may reload now, or 0.</summary>
+    private int NextToReload(RaftServer server, DigestVerdict verdict)
+    {
+        StateComparison comparison = verdict.Comparison;
+        bool doesLeaderAgree = verdict.Majority is not null && comparison.Agreeing.Contains(server.NodeId);
+        bool isVoterReloading = _reloading.Any(id => server.Configuration.Find(id) is { IsVoter: true });
+        return doesLeaderAgree && !isVoterReloading && comparison.Differing.Count > 0 ? comparison.Differing[0] : 0;
+    }
+
+    private static void HandOverToAny(RaftServer server, IReadOnlyList<int> members)
+    {
+        foreach (int member in members)
+        {
+            if (server.TransferLeadership(member))
+                return;
+        }
     }
 }

@@ -16,7 +16,8 @@ namespace Raft.Storage.LowLevel;
 /// The leader names a log index. Each member captures its state when it has applied exactly that entry, and replies
 /// with a digest. The leader then sends all members the digest that a majority of the voters has, if there is such a
 /// majority. This message is the "verdict", and each member compares its own digest with it. Nothing is written to the
-/// log. A new member's digest counts only once it has agreed with those of the existing members.
+/// log. A new member's digest counts only once the member is "confirmed", by agreeing with the existing members. It
+/// requests a comparison for that purpose.
 /// </para>
 /// <para>
 /// A member that differs stops serving, applying and leading (<see cref="RaftServer.RequireSnapshot"/>), copies its
@@ -39,11 +40,11 @@ public sealed class StateDigests
     private const int StartTimeoutFactor = 10;
 
     private readonly RaftReplica _replica;
-    private readonly IDigestSource? _source;
+    private readonly IDigestSource? _source; // null if the host computes no digests, and so is _coordinator
     private readonly IPeerLinks _links;
     private readonly ILogger _logger;
     private readonly DigestCoordinator? _coordinator;
-    private readonly DivergenceFiles _files;
+    private readonly DivergenceFiles _divergenceFiles;
     private readonly StateConfirmation _confirmation;
     private readonly List<Call> _calls = [];
     private volatile OwnDigest? _own;
@@ -64,7 +65,7 @@ public sealed class StateDigests
         _source = options.DigestSource;
         _logger = options.Logger;
         _coordinator = _source is null ? null : new DigestCoordinator(replica, this, _source, links);
-        _files = new DivergenceFiles(replica);
+        _divergenceFiles = new DivergenceFiles(replica);
         _confirmation = new StateConfirmation(replica, _logger);
         replica.Housekeeping += OnTick;
         replica.StateChanged += _ => OnLeaderChanged();
@@ -82,7 +83,10 @@ public sealed class StateDigests
     /// <summary>When this member was last found to differ, since its start; null if it never was.</summary>
     public DateTimeOffset? DivergedAt { get; private set; }
 
-    /// <summary>The latest conclusive comparison; null before the first.</summary>
+    /// <summary>
+    /// The latest conclusive comparison: one with enough digests to show agreement or a difference. Null before the
+    /// first.
+    /// </summary>
     public StateComparison? Latest { get; private set; }
 
     /// <summary>
@@ -116,8 +120,7 @@ public sealed class StateDigests
             if (_source is not { IsSupportedByAll: true })
                 return;
 
-            long startTimeout = StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
-            call = new Call(Now + startTimeout);
+            call = new Call(StartDeadline(server));
             _calls.Add(call);
             AskLeader(server);
         });
@@ -131,11 +134,11 @@ public sealed class StateDigests
     {
         Affinity.Require(ThreadRole.Consensus);
         _confirmation.Start(server, isOrigin && _source is not null);
-        if (!_files.IsMarked)
+        if (!_divergenceFiles.IsMarked)
             return;
 
         _logger.LogError("This node's state differed from the majority's. It serves nothing until it has reloaded it");
-        Diverge(server, copiesFiles: _files.IsIncomplete);
+        BeginRepair(server, copiesFiles: _divergenceFiles.IsIncomplete);
     }
 
     /// <summary>
@@ -153,7 +156,7 @@ public sealed class StateDigests
         {
             _logger.LogError(
                 "This node is recovered although its state differed from the majority's, so its state may be wrong. "
-                + "{Folder} has its files from that time", _files.Folder);
+                + "{Folder} has its files from that time", _divergenceFiles.Folder);
         }
     }
 
@@ -161,7 +164,7 @@ public sealed class StateDigests
     internal void Reload(RaftServer server)
     {
         if (!_isDiverged)
-            Diverge(server, copiesFiles: true);
+            BeginRepair(server, copiesFiles: true);
     }
 
     internal void JoinCopyThread(TimeSpan timeout) => _copyThread?.Join(timeout);
@@ -234,17 +237,12 @@ public sealed class StateDigests
     {
         Affinity.Require(ThreadRole.Consensus);
         StateComparison comparison = verdict.Comparison;
-        if (IsNewDifference(comparison))
-            LogDifference(comparison);
+        RecordComparison(comparison);
 
-        bool isConclusive = comparison.Outcome != ComparisonOutcome.Inconclusive;
-        if (isConclusive)
-            Latest = comparison;
-        if (isConclusive || OpenDifference?.Outcome != ComparisonOutcome.NoMajority)
-            OpenDifference = comparison.Differing.Count > 0 ? comparison : null;
+        // Only CompareOwn sets this flag, once this member's digest has matched.
+        if (comparison.Differing.Count > 0 && !comparison.Agreeing.Contains(server.NodeId))
+            AgreesWithMajority = false;
 
-        // A verdict can only clear this flag. CompareOwn sets it, once this member's digest has matched.
-        AgreesWithMajority &= comparison.Differing.Count == 0 || comparison.Agreeing.Contains(server.NodeId);
         _confirmation.OnVerdict(server, verdict);
         _coordinator?.OnVerdict(verdict);
         CompleteCalls(call => call.Index == comparison.Index, comparison);
@@ -253,6 +251,20 @@ public sealed class StateDigests
             own.Majority = verdict.Majority;
             CompareOwn(server, own);
         }
+    }
+
+    private void RecordComparison(StateComparison comparison)
+    {
+        if (IsNewDifference(comparison))
+            LogDifference(comparison);
+
+        bool isConclusive = comparison.Outcome != ComparisonOutcome.Inconclusive;
+        if (isConclusive)
+            Latest = comparison;
+
+        bool keepsOpenDifference = !isConclusive && OpenDifference?.Outcome == ComparisonOutcome.NoMajority;
+        if (!keepsOpenDifference)
+            OpenDifference = comparison.Differing.Count > 0 ? comparison : null;
     }
 
     private bool IsNewDifference(StateComparison comparison) => comparison.Differing.Count > 0
@@ -307,13 +319,14 @@ public sealed class StateDigests
             DigestCodec.WriteReply(_links.LinkTo(leader)?.Queue, index, digest, _confirmation.IsConfirmed);
     }
 
+    /// <summary>Compares this member's digest with the majority's, once both have arrived.</summary>
     private void CompareOwn(RaftServer server, OwnDigest own)
     {
-        if (own != _own || own is not { Digest: { } digest, Majority: { } majority }
-            || digest.Version != majority.Version)
-        {
+        if (own != _own || own is not { Digest: { } digest, Majority: { } majority })
             return;
-        }
+
+        if (digest.Version != majority.Version)
+            return; // they were computed by different algorithms
 
         AgreesWithMajority = digest.Value == majority.Value;
         if (AgreesWithMajority)
@@ -324,11 +337,11 @@ public sealed class StateDigests
 
         _logger.LogError(
             "This node's state differs from the majority's at entry {Index}. It serves nothing until it has reloaded "
-            + "it, and copies its files to {Folder}", own.Index, _files.NextFolder);
-        Diverge(server, copiesFiles: true);
+            + "it, and copies its files to {Folder}", own.Index, _divergenceFiles.NextFolder);
+        BeginRepair(server, copiesFiles: true);
     }
 
-    private void Diverge(RaftServer server, bool copiesFiles)
+    private void BeginRepair(RaftServer server, bool copiesFiles)
     {
         _isCopyingFiles = copiesFiles;
         _own = null;
@@ -336,7 +349,7 @@ public sealed class StateDigests
         server.RequireSnapshot("its state differs from the majority's");
         SetDiverged(true);
         if (copiesFiles)
-            _copyThread = BackgroundThread.Start("diverged files", CopyFiles);
+            _copyThread = BackgroundThread.Start("diverged files", MarkAndCopyFiles);
     }
 
     private void SetDiverged(bool isDiverged)
@@ -348,13 +361,13 @@ public sealed class StateDigests
         DivergedChanged?.Invoke(isDiverged);
     }
 
-    private void CopyFiles()
+    private void MarkAndCopyFiles()
     {
-        string folder = _files.NextFolder;
+        string folder = _divergenceFiles.NextFolder;
         try
         {
-            _files.Mark();
-            _files.Preserve(folder);
+            _divergenceFiles.Mark();
+            _divergenceFiles.Preserve(folder);
         }
         catch (Exception exception) when (exception
             is IOException or StorageException or UnauthorizedAccessException or ObjectDisposedException)
@@ -402,7 +415,7 @@ public sealed class StateDigests
 
         if (_calls.Exists(static call => call.Index == 0) || WantsConfirmation(server))
         {
-            // A follower sends the frame. A leader has no queue to itself, and its own coordinator takes the request.
+            // The first call takes effect only on a follower, and the second only on the leader.
             DigestCodec.WriteEmpty(leader, PeerFrame.DigestWanted);
             _coordinator!.OnComparisonRequested(server);
         }
@@ -415,7 +428,7 @@ public sealed class StateDigests
 
         try
         {
-            _files.Unmark();
+            _divergenceFiles.Unmark();
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
@@ -436,13 +449,16 @@ public sealed class StateDigests
 
         EndRepairIfDone(server); // a forced recovery ends the repair; the process may exit before the next tick
         // The pending CompareAsync calls start over: the new leader must begin a comparison for them.
-        long deadline = Now + (StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds);
+        long deadline = StartDeadline(server);
         foreach (Call call in _calls)
         {
             call.Index = 0;
             call.Deadline = Math.Min(call.Deadline, deadline);
         }
     }
+
+    private long StartDeadline(RaftServer server) =>
+        Now + (StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds);
 
     private void CompleteCalls(Predicate<Call> isAnswered, StateComparison result)
     {

@@ -21,8 +21,8 @@ internal enum Evidence : long
 }
 
 /// <summary>
-/// Records which command is being applied, so that the next run knows in which one the process has ended. Positions
-/// are those of <see cref="EntryPart.Position"/>. A command has "passed" once any run has applied it.
+/// Records which command is being applied, so that the next run knows in which one the process has ended. Commands
+/// are identified by their <see cref="EntryPart.Position"/>, which grows in the order of the log.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -97,8 +97,9 @@ internal sealed class ApplyMark
         long lastKnownIndex = Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect));
         mark._lastAtStart = EntryPart.PositionOf(lastKnownIndex, EntryPart.Whole);
 
-        // The last run was killed, and no command is suspected. It may have applied any command of the log.
-        if (mark._page is { IsOpen: not 0, Suspect: 0 })
+        // Without a suspect that stopped it, a killed run may have applied any command of the log.
+        bool wasKilled = mark._page.IsOpen != 0;
+        if (wasKilled && mark.Suspect == 0)
             mark._page.MayHavePassed = mark._lastAtStart;
 
         mark._page.IsOpen = 1;
@@ -140,7 +141,7 @@ internal sealed class ApplyMark
     {
         Volatile.Write(ref _page.Running, position);
         // The last run may have died in this command without a trace, so record it before it runs.
-        if (position <= _lastAtStart && position > _page.Passed)
+        if (WasInLogAtStart(position) && position > _page.Passed)
             Save();
     }
 
@@ -157,7 +158,7 @@ internal sealed class ApplyMark
             return;
 
         // In these two cases the file may name the command as running, so a later kill would be blamed on it.
-        if (position <= _lastAtStart)
+        if (WasInLogAtStart(position))
             Save();
         else if (position == Volatile.Read(ref _longRunning))
             SaveInBackground().Wait(SaveTimeout);
@@ -174,7 +175,7 @@ internal sealed class ApplyMark
             Volatile.Write(ref _longRunning, position);
 
         _runningAtTick = position;
-        if (_backgroundSave.IsCompleted && Capture() != _saved)
+        if (_backgroundSave.IsCompleted && PageToSave() != _saved)
             _ = SaveInBackground();
     }
 
@@ -191,8 +192,8 @@ internal sealed class ApplyMark
     /// <summary>Records that the running command has thrown an exception.</summary>
     public void NoteFailure()
     {
-        // An earlier run was killed when it may have been past this command, and it recorded no failure. It may have
-        // replied to the client, so the command counts as applied before.
+        // A killed run may have applied this command and replied to its client, without recording that. So the command
+        // counts as applied, and only a forced skip can remove it.
         if (Running <= _page.MayHavePassed)
             _page.Passed = Math.Max(Passed, Running);
 
@@ -203,7 +204,7 @@ internal sealed class ApplyMark
     public void NoteSlow(long position) => _page.SlowAt = position;
 
     /// <summary>Records the build and its memory. Returns true if they differ from those of the last run.</summary>
-    public bool ChangeEnvironment(long environment) =>
+    public bool RecordEnvironment(long environment) =>
         Interlocked.Exchange(ref _page.Environment, environment) != environment;
 
     /// <summary>Ends the hold. One more death in the same entry begins it again.</summary>
@@ -223,14 +224,13 @@ internal sealed class ApplyMark
         _page.Evidence = Evidence.None;
     }
 
-    /// <summary>
-    /// The file's next content. A quick command is not recorded as running, because the file would still name it long
-    /// after it has ended.
-    /// </summary>
-    private Page Capture()
+    private bool WasInLogAtStart(long position) => position <= _lastAtStart;
+
+    /// <summary>Leaves out a quick running command, because the file would still name it long after its end.</summary>
+    private Page PageToSave()
     {
         long position = Running;
-        bool isRecorded = position <= _lastAtStart || position == _longRunning || position == _page.FailedAt;
+        bool isRecorded = WasInLogAtStart(position) || position == _longRunning || position == _page.FailedAt;
         return _page with { Running = isRecorded ? position : 0 };
     }
 
@@ -261,7 +261,7 @@ internal sealed class ApplyMark
             if (!_isSavingEnabled)
                 return;
 
-            _saved = Capture();
+            _saved = PageToSave();
             ReadOnlySpan<byte> bytes = MemoryMarshal.AsBytes(new ReadOnlySpan<Page>(in _saved));
             try
             {
@@ -296,23 +296,28 @@ internal sealed class ApplyMark
         if (position <= Passed && !evidence.HasFlag(Evidence.Failed))
             return;
 
-        // A heap that fills up over many entries does not run out at the same one each time. So a failure also counts
-        // if it comes before the previous one.
-        bool isSameEntry = EntryPart.IndexOf(position) == EntryPart.IndexOf(Suspect);
-        Evidence earlierEvidence = _page.Evidence;
-        bool haveBothFailed = (evidence & earlierEvidence).HasFlag(Evidence.Failed);
-        bool isEarlierFailure = position < Suspect && haveBothFailed;
-        if (!isSameEntry && !isEarlierFailure)
+        if (!RepeatsLastDeath(position, evidence))
             ClearSuspect();
 
-        // The process may be killed before it reaches the suspect command, for example while it waits for the decision
-        // on a skip. The suspect then stays the same, so that its evidence is not attributed to an earlier command.
+        // The process may be killed in an earlier command of the suspect's entry, for example while it waits for the
+        // decision on a skip. The suspect then stays the same, so that its evidence is not attributed to that command.
         if (evidence == Evidence.None && position < Suspect)
             position = Suspect;
 
         _page.Suspect = position;
         _page.Deaths++;
         _page.Evidence |= evidence;
+    }
+
+    private bool RepeatsLastDeath(long position, Evidence evidence)
+    {
+        if (EntryPart.IndexOf(position) == EntryPart.IndexOf(Suspect))
+            return true;
+
+        // A heap that fills up over many entries does not run out at the same one each time. So a failure also counts
+        // if it comes before the previous one.
+        bool haveBothFailed = (evidence & _page.Evidence).HasFlag(Evidence.Failed);
+        return haveBothFailed && position < Suspect;
     }
 
     /// <summary>The layout of the file. The words after these are zero.</summary>
@@ -323,8 +328,8 @@ internal sealed class ApplyMark
         public long Environment;
         public long Running;
         public long Passed;
-        public long FailedAt;
-        public long SlowAt;
+        public long FailedAt; // the command that has thrown, or 0
+        public long SlowAt; // the command that is running for long, or 0
         public long Suspect;
         public long Deaths;
         public Evidence Evidence;

@@ -24,7 +24,12 @@ namespace Raft.Storage.LowLevel;
 /// decided. The members communicate through frames of their own, which need neither a login nor the apply loop.
 /// </para>
 /// <para>
-/// An entry can hold several commands. A "position" packs the entry's index and a command's ordinal into one number.
+/// Three things can stop a member before an entry: its deaths there, a request to skip that was stored in its files
+/// while it was stopped, and a promise. Only the first two make it <c>Held</c>.
+/// </para>
+/// <para>
+/// An entry can contain several commands. An <c>EntryPart</c> is one of them or all, and a "position" packs the
+/// entry's index and a command's ordinal into one number. The index or position 0 stands for none.
 /// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -58,20 +63,19 @@ public sealed class EntryHolds
     private volatile EntryPart? _slow;
     private volatile LoggedSkip[] _skips = [];
 
-    // The committed entries up to _seen were examined for skips. That starts over after a snapshot is installed, which
-    // a change in the number of received snapshots reveals.
-    private long _seen;
+    // The last committed entry that was examined for a skip.
+    private long _scannedThrough;
     private long _snapshotsReceived;
 
     // The latest poll that this member has acted on, and the leader's applied index in it.
-    private (long Term, long Round) _polled;
+    private (long Term, long Round) _lastPoll;
     private long _leaderApplied;
 
     // The running command, and since when it runs while there is a leader.
     private (long Position, long Since) _running;
     private long _startedAt;
     private long _nextHeartbeatAt;
-    private long _nextRequestAt;
+    private long _repeatStoredRequestAt;
 
     internal EntryHolds(RaftReplica replica, IHoldHost host, IPeerLinks links, ReplicaOptions options)
     {
@@ -109,9 +113,11 @@ public sealed class EntryHolds
 
     private bool HasLeaderAppliedHeldEntry => _held is { } held && _leaderApplied >= held.Index;
 
-    private bool HasReachedHeldEntry => _held is { } held && Applied + 1 >= held.Index;
+    private bool IsHeldEntryNext => _held is { } held && Applied + 1 >= held.Index;
 
-    private bool WantsPolls => _held is not null || _file.Promise.Index != 0 || _call is not null;
+    private bool HasPromised => _file.Promise.Index != 0;
+
+    private bool WantsPolls => _held is not null || HasPromised || _call is not null;
 
     /// <summary>What an entry of the log skips; null for any other entry.</summary>
     /// <param name="entry">The entry.</param>
@@ -133,7 +139,8 @@ public sealed class EntryHolds
         ApplyMark mark = ApplyMark.Read(files);
         EntryPart part = EntryPart.IndexOf(mark.Suspect) == index
             ? EntryPart.At(mark.Suspect)! : new EntryPart(index, EntryPart.Whole);
-        if (mark.Passed >= part.Start && !isForced)
+        bool wasApplied = mark.Passed >= part.Start;
+        if (wasApplied && !isForced)
             return null;
 
         new HoldFile(files) { Requested = part, IsForced = isForced }.Save();
@@ -164,14 +171,14 @@ public sealed class EntryHolds
         bool isRetried = false;
         _replica.Step(server =>
         {
-            if (_held is null || _file.Promise.Index != 0)
+            if (_held is null || HasPromised)
                 return;
 
             isRetried = true;
             EndCall(SkipOutcome.Unknown, 0);
-            WithdrawRequest();
+            WithdrawStoredRequest();
             Mark.AllowRetry();
-            Update(server);
+            UpdateHold(server);
         });
         return isRetried;
     }
@@ -185,7 +192,10 @@ public sealed class EntryHolds
         return _state == HoldState.AwaitingSnapshot;
     }, false);
 
-    /// <summary>Offline: skips a command whose skip is not in this member's log. Call it before the entry.</summary>
+    /// <summary>
+    /// For a member that only replays its log (<c>IHoldHost.IsOffline</c>): skips a command whose skip is not in
+    /// that log. Call it before the entry.
+    /// </summary>
     public void Assume(EntryPart skipped) => _gate.Skip(skipped);
 
     /// <exception cref="StorageException">The record of skips is damaged.</exception>
@@ -214,15 +224,16 @@ public sealed class EntryHolds
             _options.Logger.LogWarning("An entry that ends this node cannot be found: {Reason}", exception.Message);
         }
 
-        if (Mark.ChangeEnvironment(_host.Environment) && Mark.IsHeld)
+        bool isNewEnvironment = Mark.RecordEnvironment(_host.Environment);
+        if (isNewEnvironment && Mark.IsHeld)
             RetryBecause("its build or its memory has changed");
 
         Mark.Save();
         _skips = [.. _file.Skips];
         _startedAt = Now;
-        _polled = (_file.Promise.Term, _file.Promise.Round);
+        _lastPoll = (_file.Promise.Term, _file.Promise.Round);
         _gate.Promise(_file.Promise.Index);
-        Update(server);
+        UpdateHold(server);
     }
 
     /// <summary>Called under the lock.</summary>
@@ -243,13 +254,13 @@ public sealed class EntryHolds
 
     internal bool IsSkipped(EntryPart part) => _gate.IsSkipped(part.Index, part.Ordinal);
 
-    /// <summary>Called for every committed entry, before the host gets it.</summary>
+    /// <summary>Examines a committed entry for a skip, before the host gets it or while reading ahead.</summary>
     internal void OnDelivering(in LogEntry entry)
     {
-        if (entry.Index <= _seen)
+        if (entry.Index <= _scannedThrough)
             return;
 
-        _seen = entry.Index;
+        _scannedThrough = entry.Index;
         if (HoldCodec.SkipOf(entry, _skipKind) is { } part)
             OnSkip(part, entry.Index);
     }
@@ -265,38 +276,31 @@ public sealed class EntryHolds
     }
 
     /// <summary>Reads ahead in the committed log, and returns whether all skips up to an index are known.</summary>
-    internal bool HasSeen(RaftServer server, long index)
+    internal bool TryLearnSkipsThrough(RaftServer server, long index)
     {
-        if (_seen < index)
+        if (_scannedThrough < index)
             ReadAhead(server.Cursors.Committed, LookAheadBytes);
 
-        return _seen >= index;
+        return _scannedThrough >= index;
     }
 
     internal void OnPoll(RaftServer server, in HoldPoll poll)
     {
         Affinity.Require(ThreadRole.Consensus);
-        bool isStale = poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_polled) < 0;
-        if (isStale || !HasSeen(server, poll.DecidedThrough) || _state == HoldState.AwaitingRestart)
+        bool isStale = poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_lastPoll) < 0;
+        if (isStale || !TryLearnSkipsThrough(server, poll.DecidedThrough) || _state == HoldState.AwaitingRestart)
             return;
 
-        _polled = (poll.Term, poll.Round);
+        _lastPoll = (poll.Term, poll.Round);
         _leaderApplied = poll.Applied;
-        // poll.Promise is the index of the entry that the leader asks this member not to apply, or 0.
-        Promise promise = poll.Promise > Applied ? new Promise(poll.Promise, poll.Term, poll.Round) : default;
-        if (promise != _file.Promise)
-        {
-            _file.Promise = promise;
-            _file.Save();
-            _gate.Promise(promise.Index);
-        }
+        SetPromiseFrom(poll);
+        UpdateHold(server);
 
-        Update(server);
-        // This test needs the held entry that Update has just found. A retry ends the hold, so Update runs again.
-        if (HasLeaderAppliedHeldEntry && MayRetryDespite(Evidence.Slow))
+        // A retry ends the hold that was just computed, so it needs a second update.
+        if (HasLeaderAppliedHeldEntry && MayRetryByItself(tolerated: Evidence.Slow))
         {
             RetryBecause("the leader has applied it");
-            Update(server);
+            UpdateHold(server);
         }
 
         // The leader answers its own poll only if the poll asks for a promise. Otherwise each answer would cause
@@ -316,30 +320,46 @@ public sealed class EntryHolds
                 call.Request.Index, answer.Outcome, answer.Member);
             bool maySucceedLater = answer.Outcome is SkipOutcome.MemberUnreachable or SkipOutcome.MemberTooOld;
             if (!maySucceedLater)
-                WithdrawRequest();
+                WithdrawStoredRequest();
         }
 
-        Update(server);
+        UpdateHold(server);
         EndCall(answer.Outcome, answer.Member);
     }
 
-    private void OnTick(RaftServer server)
+    /// <summary>Durably promises not to apply the entry that the poll names, or else ends any promise.</summary>
+    private void SetPromiseFrom(in HoldPoll poll)
+    {
+        Promise promise = poll.Promise > Applied ? new Promise(poll.Promise, poll.Term, poll.Round) : default;
+        if (promise != _file.Promise)
+        {
+            _file.Promise = promise;
+            _file.Save();
+            _gate.Promise(promise.Index);
+        }
+    }
+
+    private void RestartScanAfterSnapshot()
     {
         if (_snapshotsReceived != _replica.Snapshots.ReceivedCount && !_replica.Loop.IsInstallingSnapshot)
         {
             _snapshotsReceived = _replica.Snapshots.ReceivedCount;
-            _seen = 0; // the host has dropped what it saw
+            _scannedThrough = 0; // the host has dropped the entries that ReadAhead showed it
         }
+    }
 
+    private void OnTick(RaftServer server)
+    {
+        RestartScanAfterSnapshot();
         WatchRunningCommand(server);
         Mark.OnTick(Now);
         if (WantsPolls || _slow is not null)
             ReadAhead(server.Cursors.Committed, LookAheadBytes);
 
-        if (_held is not null && MayRetryDespite(Evidence.None) && Now - _startedAt >= TimeoutOf(server))
+        if (_held is not null && MayRetryByItself(tolerated: Evidence.None) && Now - _startedAt >= TimeoutOf(server))
             RetryBecause("nothing shows that the entry has ended the process");
 
-        Update(server);
+        UpdateHold(server);
         if (Now >= _nextHeartbeatAt)
             OnHeartbeat(server);
     }
@@ -350,11 +370,11 @@ public sealed class EntryHolds
         if (Now >= _call?.Deadline)
             EndCall(SkipOutcome.Unknown, 0);
 
-        // A request that was made while this member was stopped is repeated until it is decided.
-        if (_call is null && _file.Requested is { } requested && server.Leader != 0 && Now >= _nextRequestAt)
+        // A stored request is repeated until it is decided.
+        if (_call is null && _file.Requested is { } requested && server.Leader != 0 && Now >= _repeatStoredRequestAt)
         {
             Call call = BeginCall(server, requested.Index, _file.IsForced);
-            _nextRequestAt = call.Deadline;
+            _repeatStoredRequestAt = call.Deadline;
         }
 
         if (WantsPolls)
@@ -381,7 +401,7 @@ public sealed class EntryHolds
     }
 
     /// <summary>Derives from the mark and the file where this member is held, and notifies Raft and the host.</summary>
-    private void Update(RaftServer server)
+    private void UpdateHold(RaftServer server)
     {
         long applied = Applied;
         ReleaseAppliedOrSkipped(applied);
@@ -409,7 +429,6 @@ public sealed class EntryHolds
         if (_call is { IsSkipped: true })
             EndCall(SkipOutcome.Skipped, 0);
 
-        // The index 0 stands for no entry.
         static long Earlier(long one, long other)
         {
             if (one == 0)
@@ -430,7 +449,7 @@ public sealed class EntryHolds
         }
 
         if (_file.Requested is { } requested && (requested.Index <= applied || IsSkipped(requested)))
-            WithdrawRequest();
+            WithdrawStoredRequest();
     }
 
     /// <summary>The earlier of the command in which the process keeps dying and the one requested for a skip.</summary>
@@ -446,23 +465,23 @@ public sealed class EntryHolds
     private void ReadAhead(long through, long budget)
     {
         RaftLog log = _replica.Files!.Log!;
-        _seen = Math.Max(_seen, Math.Max(Applied, log.Base.Index));
-        while (_seen < through && budget > 0)
+        _scannedThrough = Math.Max(_scannedThrough, Math.Max(Applied, log.Base.Index));
+        while (_scannedThrough < through && budget > 0)
         {
             foreach (ref readonly LogEntry entry in
-                log.Slice(_seen + 1, int.CreateSaturating(through - _seen), LookAheadBytes).Span)
+                log.Slice(_scannedThrough + 1, int.CreateSaturating(through - _scannedThrough), LookAheadBytes).Span)
             {
                 budget -= entry.Payload.Length + EntryOverhead;
                 OnDelivering(entry);
 
                 // A running command, such as a long script, may be waiting for a later entry.
-                if (!_host.IsOffline && !HasReachedHeldEntry)
+                if (!_host.IsOffline && !IsHeldEntryNext)
                     _host.OnLookAhead(entry);
             }
         }
     }
 
-    /// <summary>Handles a committed skip. This may be a callback of Raft, so the rest is left to Update.</summary>
+    /// <summary>Handles a committed skip. This may run within Raft, so UpdateHold notifies Raft later.</summary>
     private void OnSkip(EntryPart part, long loggedAt)
     {
         if (_host.IsOffline)
@@ -483,30 +502,36 @@ public sealed class EntryHolds
         // promise, unless the loop is stuck in the skipped command.
         _gate.Promise(part.Index);
         if (Reached >= part.Start)
-        {
-            _options.Logger.LogError(
-                "Entry {Index} was skipped, but this node has applied it. It serves nothing until it has reloaded its "
-                + "state", part.Index);
-            _replica.Loop.Enqueue(() => _replica.Loop.DiscardsEntries = true);
-            _state = HoldState.MustReload;
-        }
+            RequireReload(part);
         else
-        {
-            _options.Logger.LogWarning("Entry {Index} is skipped at an operator's request", part.Index);
-            _file.Skips.Add(new LoggedSkip(part, loggedAt));
-            _file.Promise = default; // a promise is given only when all earlier skips are known, so this one ends it
-            _file.Save();
-            _skips = [.. _file.Skips];
-            if (part.Includes(Mark.Running))
-                _state = HoldState.AwaitingRestart;
-
-            _gate.Skip(part);
-        }
+            RecordSkip(part, loggedAt);
 
         if (_state == HoldState.AwaitingRestart)
             _host.OnRunningCommandSkipped(part);
         else
             _gate.Promise(_file.Promise.Index);
+    }
+
+    private void RequireReload(EntryPart part)
+    {
+        _options.Logger.LogError(
+            "Entry {Index} was skipped, but this node has applied it. It serves nothing until it has reloaded its "
+            + "state", part.Index);
+        _replica.Loop.Enqueue(() => _replica.Loop.DiscardsEntries = true);
+        _state = HoldState.MustReload;
+    }
+
+    private void RecordSkip(EntryPart part, long loggedAt)
+    {
+        _options.Logger.LogWarning("Entry {Index} is skipped at an operator's request", part.Index);
+        _file.Skips.Add(new LoggedSkip(part, loggedAt));
+        _file.Promise = default; // a promise is given only when all earlier skips are known, so this one ends it
+        _file.Save();
+        _skips = [.. _file.Skips];
+        if (part.Includes(Mark.Running))
+            _state = HoldState.AwaitingRestart; // only a restart undoes what the command has changed
+
+        _gate.Skip(part);
     }
 
     /// <summary>Keeps skipped entries from members that join or lag: they get a snapshot instead.</summary>
@@ -529,7 +554,7 @@ public sealed class EntryHolds
         HoldReport report = new()
         {
             Term = server.Term,
-            Round = _polled.Term == server.Term ? _polled.Round : 0,
+            Round = _lastPoll.Term == server.Term ? _lastPoll.Round : 0,
             Reached = Reached,
             Passed = Mark.Passed,
             Current = _held?.Position ?? Mark.Running,
@@ -547,11 +572,11 @@ public sealed class EntryHolds
     }
 
     /// <summary>
-    /// Whether this member may try again without the operator. A process that is killed for another reason dies in
-    /// some entry too, and a slow entry is likely to be hit twice.
+    /// Whether this member may try again without the operator: no skip is under way, and all evidence against the entry
+    /// is <c>tolerated</c>. A process that is killed for another reason dies in some entry too, most likely a slow one.
     /// </summary>
-    private bool MayRetryDespite(Evidence tolerated) => Mark.IsHeld && (Mark.Evidence & ~tolerated) == Evidence.None
-        && _call is null && _file is { Promise.Index: 0, Requested: null };
+    private bool MayRetryByItself(Evidence tolerated) => Mark.IsHeld && (Mark.Evidence & ~tolerated) == Evidence.None
+        && _call is null && !HasPromised && _file.Requested is null;
 
     private void RetryBecause(string reason)
     {
@@ -560,7 +585,7 @@ public sealed class EntryHolds
         Mark.AllowRetry();
     }
 
-    private void WithdrawRequest()
+    private void WithdrawStoredRequest()
     {
         if (_file.Requested is null)
             return;
@@ -595,6 +620,7 @@ public sealed class EntryHolds
 
         public long Deadline => deadline;
 
+        /// <summary>Set when the skip is committed. UpdateHold then ends the call.</summary>
         public bool IsSkipped { get; set; }
     }
 }

@@ -14,7 +14,7 @@ namespace Raft.Storage.Holds;
 /// done so before. The polls keep asking for that promise until the skip is committed or refused. A new leader polls
 /// only after it has committed an entry of its own term, which settles every skip of its predecessors.
 /// </remarks>
-internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHoldHost host, IPeerLinks links)
+internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, IHoldHost host, IPeerLinks links)
 {
     // How many election timeouts the leader waits for the members' promises.
     private const int TimeoutFactor = 3;
@@ -63,11 +63,15 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         }
         else if (report.Request.Index != 0)
         {
-            Begin(server, member, report.Request);
+            OnSkipRequested(server, member, report.Request);
         }
         else if (member != server.NodeId)
         {
-            Help(server, member, report);
+            long index = EntryPart.IndexOf(report.Current);
+            if (report.WantsSnapshot && replica.Loop.AppliedIndex >= index)
+                ProvideSnapshot(server, member, index);
+            else if (IsHeldEarlierThan(report))
+                replica.Acknowledgers.TryTransfer(server, member);
         }
     }
 
@@ -102,10 +106,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         if (_decidedThrough == 0 && replica.Files!.Log!.TermAt(committed) == server.Term)
             _decidedThrough = committed;
 
-        return _decidedThrough != 0 && own.HasSeen(server, _decidedThrough);
+        return _decidedThrough != 0 && ownHolds.TryLearnSkipsThrough(server, _decidedThrough);
     }
 
-    private void Begin(RaftServer server, int member, SkipRequest request)
+    private void OnSkipRequested(RaftServer server, int member, SkipRequest request)
     {
         if (_answers.TryGetValue(member, out SkipAnswer earlier) && earlier.RequestId == request.Id)
         {
@@ -131,6 +135,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         _round++;
     }
 
+    /// <summary>A member that is too old for polls is never held, so a held leader hands over to it.</summary>
     private void Poll(RaftServer server)
     {
         _isPollWanted = false;
@@ -140,11 +145,11 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         {
             if (host.IsSupportedBy(member))
                 HoldCodec.Write(links.LinkTo(member)?.Queue, poll);
-            else if (own.Held is not null && _attempt is null && links.LinkTo(member)?.Queue is not null)
-                replica.Acknowledgers.TryTransfer(server, member); // a member of an earlier release is never held
+            else if (ownHolds.Held is not null && _attempt is null && links.LinkTo(member)?.Queue is not null)
+                replica.Acknowledgers.TryTransfer(server, member);
         }
 
-        own.OnPoll(server, poll);
+        ownHolds.OnPoll(server, poll);
     }
 
     /// <summary>
@@ -156,22 +161,11 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         if (_attempt is not { ProposedAt: 0 } attempt)
             return; // there is no attempt, or its skip is already proposed
         if (Judge(server, attempt) is not var (outcome, member))
-            return;
+            return; // reports are still awaited
 
-        if (outcome == SkipOutcome.Skipped && attempt.Part is { } part && !own.IsSkipped(part))
+        if (outcome == SkipOutcome.Skipped && attempt.Part is { } part && !ownHolds.IsSkipped(part))
         {
-            Invariant.Check(attempt.Reports.Values.All(report => report.Round == _round && report.Reached < part.Start),
-                "a command is skipped only on promises of this round, from members that have not applied it");
-            Invariant.Check(attempt.Request.IsForced || MembersWithState(server).All(attempt.Reports.ContainsKey),
-                "only a forced skip passes over a member");
-
-            // The proposal fails during a transfer of leadership, and is then repeated.
-            if (server.Propose(HoldCodec.SkipEntry(host.SkipEntryKind, part), out EntryId id) == ProposeResult.Accepted)
-            {
-                attempt.ProposedAt = id.Index;
-                server.Replicate();
-            }
-
+            ProposeSkip(server, attempt, part);
             return;
         }
 
@@ -180,13 +174,27 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
         Poll(server);
     }
 
+    private void ProposeSkip(RaftServer server, Attempt attempt, EntryPart part)
+    {
+        Invariant.Check(attempt.Reports.Values.All(report => report.Round == _round && report.Reached < part.Start),
+            "a command is skipped only on promises of this round, from members that have not applied it");
+        Invariant.Check(attempt.Request.IsForced || MembersWithState(server).All(attempt.Reports.ContainsKey),
+            "only a forced skip passes over a member");
+
+        // The proposal fails during a transfer of leadership, and is then repeated.
+        if (server.Propose(HoldCodec.SkipEntry(host.SkipEntryKind, part), out EntryId id) == ProposeResult.Accepted)
+        {
+            attempt.ProposedAt = id.Index;
+            server.Replicate();
+        }
+    }
+
     /// <summary>
     /// The outcome, and the member that causes a refusal; null while reports are awaited. Skipped means that the
     /// command may be skipped, or already is.
     /// </summary>
     private (SkipOutcome Outcome, int Member)? Judge(RaftServer server, Attempt attempt)
     {
-        bool isForced = attempt.Request.IsForced;
         int unreachable = 0;
         foreach (int member in MembersWithState(server).Where(id => !attempt.Reports.ContainsKey(id)))
         {
@@ -200,8 +208,17 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
             unreachable = member;
         }
 
+        return JudgeReports(attempt, unreachable);
+    }
+
+    /// <summary>
+    /// An entry can contain several commands, so reports give the positions of commands. Reached is the last one in a
+    /// member's present state, and Passed the last one that it has applied in any run.
+    /// </summary>
+    private (SkipOutcome Outcome, int Member) JudgeReports(Attempt attempt, int unreachable)
+    {
         EntryPart? part = attempt.Part;
-        bool isSkippedAlready = part is null ? own.HasSkipIn(attempt.Request.Index) : own.IsSkipped(part);
+        bool isSkippedAlready = part is null ? ownHolds.HasSkipIn(attempt.Request.Index) : ownHolds.IsSkipped(part);
         if (isSkippedAlready)
             return (SkipOutcome.Skipped, 0);
 
@@ -211,7 +228,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
             return (SkipOutcome.Applied, appliedBy);
         if (part is null)
             return (SkipOutcome.NotStuck, 0);
-        if (isForced)
+        if (attempt.Request.IsForced)
             return (SkipOutcome.Skipped, 0);
 
         int onceAppliedBy = FirstWith(report => report.Passed >= start);
@@ -230,30 +247,22 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds own, IHold
     {
         _answers[member] = answer;
         if (member == server.NodeId)
-            own.OnAnswer(server, answer);
+            ownHolds.OnAnswer(server, answer);
         else
             HoldCodec.Write(links.LinkTo(member)?.Queue, answer);
     }
 
-    /// <summary>
-    /// Sends a snapshot that includes the member's held entry, if it asks for one. Otherwise, if this leader is held,
-    /// hands over to that member unless it is held at the same or an earlier entry.
-    /// </summary>
-    private void Help(RaftServer server, int member, in HoldReport report)
+    /// <summary>Sends a snapshot that includes an entry, or first takes one for the member's next report.</summary>
+    private void ProvideSnapshot(RaftServer server, int member, long index)
     {
-        long index = EntryPart.IndexOf(report.Current);
-        if (report.WantsSnapshot && replica.Loop.AppliedIndex >= index)
-        {
-            if ((server.Status().Snapshot?.Last.Index ?? 0) < index)
-                replica.Loop.Enqueue(replica.Snapshots.TakeUnlessPaused);
-            else if (!server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))
-                server.SendSnapshot(member);
-        }
-        else if (own.Held is { } held && (!report.IsHeld || index > held.Index))
-        {
-            replica.Acknowledgers.TryTransfer(server, member);
-        }
+        if ((server.Status().Snapshot?.Last.Index ?? 0) < index)
+            replica.Loop.Enqueue(replica.Snapshots.TakeUnlessPaused);
+        else if (!server.Status().Peers.Any(peer => peer.Id == member && peer.State == PeerState.Snapshot))
+            server.SendSnapshot(member);
     }
+
+    private bool IsHeldEarlierThan(in HoldReport other) =>
+        ownHolds.Held is { } held && (!other.IsHeld || EntryPart.IndexOf(other.Current) > held.Index);
 
     private static IEnumerable<int> MembersWithState(RaftServer server) => server.Configuration.Members
         .Where(static member => member.Role != MemberRole.Witness).Select(static member => member.Id);

@@ -14,7 +14,7 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public sealed class ClusterMembership : IDisposable
 {
-    private const int TickMilliseconds = 500;
+    private const int CheckIntervalMilliseconds = 500;
 
     private readonly MembershipContext _context;
     private readonly CancellationTokenSource _stop = new();
@@ -31,11 +31,11 @@ public sealed class ClusterMembership : IDisposable
     private readonly DeadMemberRemover _deadMembers;
     private readonly PreferredLeader _preferredLeader;
     private readonly SlowLeader _slowLeader;
-    private readonly ClockSkewMonitor _clock;
+    private readonly ClockSkewMonitor _clockSkew;
     private readonly HealthLog _health;
     private readonly ReadinessMonitor _readiness;
-    private long _nextTick = long.MinValue;
-    private long _ticks;
+    private long _nextCheckAt = long.MinValue;
+    private long _checkCount;
 
     /// <summary>
     /// Creates the manager for a replica that has not been opened yet. The replica's ticks drive the periodic checks.
@@ -68,7 +68,7 @@ public sealed class ClusterMembership : IDisposable
         _deadMembers = new DeadMemberRemover(_context);
         _preferredLeader = new PreferredLeader(_context, _transfer);
         _slowLeader = new SlowLeader(_context, _transfer, _stopping);
-        _clock = new ClockSkewMonitor(_context);
+        _clockSkew = new ClockSkewMonitor(_context);
         _health = new HealthLog(_context);
         _readiness = new ReadinessMonitor(_context, _formation);
         replica.Ticked += OnTick;
@@ -223,7 +223,7 @@ public sealed class ClusterMembership : IDisposable
     /// <inheritdoc cref="ClusterFormation.WaitForSeedsAsync"/>
     internal Task WaitForSeedsAsync() => _formation.WaitForSeedsAsync(_stopping);
 
-    /// <summary>Makes planned changes of the leader wait for the end of its work.</summary>
+    /// <summary>Makes a planned step-down wait until the program's leader-only work has ended.</summary>
     internal void PauseBeforeSteppingDown(LeaderWork work)
     {
         _context.LeaderWork = work;
@@ -237,19 +237,19 @@ public sealed class ClusterMembership : IDisposable
     {
         _slowLeader.Check();
         long now = _context.Replica.Time.Milliseconds();
-        if (now < _nextTick || _context.Status is not { } status)
+        if (now < _nextCheckAt || _context.Status is not { } status)
             return;
 
-        _nextTick = now + TickMilliseconds;
+        _nextCheckAt = now + CheckIntervalMilliseconds;
         _addresses.Check(now);
         _deadMembers.Check(status.Configuration, now);
         _preferredLeader.Check(status, now);
 
-        // These checks run once a second, which is every other tick.
-        _ticks++;
-        if (_ticks % 2 == 1)
+        // These run only every other time, which is once a second.
+        _checkCount++;
+        if (_checkCount % 2 == 1)
         {
-            _clock.Check();
+            _clockSkew.Check();
             _health.Check(status);
         }
     }

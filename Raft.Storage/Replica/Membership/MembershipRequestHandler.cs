@@ -10,7 +10,8 @@ namespace Raft.Storage.Membership;
 /// <remarks>
 /// Raft keeps every change safe. The checks here protect availability: they refuse an address at which the node cannot
 /// be reached, and a removal after which no majority would respond. A new member has no vote; Raft.Core promotes it
-/// once it has caught up. Joining nodes parse the beginning of the error texts, so those texts must not change.
+/// once it has caught up. So a member's Role is what it is meant to be, and IsVoter tells whether it votes now. Joining
+/// nodes parse the beginning of the error texts, so those texts must not change.
 /// </remarks>
 internal sealed class MembershipRequestHandler(
     MembershipContext context, AddressVerifier verifier, LeadershipTransfer transfer)
@@ -25,7 +26,7 @@ internal sealed class MembershipRequestHandler(
     /// <inheritdoc cref="ClusterMembership.Handle"/>
     public void Handle(MembershipRequest request, Action<MembershipReply> reply)
     {
-        if (context.Read(server => Validate(server, request), NoLeader) is { } outcome)
+        if (context.Read(server => ImmediateReplyTo(server, request), NoLeader) is { } outcome)
         {
             reply(outcome);
             return;
@@ -38,12 +39,7 @@ internal sealed class MembershipRequestHandler(
                 Join(request, reply);
                 break;
             case MembershipChange.Register:
-                Change(NoObjection, (server, out entry) =>
-                {
-                    // Change reads `id` again after the commit, so the reply carries the id that is chosen here.
-                    id = IdFor(server, request);
-                    return server.AddMember(id, request.Address, request.Role, out entry);
-                });
+                Register(request, reply);
                 break;
             case MembershipChange.Remove:
                 Change(request.Force ? NoObjection : CheckRemovalAsync(id, request.CanBeForced),
@@ -92,7 +88,7 @@ internal sealed class MembershipRequestHandler(
     private static int IdFor(RaftServer server, MembershipRequest request) =>
         request.NodeId > 0 ? request.NodeId : server.Configuration.UsedIds[^1] + 1;
 
-    private static MembershipReply Rejection(ProposeResult result) => result switch
+    private static MembershipReply ReplyToFailedProposal(ProposeResult result) => result switch
     {
         ProposeResult.ChangeInProgress => new(MembershipStatus.Retry,
             "a voting change is already in progress: the cluster makes one voting change only at a time"),
@@ -108,7 +104,7 @@ internal sealed class MembershipRequestHandler(
     /// Returns the reply if the request can be answered without appending an entry; otherwise null. Called under the
     /// consensus lock.
     /// </summary>
-    private MembershipReply? Validate(RaftServer server, MembershipRequest request)
+    private MembershipReply? ImmediateReplyTo(RaftServer server, MembershipRequest request)
     {
         Affinity.Require(ThreadRole.Consensus);
         ClusterConfiguration members = server.Configuration;
@@ -144,79 +140,90 @@ internal sealed class MembershipRequestHandler(
         };
     }
 
+    /// <summary>Adds a member in advance, for a node that will join later.</summary>
+    private void Register(MembershipRequest request, Action<MembershipReply> reply)
+    {
+        int assignedId = 0;
+        _ = ChangeAsync(NoObjection, Add, () => Done(assignedId), reply);
+
+        ProposeResult Add(RaftServer server, out EntryId entry)
+        {
+            assignedId = IdFor(server, request);
+            return server.AddMember(assignedId, request.Address, request.Role, out entry);
+        }
+    }
+
     /// <summary>
     /// Admits a node. An operator may have registered a member in advance, at the node's address or at another name for
     /// that address. The node then gets that member's id.
     /// </summary>
     private void Join(MembershipRequest request, Action<MembershipReply> reply)
     {
+        // Only a RaftNode of release 0.2.0 relies on the leader to remove its former id.
         if (request.EvictsFormerMember && TryTakeOverAddress(request, reply))
             return;
 
-        int requestedId = request.NodeId;
-        string address = request.Address;
-        ClusterConfiguration members = context.Configuration;
-
-        // Set by CheckAsync, for Admit: the members whose id may be claimed, and whose address leads to the node.
-        Member[] registered = [];
-
-        // Set by Admit, for the reply: the id that the node gets.
-        int id = 0;
-
-        // Check the request, then append the entry, and reply once it is committed.
-        _ = ChangeAsync(CheckAsync(), Admit, () => Done(id), reply);
-
-        async Task<string?> CheckAsync()
-        {
-            // The instance is a random id of the joining process. Without it, the address cannot be verified.
-            if (request.Instance is not { } instance)
-                return null;
-
-            Task<string?> verification = verifier.VerifyInstanceAsync(address, instance);
-            Member[] claimable = [.. members.Members.Where(IsIdClaimable)];
-            bool[] matches = await Task.WhenAll(claimable.Select(
-                member => verifier.IsSameNodeAsync(member.Address, address, instance))).ConfigureAwait(false);
-            registered = [.. claimable.Where((_, i) => matches[i])];
-            if (CheckRequestedId(requestedId, address, members, registered) is { } idObjection)
-                return idObjection;
-
-            // A role that was registered in advance overrides the requested one.
-            bool willVote = registered.Length == 0
-                ? request.Role == MemberRole.Voter : registered.All(member => member.Role == MemberRole.Voter);
-            if (await verification.ConfigureAwait(false) is { } objection)
-                return objection;
-
-            return willVote ? await CheckNewVoterAsync(address).ConfigureAwait(false) : null;
-        }
-
-        ProposeResult Admit(RaftServer server, out EntryId entry)
-        {
-            // Search the members again: during the check, an earlier join request of this same node may have made it a
-            // member.
-            Member? existing = FindMemberToClaim(server.Configuration, requestedId, address, registered);
-            if (existing is null && request.Instance is not null && server.Configuration.Members.Any(IsSender))
-            {
-                entry = default;
-                return ProposeResult.ChangeInProgress; // makes the node try again
-            }
-
-            id = existing?.Id ?? IdFor(server, request);
-            Invariant.Check(existing is not { IsVoter: true }, "A node without data must never take a voter's id.");
-            Invariant.Check(requestedId <= 0 || id == requestedId, "A node that asks for an id gets no other.");
-
-            // An entry is appended even if the address is unchanged, so that the id is committed before the reply.
-            return existing is null
-                ? server.AddMember(id, address, request.Role, out entry)
-                : server.MoveMember(id, address, out entry);
-        }
-
-        // Whether a member seems to be the joining node itself: it has the same address, and it is connected or was
-        // added after this request arrived (`members` is the configuration at that time). That happens if the node
-        // abandoned this request and its next one succeeded first. A second id would then belong to nobody. If the
-        // connection is only a stale one to a member that has died, a retry succeeds once it has closed.
-        bool IsSender(Member member) => HostPort.AreSame(member.Address, address)
-            && (context.Mesh.IsConnected(member.Id) || members.Find(member.Id) is null);
+        JoinAttempt attempt = new(request, context.Configuration);
+        EntryProposal admit = (server, out entry) => Admit(server, attempt, out entry);
+        _ = ChangeAsync(CheckJoinAsync(attempt), admit, () => Done(attempt.AssignedId), reply);
     }
+
+    private async Task<string?> CheckJoinAsync(JoinAttempt attempt)
+    {
+        // The instance is a random id of the joining process. Without it, the address cannot be verified.
+        MembershipRequest request = attempt.Request;
+        if (request.Instance is not { } instance)
+            return null;
+
+        string address = request.Address;
+        Task<string?> verification = verifier.VerifyInstanceAsync(address, instance);
+        Member[] claimable = [.. attempt.MembersAtArrival.Members.Where(IsIdClaimable)];
+        bool[] matches = await Task.WhenAll(claimable.Select(
+            member => verifier.IsSameNodeAsync(member.Address, address, instance))).ConfigureAwait(false);
+        Member[] registered = [.. claimable.Where((_, i) => matches[i])];
+        attempt.Registered = registered;
+        if (CheckRequestedId(request.NodeId, address, attempt.MembersAtArrival, registered) is { } idObjection)
+            return idObjection;
+
+        // A role that was registered in advance overrides the requested one.
+        bool willVote = registered.Length == 0
+            ? request.Role == MemberRole.Voter : registered.All(member => member.Role == MemberRole.Voter);
+        if (await verification.ConfigureAwait(false) is { } objection)
+            return objection;
+
+        return willVote ? await CheckNewVoterAsync(address).ConfigureAwait(false) : null;
+    }
+
+    private ProposeResult Admit(RaftServer server, JoinAttempt attempt, out EntryId entry)
+    {
+        // Search the members again: during the check, an earlier request of this same node may have made it a member.
+        MembershipRequest request = attempt.Request;
+        Member? existing = FindMemberToClaim(server.Configuration, request.NodeId, request.Address, attempt.Registered);
+        if (existing is null && request.Instance is not null && SeemsToHaveJoined(attempt, server.Configuration))
+        {
+            entry = default;
+            return ProposeResult.ChangeInProgress; // makes the node try again
+        }
+
+        int id = existing?.Id ?? IdFor(server, request);
+        attempt.AssignedId = id;
+        Invariant.Check(existing is not { IsVoter: true }, "A node without data must never take a voter's id.");
+        Invariant.Check(request.NodeId <= 0 || id == request.NodeId, "A node that asks for an id gets no other.");
+
+        // An entry is appended even if the address is unchanged, so that the id is committed before the reply.
+        return existing is null
+            ? server.AddMember(id, request.Address, request.Role, out entry)
+            : server.MoveMember(id, request.Address, out entry);
+    }
+
+    /// <summary>
+    /// Whether a member at the node's address is connected, or was added after the request arrived. That happens if the
+    /// node abandoned this request and its next one succeeded first. A second id would then belong to nobody. If the
+    /// connection is only a stale one to a member that has died, a retry succeeds once it has closed.
+    /// </summary>
+    private bool SeemsToHaveJoined(JoinAttempt attempt, ClusterConfiguration current) => current.Members
+        .Where(member => HostPort.AreSame(member.Address, attempt.Request.Address))
+        .Any(member => context.Mesh.IsConnected(member.Id) || attempt.MembersAtArrival.Find(member.Id) is null);
 
     /// <summary>The member whose id a joining node takes, preferably a learner; null if it needs a new id.</summary>
     private Member? FindMemberToClaim(
@@ -354,6 +361,19 @@ internal sealed class MembershipRequestHandler(
         ProposeResult result = context.Host.Propose(propose, fate => reply(fate == ProposalFate.Committed
             ? committed() : new MembershipReply(MembershipStatus.InDoubt, "the change is not committed yet")));
         if (result != ProposeResult.Accepted)
-            reply(Rejection(result));
+            reply(ReplyToFailedProposal(result));
+    }
+
+    /// <summary>What the steps of a join pass on: the check to the proposal, and the proposal to the reply.</summary>
+    private sealed class JoinAttempt(MembershipRequest request, ClusterConfiguration membersAtArrival)
+    {
+        public MembershipRequest Request => request;
+
+        public ClusterConfiguration MembersAtArrival => membersAtArrival;
+
+        /// <summary>The members whose id may be claimed, and whose address leads to the joining node.</summary>
+        public Member[] Registered { get; set; } = [];
+
+        public int AssignedId { get; set; }
     }
 }

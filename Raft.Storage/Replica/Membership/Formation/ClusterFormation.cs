@@ -19,6 +19,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan ForeignClusterInterval = TimeSpan.FromSeconds(10);
 
+    // One seed with an expected number of nodes is a DNS name for all of them. Without seeds, formation is manual.
     private readonly IBootstrapPolicy? _policy = context.Options switch
     {
         { Seeds: [var name], ExpectedNodes: > 0 and int count } =>
@@ -28,9 +29,9 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     };
 
     private readonly long _createdAt = Platform.TickCount;
-    private (string? Obstacle, LogLevel Level) _logged;
+    private (string? Reason, LogLevel Level) _logged;
     private volatile string? _waitReason;
-    private volatile bool _isEnabled;
+    private volatile bool _isAutomatic;
     private volatile bool _isJoining;
     private volatile bool _isComplete;
 
@@ -49,7 +50,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>What formation is waiting for; null if nothing is known. Thread-safe.</summary>
-    public string? WaitReason => WasRemoved && context.ClusterId.Length == 0
+    public string? WaitReason => WasRemoved && !HasCluster
         ? $"this node was removed from its cluster, and joins one only if you call {context.SettingNames.Join}"
         : _waitReason;
 
@@ -60,15 +61,17 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     /// Whether formation is finished: this node is a member, and any id that it had before losing its disk is removed.
     /// Always true if automatic formation is off. Thread-safe.
     /// </summary>
-    public bool IsComplete => !_isEnabled || _isComplete;
+    public bool IsComplete => !_isAutomatic || _isComplete;
+
+    private bool HasCluster => context.ClusterId.Length > 0;
 
     /// <inheritdoc cref="ClusterMembership.Prepare"/>
     public void Prepare()
     {
-        bool isEmpty = context.ClusterId.Length == 0;
+        bool isEmpty = !HasCluster;
         WasRemoved = isEmpty && MemberRemoval.HasArchive(context.Replica.Files!.Path);
-        _isEnabled = _policy is not null && !WasRemoved;
-        if (_isEnabled && isEmpty)
+        _isAutomatic = _policy is not null && !WasRemoved;
+        if (_isAutomatic && isEmpty)
         {
             context.Host.Phase = MembershipPhase.Joining;
         }
@@ -82,15 +85,15 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        if (_policy is null || !_isEnabled)
+        if (_policy is null || !_isAutomatic)
             return;
 
         try
         {
-            bool wasEmpty = context.ClusterId.Length == 0;
-            while (context.ClusterId.Length == 0)
+            bool wasEmpty = !HasCluster;
+            while (!HasCluster)
             {
-                string? waitReason = await TryFormAsync(_policy, stopping).ConfigureAwait(false);
+                string? waitReason = await RunRoundAsync(_policy, stopping).ConfigureAwait(false);
                 if (waitReason is null)
                     break;
 
@@ -165,7 +168,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         if (isJoining)
             return BootstrapState.Joining;
 
-        return _isEnabled ? BootstrapState.Waiting : BootstrapState.Manual;
+        return _isAutomatic ? BootstrapState.Waiting : BootstrapState.Manual;
     }
 
     private string DescribeMissingSeeds(string[] missing, IReadOnlyList<Member> members)
@@ -179,22 +182,28 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             + $"spell each address exactly as the {context.SettingNames.Address} of that node";
     }
 
+    /// <summary>Null unless the members report different cluster ids. A member need not report one.</summary>
+    private string? DescribeDifferentClusters(SeedReply[] members)
+    {
+        SeedReply[] identified = [.. members.Where(member => member.State!.ClusterId.Length > 0)];
+        if (identified.DistinctBy(member => member.State!.ClusterId).Count() <= 1)
+            return null;
+
+        return $"the nodes of {context.SettingNames.Seeds} belong to different clusters: "
+            + string.Join(", ", identified.Select(member => $"{member.Address} to {member.State!.ClusterId}"));
+    }
+
     /// <summary>One round: asks all seeds, then joins or bootstraps if possible.</summary>
     /// <returns>Null if this node is a member now; otherwise what it waits for.</returns>
-    private async Task<string?> TryFormAsync(IBootstrapPolicy policy, CancellationToken stopping)
+    private async Task<string?> RunRoundAsync(IBootstrapPolicy policy, CancellationToken stopping)
     {
         SeedReply[] replies = await AskSeedsAsync(policy, stopping).ConfigureAwait(false);
         stopping.ThrowIfCancellationRequested();
         string name = context.Options.ClusterName;
         SeedReply[] members = [.. replies.Where(
             reply => reply.State is { Phase: BootstrapState.Member } state && state.ClusterName == name)];
-        // Only the replies that include a cluster id can be compared.
-        SeedReply[] identified = [.. members.Where(member => member.State!.ClusterId.Length > 0)];
-        if (identified.DistinctBy(member => member.State!.ClusterId).Count() > 1)
-        {
-            return $"the nodes of {context.SettingNames.Seeds} belong to different clusters: "
-                + string.Join(", ", identified.Select(member => $"{member.Address} to {member.State!.ClusterId}"));
-        }
+        if (DescribeDifferentClusters(members) is { } conflict)
+            return conflict;
 
         if (members.Length > 0)
         {
@@ -284,7 +293,7 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     {
         while (true)
         {
-            (bool isDone, int former, string? leader) = context.Read(FindFormerId, default);
+            (bool isDone, int former, string? leader) = context.Read(FindFormerId, FormerIdSearch.RetryLater);
             if (isDone)
                 return;
 
@@ -302,15 +311,11 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         }
     }
 
-    /// <summary>
-    /// In the result, IsDone is true if there is nothing to remove. Otherwise Former is the id to remove, and Leader is
-    /// the leader's address. A null Leader, as in the default value, means that the caller must check again later.
-    /// </summary>
-    private (bool IsDone, int Former, string? Leader) FindFormerId(RaftServer server)
+    private FormerIdSearch FindFormerId(RaftServer server)
     {
         ClusterConfiguration configuration = server.Configuration;
         if (configuration.Find(server.NodeId) is not { } self || !self.HasIntendedRole())
-            return default;
+            return FormerIdSearch.RetryLater; // this node is still catching up
 
         // Only a voter removes a former id. A learner could not take over that member's vote.
         Member? former = null;
@@ -321,14 +326,14 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         }
 
         if (former is null)
-            return (IsDone: true, Former: 0, Leader: null);
+            return FormerIdSearch.NothingToRemove;
 
         // If the older member is connected, it is alive and has moved, and the configuration will soon have its new
         // address.
         if (context.Mesh.IsConnected(former.Id))
-            return default;
+            return FormerIdSearch.RetryLater;
 
-        return (IsDone: false, Former: former.Id, Leader: configuration.Find(server.Leader)?.Address);
+        return new FormerIdSearch(IsDone: false, former.Id, configuration.Find(server.Leader)?.Address);
     }
 
     /// <summary>
@@ -362,5 +367,13 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             context.Logger.Log(level, "No cluster yet: {Reason}", reason);
 
         _logged = (reason, level);
+    }
+
+    /// <summary>An id to remove, and where to request that. Without an address, nothing can be requested yet.</summary>
+    private readonly record struct FormerIdSearch(bool IsDone, int FormerId, string? LeaderAddress)
+    {
+        public static FormerIdSearch RetryLater => default;
+
+        public static FormerIdSearch NothingToRemove => new(IsDone: true, FormerId: 0, LeaderAddress: null);
     }
 }

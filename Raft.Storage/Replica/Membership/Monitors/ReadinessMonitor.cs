@@ -29,7 +29,7 @@ internal sealed class ReadinessMonitor
 {
     private const long NotCaughtUp = -1;
 
-    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan IntervalWhenNotReady = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IntervalWhenReady = TimeSpan.FromSeconds(1);
 
     // A catch-up that takes longer than this does not make the node ready, because many more entries may have been
@@ -40,27 +40,27 @@ internal sealed class ReadinessMonitor
 
     private readonly MembershipContext _context;
     private readonly ClusterFormation _formation;
-    private Completion _stateChanged = new();
-    private long _stateChanges;
+    private Completion _nextSetback = new();
+    private long _changesAndStalls;
     private long _readyAt = long.MinValue;
     private long _setbacksWhenCaughtUp = NotCaughtUp;
-    private volatile bool _hasLoaded;
+    private volatile bool _isPastStartup;
     private volatile bool _isStalled;
-    private Progress _items;
-    private Progress _entries;
+    private Progress _itemProgress;
+    private Progress _entryProgress;
 
     public ReadinessMonitor(MembershipContext context, ClusterFormation formation)
     {
         _context = context;
         _formation = formation;
-        context.Replica.StateChanged += _ => OnStateChanged();
+        context.Replica.StateChanged += _ => OnSetback();
         context.Replica.Housekeeping += DetectStall;
     }
 
     /// <summary>
     /// The number of setbacks so far. The node is caught up while this equals <see cref="_setbacksWhenCaughtUp"/>.
     /// </summary>
-    private long Setbacks => Volatile.Read(ref _stateChanges) + _context.Replica.Timeouts;
+    private long Setbacks => Volatile.Read(ref _changesAndStalls) + _context.Replica.Timeouts;
 
     /// <summary>All ready nodes of a process check at the same moment, so that the thread pool wakes once.</summary>
     private static TimeSpan UntilCommonCheck =>
@@ -78,25 +78,15 @@ internal sealed class ReadinessMonitor
         MembershipPhase phase = _context.Host.Phase;
         RaftChange state = _context.Replica.State;
         if (phase != MembershipPhase.Loading)
-            _hasLoaded = true;
+            _isPastStartup = true;
 
         bool isTooSlow = _context.Replica.Limping.IsUnready;
         string? obstacle = phase switch
         {
             MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",
             MembershipPhase.Joining => "joining",
-
-            // Health probes tolerate a long "loading" state only at startup. Later, Docker Swarm would kill a container
-            // that keeps reporting it. So a node that loads a snapshot after startup reports "loading" only while it
-            // counts as recently ready, and "behind" after that.
-            MembershipPhase.Loading => _hasLoaded && !WasRecentlyReady ? "behind" : "loading",
-            _ when _context.Replica.Holds?.Held is not null => "held",
-            _ when state.Leader == 0 => "electing",
-            _ when !_formation.IsComplete => "joining",
-            _ when !_context.Replica.ReachesLeader => "disconnected",
-            _ when _isStalled => "stalled",
-            _ when Volatile.Read(ref _setbacksWhenCaughtUp) != Setbacks => "behind",
-            _ => isTooSlow ? "slow" : null,
+            MembershipPhase.Loading => ObstacleWhileLoading(),
+            _ => ObstacleOfMember(state, isTooSlow),
         };
 
         // WasRecentlyReady is meant to bridge an election. It ends at once for a node that has been slow for seconds
@@ -118,14 +108,14 @@ internal sealed class ReadinessMonitor
             while (true)
             {
                 // Both are read before catching up, so that a setback during the wait causes another round.
-                Completion changed = Volatile.Read(ref _stateChanged);
+                Completion changed = Volatile.Read(ref _nextSetback);
                 long setbacks = Setbacks;
                 if (_context.Host.Phase != MembershipPhase.Member)
                     Volatile.Write(ref _setbacksWhenCaughtUp, NotCaughtUp);
                 else if (_setbacksWhenCaughtUp != setbacks && await TryCatchUpAsync(stopping).ConfigureAwait(false))
                     Volatile.Write(ref _setbacksWhenCaughtUp, setbacks);
 
-                TimeSpan pause = Check().NotReadyReason is null ? UntilCommonCheck : Interval;
+                TimeSpan pause = Check().NotReadyReason is null ? UntilCommonCheck : IntervalWhenNotReady;
                 await Task.WhenAny(changed.Task, Platform.Delay(pause, stopping)).ConfigureAwait(false);
                 stopping.ThrowIfCancellationRequested();
             }
@@ -136,10 +126,34 @@ internal sealed class ReadinessMonitor
         }
     }
 
-    private void OnStateChanged()
+    /// <summary>
+    /// Health probes tolerate a long "loading" state only at startup. Later, Docker Swarm would kill a container that
+    /// keeps reporting it, so a long load of a snapshot is reported as "behind".
+    /// </summary>
+    private string ObstacleWhileLoading() => _isPastStartup && !WasRecentlyReady ? "behind" : "loading";
+
+    private string? ObstacleOfMember(in RaftChange state, bool isTooSlow)
     {
-        Interlocked.Increment(ref _stateChanges);
-        Interlocked.Exchange(ref _stateChanged, new Completion()).SetResult();
+        if (_context.Replica.Holds?.Held is not null)
+            return "held";
+        if (state.Leader == 0)
+            return "electing";
+        if (!_formation.IsComplete)
+            return "joining";
+        if (!_context.Replica.ReachesLeader)
+            return "disconnected";
+        if (_isStalled)
+            return "stalled";
+        if (Volatile.Read(ref _setbacksWhenCaughtUp) != Setbacks)
+            return "behind";
+        return isTooSlow ? "slow" : null;
+    }
+
+    /// <summary>Counts a setback other than a timeout, which the replica counts, and wakes RunAsync.</summary>
+    private void OnSetback()
+    {
+        Interlocked.Increment(ref _changesAndStalls);
+        Interlocked.Exchange(ref _nextSetback, new Completion()).SetResult();
     }
 
     /// <summary>
@@ -153,16 +167,16 @@ internal sealed class ReadinessMonitor
         ApplyLoop loop = _context.Replica.Loop;
         long applied = loop.AppliedIndex;
 
-        // The two positions are only watched for change. Adding the parts makes progress within an entry change both.
-        long parts = loop.AppliedParts;
-        long itemStall = _items.Sample(loop.RunningItem + parts); // the sum is null while the loop is idle
+        // The two sums are only watched for change. An entry with several commands reports progress after each.
+        long reports = loop.ProgressReports;
+        long itemStall = _itemProgress.Sample(loop.RunningItem + reports); // the sum is null while the loop is idle
         bool hasBacklog = applied < server.Cursors.Committed;
-        long entryStall = _entries.Sample(hasBacklog ? applied + parts : null);
+        long entryStall = _entryProgress.Sample(hasBacklog ? applied + reports : null);
         long stalledFor = Math.Max(itemStall, entryStall);
         bool isStalled =
             stalledFor >= Math.Max(MinStallMilliseconds, _context.Options.RequestTimeout.TotalMilliseconds / 2);
         if (isStalled && !_isStalled)
-            OnStateChanged(); // a stall is a setback too
+            OnSetback();
 
         _isStalled = isStalled;
     }
