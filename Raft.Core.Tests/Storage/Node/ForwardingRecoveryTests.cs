@@ -256,7 +256,7 @@ internal sealed class ForwardingRecoveryTests
         EntryId snapshot = new(3, 20);
         proposals.AddAppended(new EntryId(2, 7), new byte[1], "a");
         proposals.AddAppended(new EntryId(2, 8), new byte[1], "b");
-        Assert.That(proposals.CoveredBy(snapshot, applied: 0), Is.EqualTo(["a", "b"]));
+        Assert.That(proposals.CoveredBy(snapshot, appliedSequence: 0), Is.EqualTo(["a", "b"]));
 
         proposals.TryResolve(new EntryId(3, 7), sequence: 0, out _);
         Assert.That(proposals.TryPeek(term: 3, out _));

@@ -13,7 +13,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     /// <summary>Bytes that are read at once, unless a single record has more.</summary>
     public const int WindowSize = 64 * 1024;
 
-    // Load collects a window's entries in this list, and then stores them in the array below.
+    // Reused by LoadWindow to collect the next window.
     private readonly List<LogEntry> _loading = [];
     private LogEntry[] _window = [];
     private BackgroundRead? _background;
@@ -25,7 +25,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     public ReadOnlyMemory<LogEntry> Slice(long first, int maxCount, long maxBytes)
     {
         if (!IsInWindow(first))
-            Load(first);
+            LoadWindow(first);
 
         int start = (int)(first - _window[0].Index);
         int count = 1; // the first entry is returned even if it exceeds maxBytes
@@ -47,9 +47,8 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     }
 
     /// <summary>
-    /// Reads a large entry on another thread, one entry at a time. Returns false while the read runs, and true once the
-    /// entry is in the window. Also returns true if that read has failed, so that <see cref="Slice"/> finds and reports
-    /// the damage.
+    /// Starts or polls the read of a large entry on another thread, and returns whether that read has ended. The window
+    /// then holds the entry. After a failure it is empty, so <see cref="Slice"/> reads again and reports the damage.
     /// </summary>
     /// <param name="index">The entry's index.</param>
     /// <param name="size">At least the length of its payload.</param>
@@ -80,25 +79,22 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     {
         LogPosition position = entries.PositionAt(index);
         SegmentFile segment = SegmentOf(position, index);
-        return TryParse(Read(segment, position.Offset, LogRecord.HeadSize).Span, position, index, out LogRecord record)
-            ? record : throw Damaged(segment, position.Offset, $"entry {index} cannot be read there any more");
+        ReadOnlyMemory<byte> header = Read(segment, position.Offset, LogRecord.HeadSize);
+        if (!TryParseHeader(header.Span, position, index, out LogRecord record))
+            throw ReportDamage(segment, position.Offset, $"entry {index} cannot be read there any more");
+
+        return record;
     }
 
     private SegmentFile SegmentOf(LogPosition position, long index) => segments.Find(position.Segment)
         ?? throw new InvalidOperationException($"Segment {position.Segment} was removed while entry {index} is held.");
 
     /// <summary>Replaces the window with one that starts at the entry <paramref name="first"/>.</summary>
-    private void Load(long first)
+    private void LoadWindow(long first)
     {
         LogPosition start = entries.PositionAt(first);
         SegmentFile segment = SegmentOf(start, first);
-        ReadOnlyMemory<byte> bytes = Read(segment, start.Offset, WindowSize);
-        // If the first record is larger than a window, read that record in full.
-        if (TryParse(bytes.Span, start, first, out LogRecord record) && record.Size > bytes.Length
-            && record.Size <= Math.Min(segment.File.Length - start.Offset, Array.MaxLength))
-        {
-            bytes = Read(segment, start.Offset, (int)record.Size);
-        }
+        ReadOnlyMemory<byte> bytes = ReadWindowBytes(segment, start, first);
 
         // The window ends before a damaged record, so that the entries before it stay readable.
         for (long index = first; entries.Holds(index) && !entries.IsCached(index); index++)
@@ -108,7 +104,10 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
             if (position.Segment != start.Segment || at + LogRecord.HeadSize > bytes.Length)
                 break;
 
-            if (!TryParse(bytes.Span[(int)at..], position, index, out record) || at + record.Size > bytes.Length)
+            if (!TryParseHeader(bytes.Span[(int)at..], position, index, out LogRecord record))
+                break;
+
+            if (at + record.Size > bytes.Length)
                 break;
 
             ReadOnlyMemory<byte> whole = bytes.Slice((int)at, (int)record.Size);
@@ -119,10 +118,21 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         }
 
         if (_loading.Count == 0)
-            throw Damaged(segment, start.Offset, $"entry {first} cannot be read there any more");
+            throw ReportDamage(segment, start.Offset, $"entry {first} cannot be read there any more");
 
         _window = [.. _loading];
         _loading.Clear();
+    }
+
+    /// <summary>Reads <c>WindowSize</c> bytes, or the whole first record if that is larger.</summary>
+    private ReadOnlyMemory<byte> ReadWindowBytes(SegmentFile segment, LogPosition start, long first)
+    {
+        ReadOnlyMemory<byte> bytes = Read(segment, start.Offset, WindowSize);
+        if (!TryParseHeader(bytes.Span, start, first, out LogRecord record) || record.Size <= bytes.Length)
+            return bytes;
+
+        bool isSizePlausible = record.Size <= Math.Min(segment.File.Length - start.Offset, Array.MaxLength);
+        return isSizePlausible ? Read(segment, start.Offset, (int)record.Size) : bytes;
     }
 
     /// <summary>Reads into a new array rather than a pooled one, because callers may keep the payloads.</summary>
@@ -135,11 +145,11 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         }
         catch (IOException exception)
         {
-            throw Damaged(segment, offset, exception.Message);
+            throw ReportDamage(segment, offset, exception.Message);
         }
     }
 
-    private bool TryParse(ReadOnlySpan<byte> bytes, LogPosition position, long index, out LogRecord record)
+    private bool TryParseHeader(ReadOnlySpan<byte> bytes, LogPosition position, long index, out LogRecord record)
     {
         record = default;
         return bytes.Length >= LogRecord.HeadSize && LogRecord.TryRead(bytes, position, out record)
@@ -147,17 +157,17 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
     }
 
     /// <summary>Marks the segment for repair, and returns the exception to throw.</summary>
-    private LogDamagedException Damaged(SegmentFile segment, long offset, string what)
+    private LogDamagedException ReportDamage(SegmentFile segment, long offset, string what)
     {
         segments.ReportDamage(segment, new FileDamage(segment.File.Path, $"at offset {offset}, {what}"));
         return new LogDamagedException(segment.File.Path, offset, $"{what}.");
     }
 
-    /// <summary>Reads and verifies one record, without touching anything that the log's own thread uses.</summary>
+    /// <summary>Reads and verifies one record, without touching the window or the table of entries.</summary>
     private sealed class BackgroundRead(SegmentFile segment, LogPosition position, long size)
     {
         private const int Running = 0;
-        private const int Awaited = 1;
+        private const int RunningWithCallback = 1;
         private const int Done = 2;
 
         private int _state;
@@ -170,7 +180,8 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         public LogEntry? Entry { get; private set; }
 
         /// <summary>Whether the read has ended. If not, this call makes Run invoke its callback at the end.</summary>
-        public bool IsDoneElseRequestCallback() => Interlocked.CompareExchange(ref _state, Awaited, Running) == Done;
+        public bool IsDoneElseRequestCallback() =>
+            Interlocked.CompareExchange(ref _state, RunningWithCallback, Running) == Done;
 
         public void Run(Action? onRead)
         {
@@ -184,7 +195,7 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
                 // Either the segment has been removed, or the caller's own read fails in the same way.
             }
 
-            if (Interlocked.Exchange(ref _state, Done) == Awaited)
+            if (Interlocked.Exchange(ref _state, Done) == RunningWithCallback)
                 onRead?.Invoke();
         }
 

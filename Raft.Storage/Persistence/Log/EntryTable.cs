@@ -9,7 +9,9 @@ namespace Raft.Storage.Log;
 /// <remarks>
 /// Chunk n covers the 1024 log indexes starting at n * 1024. The cache holds the entries from <c>_firstCached</c> to
 /// the end of the log. It also holds a counted reference to the pooled memory of each cached payload
-/// (<see cref="PayloadBlock"/>).
+/// (<see cref="PayloadBlock"/>), and releases it when the entry leaves the cache. The exception is a chunk that is
+/// compacted as a whole. It is "retired": its payloads wait for <see cref="ReleaseRetired"/>, because releasing
+/// hundreds of thousands at once would stall consensus for milliseconds.
 /// </remarks>
 internal sealed class EntryTable
 {
@@ -21,14 +23,14 @@ internal sealed class EntryTable
 
     // The most chunks, and the most entry arrays, that are kept for reuse.
     private const int MaxSpares = 16;
-    private const int MaxRetiredBytes = 4 * 1024 * 1024;
+    private const int MaxRetiredChunkBytes = 4 * 1024 * 1024;
 
     private readonly List<Chunk> _chunks = [];
     private readonly List<TermRun> _terms = [];
     private readonly Stack<LogEntry[]> _spareEntries = new();
     private readonly Stack<Chunk> _spareChunks = new();
 
-    // The entry arrays of compacted ("retired") chunks whose payloads have not been released yet.
+    // The entry arrays of retired chunks, whose payloads have not been released yet.
     private readonly Queue<LogEntry[]> _retired = new();
 
     // The chunk number of _chunks[0].
@@ -120,7 +122,7 @@ internal sealed class EntryTable
         for (long index = Math.Max(last.Index + 1, _firstCached); index <= Last.Index; index++)
             Uncache(index, ChunkOf(index));
 
-        long keptChunks = last.Index > Base.Index ? (last.Index >> ChunkBits) - _firstChunk + 1 : 0;
+        long keptChunks = last.Index > Base.Index ? ChunksBefore(last.Index) + 1 : 0;
         RemoveChunks((int)keptChunks, _chunks.Count - (int)keptChunks);
         while (_terms.Count > 0 && _terms[^1].First > last.Index)
             _terms.RemoveAt(_terms.Count - 1);
@@ -129,29 +131,18 @@ internal sealed class EntryTable
         _firstCached = Math.Min(_firstCached, last.Index + 1);
     }
 
-    /// <summary>
-    /// Discards the entries up to and including <paramref name="through"/>. Their cached payloads are released later,
-    /// one chunk at a time (<see cref="ReleaseRetired"/>), because releasing hundreds of thousands at once would stall
-    /// consensus for milliseconds.
-    /// </summary>
+    /// <summary>Discards the entries up to and including <paramref name="through"/>.</summary>
     public void CompactThrough(EntryId through)
     {
         CheckCache();
+        RemoveWholeChunksThrough(through.Index);
 
-        // Remove the chunks that are compacted entirely. Then uncache the compacted entries of the first remaining
-        // chunk.
-        long wholeChunks =
-            through.Index < Last.Index ? ((through.Index + 1) >> ChunkBits) - _firstChunk : _chunks.Count;
-        for (int i = 0; i < wholeChunks; i++)
-            Retire(_chunks[i]);
+        // The first remaining chunk may begin with compacted entries.
+        long chunkStart = _firstChunk << ChunkBits;
+        long firstStillCached = Math.Max(Math.Max(_firstCached, Base.Index + 1), chunkStart);
+        for (long index = firstStillCached; index <= through.Index; index++)
+            Uncache(index, _chunks[0]);
 
-        RemoveChunks(0, (int)wholeChunks);
-        long firstLeft = (_firstChunk + wholeChunks) << ChunkBits;
-        long firstCachedLeft = Math.Max(Math.Max(_firstCached, Base.Index + 1), firstLeft);
-        for (long index = firstCachedLeft; index <= through.Index; index++)
-            Uncache(index, _chunks[0]); // ChunkOf is wrong until _firstChunk is updated below
-
-        _firstChunk += wholeChunks;
         if (through.Index == Last.Index)
             _terms.Clear();
         else
@@ -184,24 +175,24 @@ internal sealed class EntryTable
 
             // Slot 0 starts a new chunk, so the previous chunk has no cached entries left.
             if (Slot(_firstCached) == 0)
-                RecycleEntries(ChunkOf(_firstCached - 1));
+                RecycleCacheArray(ChunkOf(_firstCached - 1));
         }
     }
 
-    /// <summary>Releases one chunk of the cached entries that compaction discarded.</summary>
+    /// <summary>Releases the payloads of one retired chunk.</summary>
     public void ReleaseRetired()
     {
         if (_retired.TryDequeue(out LogEntry[]? entries))
-            ReleaseEntries(entries);
+            ReleaseAndRecycle(entries);
     }
 
-    private void ReleaseEntries(LogEntry[] entries)
+    private void ReleaseAndRecycle(LogEntry[] entries)
     {
         foreach (ref readonly LogEntry entry in entries.AsSpan())
             PayloadBlock.Release(entry.Payload);
 
         Array.Clear(entries);
-        AddSpare(entries);
+        KeepAsSpare(entries);
     }
 
     private void CheckCache() => Invariant.Check(
@@ -210,7 +201,9 @@ internal sealed class EntryTable
 
     private static int Slot(long index) => (int)index & (ChunkSize - 1);
 
-    private Chunk ChunkOf(long index) => _chunks[(int)((index >> ChunkBits) - _firstChunk)];
+    private long ChunksBefore(long index) => (index >> ChunkBits) - _firstChunk;
+
+    private Chunk ChunkOf(long index) => _chunks[(int)ChunksBefore(index)];
 
     private Chunk AddPosition(EntryId id, LogPosition position)
     {
@@ -270,13 +263,23 @@ internal sealed class EntryTable
         Volatile.Write(ref _cacheBytes, _cacheBytes + bytes);
     }
 
+    private void RemoveWholeChunksThrough(long index)
+    {
+        long count = index < Last.Index ? ChunksBefore(index + 1) : _chunks.Count;
+        for (int i = 0; i < count; i++)
+            Retire(_chunks[i]);
+
+        RemoveChunks(0, (int)count);
+        _firstChunk += count;
+    }
+
     /// <summary>Takes a compacted chunk out of the cache, and queues its payloads for a later release.</summary>
     private void Retire(Chunk chunk)
     {
         if (chunk.CacheEntries > 0)
         {
-            if (chunk.CacheBytes > MaxRetiredBytes)
-                ReleaseEntries(chunk.Entries!); // too much memory to keep waiting in the queue
+            if (chunk.CacheBytes > MaxRetiredChunkBytes)
+                ReleaseAndRecycle(chunk.Entries!); // too much memory to keep waiting in the queue
             else
                 _retired.Enqueue(chunk.Entries!);
 
@@ -292,7 +295,7 @@ internal sealed class EntryTable
     {
         for (int i = first; i < first + count; i++)
         {
-            RecycleEntries(_chunks[i]);
+            RecycleCacheArray(_chunks[i]);
             if (_spareChunks.Count < MaxSpares)
             {
                 _chunks[i].Positions.Clear();
@@ -303,17 +306,16 @@ internal sealed class EntryTable
         _chunks.RemoveRange(first, count);
     }
 
-    /// <summary>Recycles the array of a chunk that has no cached entries left.</summary>
-    private void RecycleEntries(Chunk chunk)
+    private void RecycleCacheArray(Chunk chunk)
     {
         Invariant.Check(chunk.CacheEntries == 0 && chunk.CacheBytes == 0, "a recycled chunk holds no payload");
         if (chunk.Entries is { } entries)
-            AddSpare(entries);
+            KeepAsSpare(entries);
 
         chunk.Entries = null;
     }
 
-    private void AddSpare(LogEntry[] entries)
+    private void KeepAsSpare(LogEntry[] entries)
     {
         if (_spareEntries.Count < MaxSpares)
             _spareEntries.Push(entries);
@@ -321,6 +323,7 @@ internal sealed class EntryTable
 
     private sealed class Chunk
     {
+        /// <summary>The cached entries by slot. May be null if none is cached.</summary>
         public LogEntry[]? Entries { get; set; }
 
         public PositionTable Positions { get; } = new(ChunkSize);

@@ -28,11 +28,12 @@ internal sealed class LogRecovery
     private readonly List<(uint Segment, long Bytes)> _usedBytes = [];
 
     private readonly EntryTable _entries = new();
-    private readonly RaftLogOptions? _options;
+    private readonly RaftLogOptions? _options; // null if the log is only inspected
 
-    // The last compacted entry, according to the records replayed so far. _entries.Base can be ahead of this field: the
-    // entries between the two were in deleted segments, and the record of their compaction has not been replayed yet.
-    private EntryId _base;
+    // The last compacted entry, according to the records replayed so far. _entries.Base may be ahead at first,
+    // because _entries begins with the oldest remaining segment. The compaction that deleted the earlier segments was
+    // recorded later, and the two are equal once that record has been replayed.
+    private EntryId _recordedBase;
 
     // Whether a Start record, with which every segment begins, has been replayed.
     private bool _hasStart;
@@ -60,6 +61,7 @@ internal sealed class LogRecovery
     /// <inheritdoc cref="RaftLog.NotedIndexes"/>
     public List<long> NotedIndexes { get; } = [];
 
+    /// <summary>Where the log's writer continues. <c>Inspect</c> does not set it.</summary>
     public LogTail Tail { get; private set; }
 
     /// <summary>The position after the last valid record.</summary>
@@ -81,7 +83,7 @@ internal sealed class LogRecovery
             if (recovery._segments.Count == 0)
             {
                 verify?.Invoke(null);
-                recovery.RemoveUnfinished();
+                recovery.DeleteUnfinishedAndSpareFiles();
                 recovery._segments.Add(SegmentFile.Create(directory, options, 1));
                 recovery.Tail = new LogTail(new LogPosition(1, SegmentFile.HeaderSize), []);
                 return recovery;
@@ -89,8 +91,8 @@ internal sealed class LogRecovery
 
             recovery.Replay();
             verify?.Invoke(recovery);
-            recovery.RemoveUnfinished();
-            recovery.Finish();
+            recovery.DeleteUnfinishedAndSpareFiles();
+            recovery.PrepareForAppending();
             return recovery;
         }
         catch
@@ -122,8 +124,7 @@ internal sealed class LogRecovery
         _leftovers.ForEach(segment => segment.Dispose());
     }
 
-    /// <summary>Deletes partly created segments and spare files.</summary>
-    private void RemoveUnfinished()
+    private void DeleteUnfinishedAndSpareFiles()
     {
         foreach (string name in _disk.List(_directory))
         {
@@ -165,41 +166,49 @@ internal sealed class LogRecovery
         {
             SegmentFile segment = _segments[i];
             RecordReader reader = new(segment);
-            long offset = SegmentFile.HeaderSize;
-            while (reader.TryRead(offset, out LogRecord record))
-            {
-                Replay(segment, reader, record);
-                offset += record.Size;
-                _end = record.End;
-                if (record.Kind != RecordKind.Mark)
-                    EndOfChanges = record.End;
+            LogPosition stop = ReplayValidRecords(segment, reader);
+            Remainder remainder = CheckRemainder(i, reader, stop);
+            if (remainder == Remainder.TornTail)
+                WarnOfTornTail(segment, stop);
 
-                if (record.Durable > _provenDurable)
-                    _provenDurable = record.Durable;
-            }
-
-            LogPosition stop = new(segment.Sequence, (uint)offset);
-            if (offset > SegmentFile.HeaderSize)
-                _usedBytes.Add((segment.Sequence, offset));
-
-            if (IsTail(i, reader, stop))
+            if (remainder != Remainder.NextSegment)
                 break;
         }
 
         // Every entry before the first segment must have been compacted, according to the replayed records.
         // Without any Start record, only a new log is valid, and that begins at segment 1.
-        if (_entries.Base != _base || (!_hasStart && _segments[0].Sequence > 1))
+        if (_entries.Base != _recordedBase || (!_hasStart && _segments[0].Sequence > 1))
         {
             throw new LogDamagedException(
                 _segments[0].File.Path, 0, $"it begins after entry {_entries.Base}, but files before it are missing.");
         }
     }
 
-    /// <summary>
-    /// Returns true if the log ends at the first unreadable position, and false if it continues in the next segment.
-    /// Records a warning for a torn tail, and throws for corruption.
-    /// </summary>
-    private bool IsTail(int current, RecordReader reader, LogPosition stop)
+    /// <summary>Replays a segment up to its first unreadable position, and returns that position.</summary>
+    private LogPosition ReplayValidRecords(SegmentFile segment, RecordReader reader)
+    {
+        long offset = SegmentFile.HeaderSize;
+        while (reader.TryRead(offset, out LogRecord record))
+        {
+            ReplayRecord(segment, reader, record);
+            NoteIndexIfWanted(reader, record);
+            offset += record.Size;
+            _end = record.End;
+            if (record.Kind != RecordKind.Mark)
+                EndOfChanges = record.End;
+
+            if (record.Durable > _provenDurable)
+                _provenDurable = record.Durable;
+        }
+
+        if (offset > SegmentFile.HeaderSize)
+            _usedBytes.Add((segment.Sequence, offset));
+
+        return new LogPosition(segment.Sequence, (uint)offset);
+    }
+
+    /// <summary>Finds what follows a segment's first unreadable position, and throws if it is corruption.</summary>
+    private Remainder CheckRemainder(int current, RecordReader reader, LogPosition stop)
     {
         // Search the rest of the current segment, and then each later segment from its first record.
         bool hasTornTail = false;
@@ -210,7 +219,7 @@ internal sealed class LogRecovery
 
             long from = i == current ? stop.Offset : SegmentFile.HeaderSize;
             if (i > current && reader.TryRead(from, out LogRecord start) && start.Durable == stop)
-                return false; // the segment is full, and was synced before the next one was started
+                return Remainder.NextSegment; // it was started when the log was synced exactly up to "stop"
 
             // If a later record proves that the unreadable position was durable, the log is corrupt. A scan that
             // exceeds its work limit counts as corruption too; "later" is then the default value.
@@ -224,18 +233,15 @@ internal sealed class LogRecovery
             hasTornTail |= reader.HasContent(from);
         }
 
-        if (hasTornTail)
-        {
-            _warnings.Add(
-                $"The log ends in a record that was not completely written: '{_segments[current].File.Path}' was cut "
-                + $"off at offset {stop.Offset}. The last entry is {_entries.Last}. "
-                + "A crash during a write leaves such a record.");
-        }
-
-        return true;
+        return hasTornTail ? Remainder.TornTail : Remainder.Nothing;
     }
 
-    private void Replay(SegmentFile segment, RecordReader reader, in LogRecord record)
+    private void WarnOfTornTail(SegmentFile segment, LogPosition stop) => _warnings.Add(
+        $"The log ends in a record that was not completely written: '{segment.File.Path}' was cut "
+        + $"off at offset {stop.Offset}. The last entry is {_entries.Last}. "
+        + "A crash during a write leaves such a record.");
+
+    private void ReplayRecord(SegmentFile segment, RecordReader reader, in LogRecord record)
     {
         bool fits = record.Kind switch
         {
@@ -254,8 +260,11 @@ internal sealed class LogRecovery
                 segment.File.Path,
                 record.Position.Offset, $"{record.Kind} {record.Id} does not follow entry {_entries.Last}.");
         }
+    }
 
-        // List the small entries that begin with the byte that the log's owner has asked for.
+    /// <summary>Lists a small entry in NotedIndexes if its first byte is the one that the options ask for.</summary>
+    private void NoteIndexIfWanted(RecordReader reader, in LogRecord record)
+    {
         if (_options?.NotedKind is { } kind
             && record is { Kind: RecordKind.Application, Size: <= RecordReader.WindowSize }
             && reader.Payload(record).StartsWith(kind))
@@ -275,10 +284,10 @@ internal sealed class LogRecovery
 
         EntryId @base = LogRecord.ReadBase(reader.Payload(record));
         if (_hasStart)
-            return record.Id == _entries.Last && @base == _base;
+            return record.Id == _entries.Last && @base == _recordedBase;
 
         _hasStart = true;
-        _base = @base;
+        _recordedBase = @base;
         _entries.ResetTo(record.Id);
         return @base.Index <= record.Id.Index;
     }
@@ -299,7 +308,7 @@ internal sealed class LogRecovery
         if (last.Index < _entries.Base.Index)
         {
             _entries.ResetTo(last);
-            return last.Index >= _base.Index;
+            return last.Index >= _recordedBase.Index;
         }
 
         bool holds = last.Index <= _entries.Last.Index && _entries.IdAt(last.Index) == last;
@@ -311,10 +320,10 @@ internal sealed class LogRecovery
 
     private bool TryCompact(EntryId through)
     {
-        if (through.Index < _base.Index || through.Index > _entries.Last.Index)
+        if (through.Index < _recordedBase.Index || through.Index > _entries.Last.Index)
             return false;
 
-        _base = through;
+        _recordedBase = through;
         if (through.Index < _entries.Base.Index)
             return true; // these entries were in deleted segments
 
@@ -327,13 +336,13 @@ internal sealed class LogRecovery
 
     private bool TryReset(EntryId snapshot)
     {
-        _base = snapshot;
+        _recordedBase = snapshot;
         _entries.ResetTo(snapshot);
         return true;
     }
 
     /// <summary>Clears the torn tail and makes the recovered log durable, so that appending can continue.</summary>
-    private void Finish()
+    private void PrepareForAppending()
     {
         foreach (SegmentFile segment in _segments.Where(s => s.Sequence >= _end.Segment))
         {
@@ -349,7 +358,7 @@ internal sealed class LogRecovery
         }
 
         Tail = new LogTail(_end, [.. _usedBytes.Where(u => u.Segment < _end.Segment)]);
-        RemoveUnused();
+        DeleteCompactedSegments();
     }
 
     /// <summary>
@@ -374,7 +383,7 @@ internal sealed class LogRecovery
     }
 
     /// <summary>Completes an interrupted compaction by deleting the segments before the first entry.</summary>
-    private void RemoveUnused()
+    private void DeleteCompactedSegments()
     {
         uint first = (_entries.FirstPosition ?? Tail.Next).Segment;
         _leftovers.AddRange(_segments.Where(segment => segment.Sequence < first));
@@ -387,5 +396,13 @@ internal sealed class LogRecovery
         }
 
         Tail = Tail with { FullSegments = [.. Tail.FullSegments.Where(u => u.Segment >= first)] };
+    }
+
+    /// <summary>What follows the valid records of a segment.</summary>
+    private enum Remainder
+    {
+        Nothing,
+        TornTail,
+        NextSegment,
     }
 }

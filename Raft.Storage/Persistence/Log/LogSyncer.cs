@@ -4,8 +4,9 @@ using Raft.Core;
 namespace Raft.Storage.Log;
 
 /// <summary>
-/// The thread that writes and syncs the log in batches (group commit): all records that are appended during one sync
-/// are written together by the next sync.
+/// Writes and syncs the log in batches (group commit): all records that are appended during one sync are written
+/// together by the next sync. It runs on its own thread, or as a job on threads that several logs share. In tests it
+/// may have neither, and the test calls <c>SyncOnce</c>.
 /// </summary>
 /// <remarks>
 /// The log is a series of segment files. A segment is synced before the next one gets its first record, so only one
@@ -15,7 +16,7 @@ namespace Raft.Storage.Log;
 internal sealed class LogSyncer : IDisposable
 {
     // A larger batch is written and synced in pieces of this size, so that it is not mistaken for a stalled disk.
-    private const int PieceBytes = 8 * 1024 * 1024;
+    private const int SyncPieceBytes = 8 * 1024 * 1024;
 
     // The disk begins to write a part of this size while the next part is copied into the page cache.
     private const int WritebackBytes = 1024 * 1024;
@@ -30,24 +31,34 @@ internal sealed class LogSyncer : IDisposable
     private readonly SegmentSet _segments;
     private readonly FreeSpaceTracker _freeSpace;
     private readonly ILogObserver? _observer;
+
+    // Used with a thread of its own.
+    private readonly Thread? _thread;
     private readonly Wakeup? _wakeup;
     private readonly Func<bool> _hasWork;
-    private readonly Thread? _thread;
-    private readonly SharedJob? _job; // in place of the thread
-    private TimeSpan _markDueAt; // for the job: when the log counts as idle; each sync postpones it
+
+    // Used with shared threads.
+    private readonly SharedJob? _job;
+    private TimeSpan _markDueAt; // when the log counts as idle; each sync postpones it
     private TimeSpan _markTimerAt; // when the job's timer fires, which may be earlier
+
+    // How far the records are written, fsynced, and reported as durable. After a batch, all three are equal, except
+    // that _synced lags if fsync is off.
+    private LogPosition _written;
+    private LogPosition _synced;
+    private ulong _durable; // a packed LogPosition
+
+    // A change is an entry, a truncation, a compaction or a reset. A mark (see MarkIdle) is not a change.
+    private LogPosition _endOfChanges;
+    private bool _isMarked; // whether a mark follows the last change
+
     private WriteBatch _batch = new();
     private SegmentFile? _segment;
-    private LogPosition _written; // the end of the written records; Written counts their bytes
-    private LogPosition _changed; // the end of the last batch that changed the log
-    private LogPosition _synced; // the end of what was really fsynced
-    private ulong _durable; // a packed LogPosition; with fsync off, it is ahead of _synced
-    private bool _isMarked; // whether a mark record (see MarkIdle) follows the last change to the log
-    private long _presenceChecked;
-    private long _segmentStarted;
-    private long _nextFilled; // how much of the next segment has been requested to be filled
+    private long _presenceCheckedAt;
+    private long _segmentStartedAt;
+    private long _requestedFillBytes; // of the next segment
     private long _writtenBytes;
-    private int _unsynced; // bytes written since the last sync
+    private int _unsyncedBytes;
     private int _isPreparing;
     private int _isRequested;
     private volatile bool _stop;
@@ -58,9 +69,9 @@ internal sealed class LogSyncer : IDisposable
         FreeSpaceTracker freeSpace, LogRecovery recovery, ILogObserver? observer)
     {
         LogPosition next = recovery.Tail.Next;
-        _changed = recovery.EndOfChanges;
+        _endOfChanges = recovery.EndOfChanges;
         _observer = observer;
-        observer?.OnRecovered(_changed);
+        observer?.OnRecovered(_endOfChanges);
         _freeSpace = freeSpace;
         _directory = directory;
         _options = options;
@@ -74,12 +85,12 @@ internal sealed class LogSyncer : IDisposable
         _hasWork = () => _stop || _isRequested != 0;
         if (options is { HasThread: true, SharesThreads: true })
         {
-            _job = new SharedJob(SharedThreads.Logs, RunShared);
+            _job = new SharedJob(SharedThreads.Logs, RunSharedJob);
         }
         else if (options.HasThread)
         {
             _wakeup = new Wakeup();
-            _thread = new Thread(Run) { Name = "LogSyncer", IsBackground = true };
+            _thread = new Thread(RunOwnThread) { Name = "LogSyncer", IsBackground = true };
             _thread.Start();
         }
     }
@@ -94,7 +105,7 @@ internal sealed class LogSyncer : IDisposable
     public bool HasThread => _options.HasThread;
 
     /// <summary>Total bytes of records written. Readable from any thread.</summary>
-    public long Written => Volatile.Read(ref _writtenBytes);
+    public long WrittenBytes => Volatile.Read(ref _writtenBytes);
 
     /// <summary>Whether writes are synced before they count as durable.</summary>
     public bool DoesSync { get; set; }
@@ -187,7 +198,7 @@ internal sealed class LogSyncer : IDisposable
         }
     }
 
-    private void Run()
+    private void RunOwnThread()
     {
         while (!_stop)
         {
@@ -202,7 +213,7 @@ internal sealed class LogSyncer : IDisposable
         Drain();
     }
 
-    private void RunShared()
+    private void RunSharedJob()
     {
         while (TakeRequest())
         {
@@ -230,8 +241,9 @@ internal sealed class LogSyncer : IDisposable
         {
         }
 
+        // With fsync off, force one more mark. Its batch is synced because of the stop, and all earlier ones with it.
         if (_synced < _written)
-            _isMarked = false; // with fsync off, only a further batch syncs the earlier ones
+            _isMarked = false;
 
         MarkIdle();
     }
@@ -244,13 +256,14 @@ internal sealed class LogSyncer : IDisposable
             _maintenanceFault?.Throw();
             CheckDirectory();
             Write();
-            Sync();
+            SyncIfNeeded();
+            ReportDurable();
             _isMarked = !_batch.ChangesLog;
             RemoveFreed(_batch.FreeBelow);
             return true;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or StorageException
-            or RaftInvariantException || _options.HasThread) // on that thread, no caller could catch it
+            or RaftInvariantException || _options.HasThread) // a background thread has no caller to catch others
         {
             _failed = true;
             _writer.Close();
@@ -318,7 +331,7 @@ internal sealed class LogSyncer : IDisposable
     {
         while (!bytes.IsEmpty)
         {
-            int count = Math.Min(Math.Min(PieceBytes - _unsynced, WritebackBytes), bytes.Length);
+            int count = Math.Min(Math.Min(SyncPieceBytes - _unsyncedBytes, WritebackBytes), bytes.Length);
             long growth = _written.Offset + count - _segment!.Length;
             if (growth > 0)
             {
@@ -326,16 +339,16 @@ internal sealed class LogSyncer : IDisposable
                 _segment.Length += growth;
             }
 
-            _directory.Load.OnWriting(_unsynced + count);
+            _directory.Load.OnWriting(_unsyncedBytes + count);
             _segment.File.Write(bytes[..count], _written.Offset);
             if (count == WritebackBytes && DoesSync)
                 _segment.File.BeginSync(_written.Offset, count);
 
             _written = _written.Plus(count);
             Volatile.Write(ref _writtenBytes, _writtenBytes + count);
-            _unsynced += count;
+            _unsyncedBytes += count;
             bytes = bytes[count..];
-            if (_unsynced == PieceBytes)
+            if (_unsyncedBytes == SyncPieceBytes)
                 SyncPiece();
         }
     }
@@ -346,7 +359,7 @@ internal sealed class LogSyncer : IDisposable
         if (DoesSync)
             _segment!.File.Sync();
 
-        _unsynced = 0;
+        _unsyncedBytes = 0;
         Statistics.Begin(); // restarts the time by which a stall is detected
     }
 
@@ -360,23 +373,26 @@ internal sealed class LogSyncer : IDisposable
 
         Invariant.Check(_synced == _written, "only one segment has unsynced bytes");
         _segment = _segments.GetOrCreate(position.Segment);
-        _segmentStarted = Platform.Timestamp;
-        _nextFilled = 0;
+        _segmentStartedAt = Platform.Timestamp;
+        _requestedFillBytes = 0;
         _written = position;
     }
 
-    private void Sync()
+    private void SyncIfNeeded()
     {
         Invariant.Check(_synced <= _written && Durable <= _written, "only written records are synced or durable");
         Invariant.Check(_writtenBytes <= _writer.Appended, "only appended records are written");
         if (NeedsSync())
             SyncSegment();
+    }
 
+    private void ReportDurable()
+    {
         if (_batch.ChangesLog)
-            _changed = _written;
+            _endOfChanges = _written;
 
-        // The observer gets the end of the synced changes, without the marks that follow them.
-        _observer?.OnWritten(_synced < _changed ? _synced : _changed, _written.Segment, isIdle: !_batch.ChangesLog);
+        LogPosition endOfSyncedChanges = _synced < _endOfChanges ? _synced : _endOfChanges;
+        _observer?.OnWritten(endOfSyncedChanges, _written.Segment, isIdle: !_batch.ChangesLog);
         Volatile.Write(ref _durable, _written.Packed);
     }
 
@@ -387,7 +403,7 @@ internal sealed class LogSyncer : IDisposable
     /// </summary>
     private bool NeedsSync() => DoesSync || _stop || BatchFreesSegment();
 
-    // Segments are numbered from 1.
+    // A batch frees the segments whose numbers are below its FreeBelow. The numbers begin at 1.
     private bool BatchFreesSegment() => _batch.FreeBelow > 1 && _segments.Find(_batch.FreeBelow - 1) is not null;
 
     private void SyncSegment()
@@ -395,17 +411,17 @@ internal sealed class LogSyncer : IDisposable
         long started = Platform.Timestamp;
         _segment!.File.Sync();
         Statistics.Count(Platform.ElapsedSince(started));
-        _unsynced = 0;
+        _unsyncedBytes = 0;
         _synced = _written;
     }
 
     private void CheckDirectory()
     {
-        if (Platform.ElapsedSince(_presenceChecked) >= PresenceCheckInterval)
+        if (Platform.ElapsedSince(_presenceCheckedAt) >= PresenceCheckInterval)
         {
             _directory.EnsurePresent();
             _freeSpace.Refresh();
-            _presenceChecked = Platform.Timestamp;
+            _presenceCheckedAt = Platform.Timestamp;
         }
     }
 
@@ -413,13 +429,11 @@ internal sealed class LogSyncer : IDisposable
     {
         Invariant.Check(below <= Durable.Segment, "a segment is removed only after a later one has durable records");
         if (below != 0)
-            Remove(below);
+            RemoveInBackground(below);
     }
 
-    // A method whose lambda captures a parameter or a top-level local allocates the closure on every call, even if the
-    // lambda is not reached. The lambdas are therefore kept in Remove and Prepare, which an ordinary sync does not
-    // call.
-    private void Remove(uint below) => InBackground(() => _segments.RemoveBelow(below));
+    // This and PrepareInBackground are separate methods, so that an ordinary sync does not allocate their closures.
+    private void RemoveInBackground(uint below) => InBackground(() => _segments.RemoveBelow(below));
 
     /// <summary>
     /// Creates the next segment in advance, so that no write has to wait for it. It is filled with zeros gradually,
@@ -434,31 +448,37 @@ internal sealed class LogSyncer : IDisposable
         uint next = _segment.Sequence + 1;
         // Preallocating with zeros shortens syncs but doubles the bytes written, so skip it at high write rates.
         bool preallocate =
-            _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_segmentStarted).TotalSeconds;
+            _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_segmentStartedAt).TotalSeconds;
 
-        // The share to fill rises from 0 at a quarter of this segment to 1 at three quarters. It is rounded to chunks.
-        double share = (2.0 * _written.Offset / _options.BytesOf(_segment.Sequence)) - 0.5;
-        long chunks = (long)(share * _options.BytesOf(next) / SegmentFile.FillChunk) + 1;
-        long fillTarget = chunks * SegmentFile.FillChunk;
+        long fillTarget = FillTargetAfter(_segment.Sequence);
         bool completes = !preallocate || fillTarget >= _options.BytesOf(next);
-        bool hasMoreToDo = completes || fillTarget > _nextFilled;
+        bool hasMoreToDo = completes || fillTarget > _requestedFillBytes;
         if (!hasMoreToDo || _segments.Find(next) is not null)
             return;
 
         bool wasPreparing = Interlocked.Exchange(ref _isPreparing, 1) != 0;
         if (!wasPreparing)
         {
-            _nextFilled = fillTarget;
-            Prepare(next, preallocate, completes ? null : fillTarget);
+            _requestedFillBytes = fillTarget;
+            PrepareInBackground(next, preallocate, completes ? null : fillTarget);
         }
     }
 
-    /// <summary>Fills the next segment up to the length <c>part</c>, or completes it if that is null.</summary>
-    private void Prepare(uint next, bool preallocate, long? part) => InBackground(() =>
+    /// <summary>How many bytes of the next segment should be filled by now, in whole chunks.</summary>
+    private long FillTargetAfter(uint current)
+    {
+        // The share rises from 0 at a quarter of the current segment to 1 at three quarters.
+        double share = (2.0 * _written.Offset / _options.BytesOf(current)) - 0.5;
+        long chunks = (long)(share * _options.BytesOf(current + 1) / SegmentFile.FillChunk) + 1;
+        return chunks * SegmentFile.FillChunk;
+    }
+
+    /// <summary>Fills the next segment up to <c>partialLength</c>, or completes it if that is null.</summary>
+    private void PrepareInBackground(uint next, bool preallocate, long? partialLength) => InBackground(() =>
     {
         try
         {
-            if (part is { } length)
+            if (partialLength is { } length)
                 _segments.Fill(next, length);
             else
                 _segments.Prepare(next, preallocate);

@@ -13,14 +13,16 @@ internal sealed class LogWriter
 
     private readonly Lock _gate = new();
     private readonly RaftLogOptions _options;
+
+    // The used bytes of each live segment before the current one.
     private readonly Queue<(uint Segment, long Bytes)> _fullSegments;
-    private WriteBatch _filling = new();
+    private WriteBatch _pending = new();
     private LogPosition _next; // where the next record goes
     private LogPosition _firstLive; // the first record that compaction has not discarded
     private EntryId _last;
     private EntryId _base; // the last entry that compaction has discarded
     private bool _isOpen = true;
-    private long _fullBytes;
+    private long _fullSegmentBytes;
     private long _liveBytes;
     private long _appended;
 
@@ -29,7 +31,7 @@ internal sealed class LogWriter
         _options = options;
         _next = tail.Next;
         _fullSegments = new Queue<(uint Segment, long Bytes)>(tail.FullSegments);
-        _fullBytes = _fullSegments.Sum(s => s.Bytes);
+        _fullSegmentBytes = _fullSegments.Sum(s => s.Bytes);
         _last = last;
         _base = @base;
         _firstLive = firstLive ?? _next;
@@ -43,7 +45,7 @@ internal sealed class LogWriter
     public long Appended => Volatile.Read(ref _appended);
 
     /// <summary>Whether any records wait to be written. Readable without the lock.</summary>
-    public bool HasPending => !Volatile.Read(ref _filling).IsEmpty;
+    public bool HasPending => !Volatile.Read(ref _pending).IsEmpty;
 
     /// <summary>The oldest segment that recovery needs. Earlier ones are about to be removed.</summary>
     public uint FirstSegmentInUse
@@ -68,8 +70,10 @@ internal sealed class LogWriter
         lock (_gate)
         {
             LogPosition end = to ?? _next;
-            return _fullSegments.Where(full => full.Segment >= from.Segment && full.Segment < end.Segment)
-                .Sum(static full => full.Bytes) + end.Offset - from.Offset;
+            long betweenSegmentStarts = _fullSegments
+                .Where(full => full.Segment >= from.Segment && full.Segment < end.Segment)
+                .Sum(static full => full.Bytes);
+            return betweenSegmentStarts + end.Offset - from.Offset;
         }
     }
 
@@ -109,7 +113,7 @@ internal sealed class LogWriter
                 "compaction stays within the log");
             Put(RecordKind.Compact, through, 0, default);
             _base = through;
-            Free(firstLive);
+            FreeSegmentsBefore(firstLive);
             OnLogChanged();
         }
     }
@@ -124,7 +128,7 @@ internal sealed class LogWriter
             Put(RecordKind.Reset, snapshot, 0, default);
             _base = snapshot;
             _last = snapshot;
-            Free(null);
+            FreeSegmentsBefore(null);
             OnLogChanged();
         }
     }
@@ -160,7 +164,7 @@ internal sealed class LogWriter
         lock (_gate)
         {
             Put(RecordKind.Mark, _last, 0, default); // the syncer would not take an empty batch
-            Free(firstLive);
+            FreeSegmentsBefore(firstLive);
             UpdateLiveBytes();
         }
     }
@@ -172,10 +176,10 @@ internal sealed class LogWriter
         Invariant.Check(batch.IsEmpty, "one batch is written at a time");
         lock (_gate)
         {
-            if (_filling.IsEmpty)
+            if (_pending.IsEmpty)
                 return false;
 
-            (_filling, batch) = (batch, _filling);
+            (_pending, batch) = (batch, _pending);
             return true;
         }
     }
@@ -186,34 +190,30 @@ internal sealed class LogWriter
         lock (_gate)
         {
             _isOpen = false;
-            _filling.Clear();
+            _pending.Clear();
         }
     }
 
-    /// <summary>
-    /// Appends a record. If the record does not fit, a new segment is begun, unless the record is a mark or the current
-    /// segment holds only its start record.
-    /// </summary>
+    /// <summary>Appends a record, in a new segment if necessary. A mark never begins a new segment.</summary>
     private LogPosition Put(RecordKind kind, EntryId id, long time, ReadOnlyMemory<byte> payload)
     {
         if (_next.Offset == SegmentFile.HeaderSize)
-        {
             PutStart();
-        }
-        else if (_next.Offset + LogRecord.HeadSize + (long)payload.Length > _options.BytesOf(_next.Segment)
-            && _next.Offset > SegmentFile.HeaderSize + StartSize
-            && kind != RecordKind.Mark)
-        {
+        else if (kind != RecordKind.Mark && NeedsNewSegment(payload.Length))
             BeginSegment();
-        }
 
         return Encode(kind, id, time, payload);
     }
 
+    /// <summary>A segment takes at least one record after its Start record, however large that is.</summary>
+    private bool NeedsNewSegment(long payloadLength) =>
+        _next.Offset + LogRecord.HeadSize + payloadLength > _options.BytesOf(_next.Segment)
+        && _next.Offset > SegmentFile.HeaderSize + StartSize;
+
     private void BeginSegment()
     {
         _fullSegments.Enqueue((_next.Segment, _next.Offset));
-        _fullBytes += _next.Offset;
+        _fullSegmentBytes += _next.Offset;
         _next = new LogPosition(_next.Segment + 1, SegmentFile.HeaderSize);
         PutStart();
     }
@@ -242,12 +242,12 @@ internal sealed class LogWriter
         // The batch keeps a reference to a large payload instead of a copy.
         if (payload.Length >= WriteBatch.MinReferencedPayloadSize)
         {
-            record.Write(_filling.Reserve(LogRecord.HeadSize));
-            _filling.Reference(payload);
+            record.Write(_pending.Reserve(LogRecord.HeadSize));
+            _pending.Reference(payload);
         }
         else
         {
-            Span<byte> space = _filling.Reserve((int)record.Size);
+            Span<byte> space = _pending.Reserve((int)record.Size);
             record.Write(space);
             payload.Span.CopyTo(space[LogRecord.HeadSize..]);
         }
@@ -255,27 +255,28 @@ internal sealed class LogWriter
         return record.Position;
     }
 
-    private void Free(LogPosition? firstLive)
+    private void FreeSegmentsBefore(LogPosition? firstLive)
     {
         Invariant.Check(firstLive is not { } first || (first >= _firstLive && first < _next),
             "the first live record exists, and never moves back");
         _firstLive = firstLive ?? _next;
-        _filling.FreeBelow = _firstLive.Segment;
+        _pending.FreeBelow = _firstLive.Segment;
         while (_fullSegments.TryPeek(out (uint Segment, long Bytes) full) && full.Segment < _firstLive.Segment)
         {
-            _fullBytes -= full.Bytes;
+            _fullSegmentBytes -= full.Bytes;
             _fullSegments.Dequeue();
-            Invariant.Check(_fullBytes >= 0, "a segment is freed once");
+            Invariant.Check(_fullSegmentBytes >= 0, "a segment is freed once");
         }
     }
 
     private void OnLogChanged()
     {
-        _filling.ChangesLog = true;
+        _pending.ChangesLog = true; // the syncer notifies Raft only after such a batch
         UpdateLiveBytes();
     }
 
-    private void UpdateLiveBytes() => Volatile.Write(ref _liveBytes, _fullBytes + _next.Offset - _firstLive.Offset);
+    private void UpdateLiveBytes() =>
+        Volatile.Write(ref _liveBytes, _fullSegmentBytes + _next.Offset - _firstLive.Offset);
 }
 
 /// <summary>The position at which a recovered log continues, and the used bytes of the earlier segments.</summary>

@@ -18,17 +18,28 @@ public sealed class MetadataFile : IDisposable
     /// <summary>The file's name in the data directory.</summary>
     public const string FileName = "raft.meta";
 
-    /// <summary>The offset of the member's <see cref="Driver.DurableNote"/>, which has a page of its own.</summary>
-    internal const int NoteOffset = 2 * CopyOffset;
+    /// <summary>
+    /// The third page holds the "note", which records how much the member had made durable, so that a start can detect
+    /// lost data (<see cref="Driver.DurableNote"/>). This class only writes its bytes.
+    /// </summary>
+    internal const int NoteOffset = 2 * PageSize;
 
-    // The file offset of the second copy.
-    private const int CopyOffset = 4096;
+    private const int PageSize = 4096;
+    private const int SecondCopyOffset = PageSize;
 
-    // The size of one copy. Fields by offset: 0 magic, 8 format version, 10 flags, 11 required protocol, 12 generation,
-    // 20 term, 28 vote, 32 node id, 36 store id, 44 cluster id, 76 CRC-32C.
-    private const int Size = 80;
+    // The offsets of a copy's little-endian fields, which follow the magic number.
+    private const int VersionAt = 8;
+    private const int FlagsAt = 10;
+    private const int ProtocolAt = 11;
+    private const int GenerationAt = 12;
+    private const int TermAt = 20;
+    private const int VoteAt = 28;
+    private const int NodeIdAt = 32;
+    private const int StoreIdAt = 36;
+    private const int ClusterIdAt = 44;
+    private const int CrcAt = 76;
+    private const int CopySize = 80;
 
-    private const int CrcOffset = Size - 4;
     private const ulong Magic = 0x0000_4154_454D_4652; // "RFMETA"
     private const ushort Version = 1;
     private const ushort VersionWithProtocol = 2; // adds RequiredProtocol; older releases must refuse the file
@@ -38,21 +49,21 @@ public sealed class MetadataFile : IDisposable
 
     private readonly DataDirectory _directory;
     private readonly Lock _writing = new();
-    private readonly byte[] _buffer = new byte[Size];
-    private readonly bool _areBothCopiesValid;
+    private readonly byte[] _buffer = new byte[CopySize];
+    private readonly bool _wereCopiesEqualAtOpen;
     private IDiskFile _file;
 
     // Counts the saves. Of two valid copies, the one with the higher generation is the newer.
     private ulong _generation;
 
     private bool _isClosed;
-    private StorageException? _failure;
+    private StorageException? _failure; // a failed write; unlike Damage, it is never repaired
 
     private MetadataFile(DataDirectory directory, IDiskFile file)
     {
         _directory = directory;
         _file = file;
-        (Current, _areBothCopiesValid) = Load(file, out _generation);
+        (Current, _wereCopiesEqualAtOpen) = Load(file, out _generation);
     }
 
     /// <summary>Raised when the file has been written and synced, before the call that wrote it returns.</summary>
@@ -82,7 +93,7 @@ public sealed class MetadataFile : IDisposable
             try
             {
                 MetadataFile file = new(directory, opened);
-                file.Repair();
+                file.RestoreRedundancy();
                 return file;
             }
             catch
@@ -193,9 +204,9 @@ public sealed class MetadataFile : IDisposable
                 });
                 _file = _directory.Disk.Open(path, DiskOpen.ReadWrite);
                 Damage = null;
-                Saved?.Invoke();
+                Saved?.Invoke(); // its handler also writes the note, which the new file lacks
             }
-            catch (Exception e) when (isOldClosed && e is IOException or UnauthorizedAccessException)
+            catch (Exception e) when (isOldClosed && e is (IOException or UnauthorizedAccessException))
             {
                 // It is unknown which file a restart would find, so no later vote could be made durable.
                 _failure = new StorageException($"The metadata file '{path}' could not be written: {e.Message}", e);
@@ -206,13 +217,13 @@ public sealed class MetadataFile : IDisposable
 
     private FileDamage? FindDamage() => FileDamage.Find(_directory.Disk, _file.Path, file =>
     {
-        byte[] expected = new byte[Size];
-        byte[] found = new byte[Size];
+        byte[] expected = new byte[CopySize];
+        byte[] found = new byte[CopySize];
         Encode(expected, Current, _generation);
-        file.EvictFromCache(0, CopyOffset * 2);
-        return IsCurrent(0) && IsCurrent(CopyOffset) ? null : "a copy of term and vote is not what was written";
+        file.EvictFromCache(0, 2 * PageSize);
+        return IsCurrent(0) && IsCurrent(SecondCopyOffset) ? null : "a copy of term and vote is not what was written";
 
-        bool IsCurrent(int offset) => file.Read(found, offset) == Size && found.AsSpan().SequenceEqual(expected);
+        bool IsCurrent(int offset) => file.Read(found, offset) == CopySize && found.AsSpan().SequenceEqual(expected);
     });
 
     private void Overwrite(Metadata metadata)
@@ -224,7 +235,7 @@ public sealed class MetadataFile : IDisposable
         {
             _directory.EnsurePresent();
             Encode(_buffer, metadata, ++_generation);
-            foreach (int offset in (ReadOnlySpan<int>)[0, CopyOffset])
+            foreach (int offset in (ReadOnlySpan<int>)[0, SecondCopyOffset])
             {
                 _file.Write(_buffer, offset);
                 _file.Sync();
@@ -240,12 +251,12 @@ public sealed class MetadataFile : IDisposable
         Saved?.Invoke();
     }
 
-    /// <summary>The content of a whole file.</summary>
+    /// <summary>The content of a new file: both copies, and no note.</summary>
     private static byte[] EncodeBoth(Metadata metadata, ulong generation)
     {
-        byte[] bytes = new byte[CopyOffset * 2];
+        byte[] bytes = new byte[2 * PageSize];
         Encode(bytes, metadata, generation);
-        Encode(bytes.AsSpan(CopyOffset), metadata, generation);
+        Encode(bytes.AsSpan(SecondCopyOffset), metadata, generation);
         return bytes;
     }
 
@@ -271,57 +282,55 @@ public sealed class MetadataFile : IDisposable
                 nameof(metadata));
         }
 
-        copy = copy[..Size];
+        copy = copy[..CopySize];
         copy.Clear();
         BinaryPrimitives.WriteUInt64LittleEndian(copy, Magic);
         BinaryPrimitives.WriteUInt16LittleEndian(
-            copy[8..], metadata.RequiredProtocol == 0 ? Version : VersionWithProtocol);
-        copy[10] = metadata.IsFounding ? FoundingFlag : (byte)0;
-        copy[11] = checked((byte)metadata.RequiredProtocol);
-        BinaryPrimitives.WriteUInt64LittleEndian(copy[12..], generation);
-        BinaryPrimitives.WriteInt64LittleEndian(copy[20..], metadata.Term);
-        BinaryPrimitives.WriteInt32LittleEndian(copy[28..], metadata.VotedFor);
-        BinaryPrimitives.WriteInt32LittleEndian(copy[32..], metadata.NodeId);
-        BinaryPrimitives.WriteInt64LittleEndian(copy[36..], metadata.StoreId);
-        Encoding.ASCII.GetBytes(metadata.ClusterId, copy[44..CrcOffset]);
-        BinaryPrimitives.WriteUInt32LittleEndian(copy[CrcOffset..], Crc32C.Of(copy[..CrcOffset]));
+            copy[VersionAt..], metadata.RequiredProtocol == 0 ? Version : VersionWithProtocol);
+        copy[FlagsAt] = metadata.IsFounding ? FoundingFlag : (byte)0;
+        copy[ProtocolAt] = checked((byte)metadata.RequiredProtocol);
+        BinaryPrimitives.WriteUInt64LittleEndian(copy[GenerationAt..], generation);
+        BinaryPrimitives.WriteInt64LittleEndian(copy[TermAt..], metadata.Term);
+        BinaryPrimitives.WriteInt32LittleEndian(copy[VoteAt..], metadata.VotedFor);
+        BinaryPrimitives.WriteInt32LittleEndian(copy[NodeIdAt..], metadata.NodeId);
+        BinaryPrimitives.WriteInt64LittleEndian(copy[StoreIdAt..], metadata.StoreId);
+        Encoding.ASCII.GetBytes(metadata.ClusterId, copy[ClusterIdAt..CrcAt]);
+        BinaryPrimitives.WriteUInt32LittleEndian(copy[CrcAt..], Crc32C.Of(copy[..CrcAt]));
     }
 
     private static (Metadata Newest, bool IsWhole) Load(IDiskFile file, out ulong generation)
     {
         bool hasFirst = TryLoad(file, 0, out ulong firstGeneration, out Metadata? first);
-        bool hasSecond = TryLoad(file, CopyOffset, out ulong secondGeneration, out Metadata? second);
+        bool hasSecond = TryLoad(file, SecondCopyOffset, out ulong secondGeneration, out Metadata? second);
         generation = Math.Max(firstGeneration, secondGeneration);
 
         // A copy that cannot be read is null, and has generation 0.
-        Metadata newest = (firstGeneration >= secondGeneration ? first ?? second : second)
+        bool usesFirst = hasFirst && firstGeneration >= secondGeneration;
+        Metadata newest = (usesFirst ? first : second)
             ?? throw new LogDamagedException(file.Path, 0, "neither copy of term and vote can be read.");
         return (newest, hasFirst && hasSecond && firstGeneration == secondGeneration);
     }
 
-    /// <summary>
-    /// Rewrites both copies if they differ or one is corrupt, so that the state in use is redundant again.
-    /// </summary>
-    private void Repair()
+    private void RestoreRedundancy()
     {
-        if (!_areBothCopiesValid)
+        if (!_wereCopiesEqualAtOpen)
             Save(Current);
     }
 
     private static bool TryLoad(IDiskFile file, int offset, out ulong generation, out Metadata? metadata)
     {
-        Span<byte> buffer = stackalloc byte[Size];
+        Span<byte> buffer = stackalloc byte[CopySize];
         ReadOnlySpan<byte> copy = buffer[..file.Read(buffer, offset)];
         generation = 0;
         metadata = null;
-        if (copy.Length < Size
+        if (copy.Length < CopySize
             || BinaryPrimitives.ReadUInt64LittleEndian(copy) != Magic
-            || BinaryPrimitives.ReadUInt32LittleEndian(copy[CrcOffset..]) != Crc32C.Of(copy[..CrcOffset]))
+            || BinaryPrimitives.ReadUInt32LittleEndian(copy[CrcAt..]) != Crc32C.Of(copy[..CrcAt]))
         {
             return false;
         }
 
-        ushort version = BinaryPrimitives.ReadUInt16LittleEndian(copy[8..]);
+        ushort version = BinaryPrimitives.ReadUInt16LittleEndian(copy[VersionAt..]);
         if (version is not (Version or VersionWithProtocol))
         {
             throw new FilesRefusedException(
@@ -329,16 +338,16 @@ public sealed class MetadataFile : IDisposable
                 + "Start the newer version that wrote it.");
         }
 
-        generation = BinaryPrimitives.ReadUInt64LittleEndian(copy[12..]);
+        generation = BinaryPrimitives.ReadUInt64LittleEndian(copy[GenerationAt..]);
         metadata = new Metadata(
-            BinaryPrimitives.ReadInt64LittleEndian(copy[20..]),
-            BinaryPrimitives.ReadInt32LittleEndian(copy[28..]),
-            BinaryPrimitives.ReadInt32LittleEndian(copy[32..]),
-            Encoding.ASCII.GetString(copy[44..CrcOffset].TrimEnd((byte)0)),
-            BinaryPrimitives.ReadInt64LittleEndian(copy[36..]),
-            copy[10] == FoundingFlag)
+            BinaryPrimitives.ReadInt64LittleEndian(copy[TermAt..]),
+            BinaryPrimitives.ReadInt32LittleEndian(copy[VoteAt..]),
+            BinaryPrimitives.ReadInt32LittleEndian(copy[NodeIdAt..]),
+            Encoding.ASCII.GetString(copy[ClusterIdAt..CrcAt].TrimEnd((byte)0)),
+            BinaryPrimitives.ReadInt64LittleEndian(copy[StoreIdAt..]),
+            copy[FlagsAt] == FoundingFlag)
         {
-            RequiredProtocol = copy[11],
+            RequiredProtocol = copy[ProtocolAt],
         };
         return true;
     }

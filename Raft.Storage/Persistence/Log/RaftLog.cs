@@ -30,7 +30,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     private readonly int _largeEntryBytes;
     private long _maxCacheBytes;
     private long _appliedIndex;
-    private long _durableIndex;
+    private long _durableIndex; // a lower bound, which each read of Durable brings up to date
 
     private RaftLog(DataDirectory directory, RaftLogOptions options, LogRecovery recovery, ILogObserver? observer)
     {
@@ -127,7 +127,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <summary>Bytes of the records that wait in memory for the disk. Readable from any thread.</summary>
-    internal long UnwrittenBytes => _writer.Appended - _syncer.Written;
+    internal long UnwrittenBytes => _writer.Appended - _syncer.WrittenBytes;
 
     /// <summary>Bytes of the cached entries. Readable from any thread.</summary>
     public long CacheBytes => _entries.CacheBytes;
@@ -172,14 +172,15 @@ public sealed class RaftLog : IRaftLog, IDisposable
     internal uint FirstSegmentInUse => _writer.FirstSegmentInUse;
 
     /// <summary>
-    /// The timestamp of the latest snapshot's last entry. While this property is null, every read of a damaged entry
-    /// throws. The log's owner sets it only if the owner can repair damage. Once it is set, <see cref="TimeAt"/>
-    /// returns this value in place of a damaged entry's timestamp. The substitute is exact for compaction, which asks
-    /// only about the snapshot's last entry. For status reports it is an approximation.
+    /// Whether the log's owner repairs damage, by compacting the damaged entries. If not, every read of one throws.
     /// </summary>
-    internal long? SnapshotTime { get; set; }
+    internal bool CanRepairDamage { get; set; }
 
-    private bool CanRepairDamage => SnapshotTime is not null;
+    /// <summary>
+    /// The timestamp of the latest snapshot's last entry, which <see cref="TimeAt"/> returns for a damaged entry. That
+    /// is exact for compaction, which asks only about the snapshot's last entry, and approximate for status reports.
+    /// </summary>
+    internal long SnapshotTime { get; set; }
 
     /// <summary>Whether the directory holds a log.</summary>
     public static bool Exists(DataDirectory directory, string fileName) =>
@@ -195,7 +196,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     public static RaftLog Open(DataDirectory directory, RaftLogOptions options) =>
         Open(directory, options, verify: null, observer: null);
 
-    /// <summary>Opens the log of a member, which checks it first (<see cref="LogRecovery.Run"/>).</summary>
+    /// <summary>Opens a log, which <c>verify</c> may refuse by throwing before any file has changed.</summary>
     internal static RaftLog Open(
         DataDirectory directory, RaftLogOptions options, Action<LogRecovery?>? verify, ILogObserver? observer)
     {
@@ -240,7 +241,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// <inheritdoc/>
     public bool TryPrefetch(long index)
     {
-        if (!IsUncached(index) || _reader.IsInWindow(index))
+        if (!IsOnlyOnDisk(index) || _reader.IsInWindow(index))
             return true;
         long size = SizeOf(index);
         return size < _largeEntryBytes || _reader.TryLoadInBackground(index, size, _syncer.Schedule, Prefetched);
@@ -249,7 +250,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     /// <inheritdoc/>
     public long SizeOf(long index)
     {
-        // Avoid a disk read: within a segment, the distance to the next entry gives the size.
+        // Avoid a disk read: within a segment, the distance to the next entry is at least the size.
         if (index > Base.Index && index < Last.Index)
         {
             LogPosition position = _entries.PositionAt(index);
@@ -260,7 +261,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
 
         try
         {
-            return IsUncached(index) ? _reader.HeaderOf(index).PayloadLength
+            return IsOnlyOnDisk(index) ? _reader.HeaderOf(index).PayloadLength
                 : Slice(index, 1, long.MaxValue).Span[0].Payload.Length;
         }
         catch (LogDamagedException) when (CanRepairDamage)
@@ -274,13 +275,13 @@ public sealed class RaftLog : IRaftLog, IDisposable
     {
         try
         {
-            return IsUncached(index) && SizeOf(index) > EntryReader.WindowSize
+            return IsOnlyOnDisk(index) && SizeOf(index) > EntryReader.WindowSize
                 ? _reader.HeaderOf(index).Time // skips the checksum, which would need the whole payload
                 : Slice(index, 1, long.MaxValue).Span[0].Time;
         }
-        catch (LogDamagedException) when (SnapshotTime is { } time)
+        catch (LogDamagedException) when (CanRepairDamage)
         {
-            return time;
+            return SnapshotTime;
         }
     }
 
@@ -306,7 +307,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _writer.Truncate(last);
     }
 
-    private bool IsUncached(long index) => _entries.Holds(index) && !_entries.IsCached(index);
+    private bool IsOnlyOnDisk(long index) => _entries.Holds(index) && !_entries.IsCached(index);
 
     /// <inheritdoc/>
     public void CompactThrough(EntryId through)
@@ -353,7 +354,8 @@ public sealed class RaftLog : IRaftLog, IDisposable
         _entries.ReleaseRetired();
         _appliedIndex = Math.Max(_appliedIndex, index);
         LogPosition durable = _syncer.Durable;
-        _entries.Evict(Math.Min(NewestBytes, MaxCacheBytes), Math.Min(_appliedIndex, heldByAll), durable);
+        long unneededThrough = Math.Min(_appliedIndex, heldByAll);
+        _entries.Evict(Math.Min(NewestBytes, MaxCacheBytes), unneededThrough, durable);
         _entries.Evict(MaxCacheBytes, _appliedIndex, durable);
     }
 
@@ -407,8 +409,12 @@ public sealed class RaftLog : IRaftLog, IDisposable
     {
         _writer.EndSegment(segment);
         _syncer.Signal();
+        return LastIndexThrough(segment);
+    }
 
-        // Binary search for the last entry in that segment or an earlier one.
+    /// <summary>Finds the last entry in the given segment or an earlier one, by binary search.</summary>
+    private long LastIndexThrough(uint segment)
+    {
         long low = Base.Index;
         long high = Last.Index;
         while (low < high)

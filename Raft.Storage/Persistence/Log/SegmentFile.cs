@@ -67,7 +67,8 @@ internal sealed class SegmentFile : IDisposable
     public IDiskFile File { get; }
 
     /// <summary>
-    /// The file's length. Writes below it need no more disk space. Used only by the code that writes and syncs the log.
+    /// The file's length, which <c>LogSyncer</c> raises as it extends the file. Writes below it need no more
+    /// disk space.
     /// </summary>
     public long Length { get; set; }
 
@@ -102,7 +103,7 @@ internal sealed class SegmentFile : IDisposable
     /// Recycles an obsolete segment as a new one. Its earlier rename to <see cref="SpareSuffix"/> must already be
     /// durable.
     /// </summary>
-    public static SegmentFile Reuse(DataDirectory directory, RaftLogOptions options, uint sequence, string spare)
+    public static SegmentFile Recycle(DataDirectory directory, RaftLogOptions options, uint sequence, string spare)
     {
         Invariant.Check(spare.EndsWith(SpareSuffix, StringComparison.Ordinal), "only a spare file is overwritten");
         uint salt = (uint)Platform.RandomInt32(1, int.MaxValue);

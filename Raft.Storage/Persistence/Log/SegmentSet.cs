@@ -3,12 +3,16 @@ using Raft.Storage.Disk;
 namespace Raft.Storage.Log;
 
 /// <summary>
-/// The open segment files of the Raft log, by sequence number. The log's sync thread writes and removes the files. The
+/// The open segment files of the Raft log, by sequence number. The log's syncer writes and removes the files. The
 /// consensus thread reads an entry from its file if the entry is no longer cached.
 /// </summary>
 /// <remarks>
 /// Some removed segments are kept as spare files for recycling, unless disk space is low. At a steady write rate,
 /// compaction frees as many segments as the log fills, so no new files are created.
+/// <para>
+/// The next segment is normally made in the background: <c>Fill</c> writes zeros to its file in steps, and
+/// <see cref="Prepare"/> completes it. Its file is the partly filled one if there is one, else a spare, else a new one.
+/// </para>
 /// </remarks>
 internal sealed class SegmentSet : IDisposable
 {
@@ -20,15 +24,15 @@ internal sealed class SegmentSet : IDisposable
     private readonly FreeSpaceTracker _freeSpace;
 
     // Held while files are created or removed, which is slow. Taken before _gate.
-    private readonly Lock _creation = new();
+    private readonly Lock _filesGate = new();
 
     // Guards _segments, and is held only briefly.
     private readonly Lock _gate = new();
     private readonly SortedList<uint, SegmentFile> _segments = [];
     private readonly Queue<string> _spares = new();
     private volatile SegmentFile[] _damaged = [];
-    private volatile int _spareCount;
-    private SegmentFile.Unfinished? _next; // the segment after the newest, while it is being filled
+    private volatile int _spareCount; // _spares.Count, for readers without a lock
+    private SegmentFile.Unfinished? _partlyFilled; // will become the segment after the newest
     private bool _hasUnsyncedSpares;
     private bool _isDisposed;
 
@@ -55,7 +59,7 @@ internal sealed class SegmentSet : IDisposable
     /// <summary>The damaged segments that have not been deleted yet.</summary>
     public SegmentFile[] Damaged => _damaged;
 
-    /// <summary>The highest sequence number. Read under <c>_creation</c>, without which no segment is added.</summary>
+    /// <summary>The highest sequence number. The caller holds <c>_filesGate</c>, so it cannot change.</summary>
     private uint Newest => _segments.GetKeyAtIndex(_segments.Count - 1);
 
     /// <summary>Records the first damage that is found in a segment, unless the segment has been removed.</summary>
@@ -81,39 +85,40 @@ internal sealed class SegmentSet : IDisposable
     /// Returns a segment, creating it if <see cref="Prepare"/> has not. If the segment exists, this does not wait for a
     /// concurrent removal.
     /// </summary>
-    public SegmentFile GetOrCreate(uint sequence) => Find(sequence) ?? GetOrCreate(sequence, preallocate: false);
+    public SegmentFile GetOrCreate(uint sequence) => Find(sequence) ?? CreateIfAbsent(sequence, preallocate: false);
 
     /// <summary>Creates a segment in advance, unless the log has been closed.</summary>
     public void Prepare(uint sequence, bool preallocate)
     {
-        lock (_creation)
+        lock (_filesGate)
         {
             // This may run so late that the log has already filled and removed the segment. An empty file in its place
             // would look to recovery like lost records.
             if (!_isDisposed && sequence > Newest)
-                GetOrCreate(sequence, preallocate);
+                CreateIfAbsent(sequence, preallocate);
         }
     }
 
     /// <summary>Fills the first bytes of a segment that will be created, unless a spare file is ready for it.</summary>
     public void Fill(uint sequence, long length)
     {
-        lock (_creation)
+        lock (_filesGate)
         {
-            bool usesSpare = _next is null && _spares.Count > 0;
+            bool usesSpare = _partlyFilled is null && _spares.Count > 0;
             if (_isDisposed || sequence != Newest + 1 || _freeSpace.IsLow || usesSpare)
                 return;
 
             try
             {
-                (_next ??= new SegmentFile.Unfinished(_directory, _options, sequence)).FillTo(length);
+                _partlyFilled ??= new SegmentFile.Unfinished(_directory, _options, sequence);
+                _partlyFilled.FillTo(length);
                 _freeSpace.Refresh();
             }
             catch
             {
                 // After a failed sync the file's content is unknown, so it is begun again.
-                SegmentFile.Unfinished? failed = _next;
-                _next = null;
+                SegmentFile.Unfinished? failed = _partlyFilled;
+                _partlyFilled = null;
                 failed?.Dispose();
                 throw;
             }
@@ -143,7 +148,7 @@ internal sealed class SegmentSet : IDisposable
     /// <summary>Removes the spare files.</summary>
     public void DeleteSpares()
     {
-        lock (_creation)
+        lock (_filesGate)
         {
             while (!_isDisposed && _spares.TryDequeue(out string? spare))
                 _directory.Disk.Delete(spare);
@@ -155,10 +160,10 @@ internal sealed class SegmentSet : IDisposable
 
     public void Dispose()
     {
-        lock (_creation)
+        lock (_filesGate)
         {
             _isDisposed = true;
-            _next?.Dispose();
+            _partlyFilled?.Dispose();
             lock (_gate)
             {
                 foreach (SegmentFile segment in _segments.Values)
@@ -169,9 +174,9 @@ internal sealed class SegmentSet : IDisposable
         }
     }
 
-    private SegmentFile GetOrCreate(uint sequence, bool preallocate)
+    private SegmentFile CreateIfAbsent(uint sequence, bool preallocate)
     {
-        lock (_creation)
+        lock (_filesGate)
         {
             if (Find(sequence) is { } present)
                 return present;
@@ -179,15 +184,15 @@ internal sealed class SegmentSet : IDisposable
             Invariant.Check(sequence == Newest + 1, "segments are created in order, and no number is used twice");
             SyncSpares(); // a removal may have failed halfway
             SegmentFile created;
-            if (_next is null && _spares.TryDequeue(out string? spare))
+            if (_partlyFilled is null && _spares.TryDequeue(out string? spare))
             {
                 _spareCount = _spares.Count;
-                created = SegmentFile.Reuse(_directory, _options, sequence, spare);
+                created = SegmentFile.Recycle(_directory, _options, sequence, spare);
             }
             else
             {
-                using SegmentFile.Unfinished file = _next ?? new(_directory, _options, sequence);
-                _next = null;
+                using SegmentFile.Unfinished file = _partlyFilled ?? new(_directory, _options, sequence);
+                _partlyFilled = null;
                 file.FillTo(preallocate && !_freeSpace.IsLow ? _options.BytesOf(sequence) : 0);
                 created = file.Finish();
                 _freeSpace.Refresh();
@@ -214,11 +219,11 @@ internal sealed class SegmentSet : IDisposable
     private bool TryRemoveOldest(uint below, out long deletedBytes)
     {
         deletedBytes = 0;
-        lock (_creation)
+        lock (_filesGate)
         {
             if (_isDisposed || FirstBelow(below) is not { } old)
             {
-                SyncSpares();
+                SyncSpares(); // once, for all the files that this removal has renamed
                 return false;
             }
 

@@ -33,13 +33,13 @@ public sealed class SnapshotStore : IDisposable
     private readonly Lock _replacing = new(); // held for the whole of a replacement
     private readonly Lock _displacing = new(); // held while the snapshot's name is briefly absent
     private readonly Lock _gate = new(); // guards _latest and _id; held briefly
-    private readonly Lock _receptionLock = new(); // guards _receiving and _arrived
+    private readonly Lock _receptionLock = new(); // guards _receiving and _awaitingInstall
     private byte[] _chunk = [];
     private IDiskFile? _latest;
     private SnapshotId _id;
-    private volatile SnapshotChecksum? _checksum;
+    private volatile SnapshotChecksum? _fileChecksum;
     private Reception? _receiving; // the snapshot whose chunks are arriving
-    private Reception? _arrived; // the complete snapshot that awaits installation
+    private Reception? _awaitingInstall; // a snapshot that has arrived completely
     private long _receptionCount;
     private long _displacementCount;
     private long _receivedBytes;
@@ -96,8 +96,11 @@ public sealed class SnapshotStore : IDisposable
         set => Volatile.Write(ref _unfinishedBytes, value);
     }
 
-    /// <summary>The file's expected size and CRC; null until they are known. Readable from any thread.</summary>
-    internal SnapshotChecksum? Checksum => _checksum;
+    /// <summary>
+    /// The store's own CRC of the file, for finding later damage; null until it is known. It is independent of the
+    /// state machine's checksum in <c>Id</c>. Readable from any thread.
+    /// </summary>
+    internal SnapshotChecksum? Checksum => _fileChecksum;
 
     /// <summary>
     /// Whether the snapshot being taken holds a state that was found to differ from the majority's. Such a snapshot
@@ -122,16 +125,7 @@ public sealed class SnapshotStore : IDisposable
         SnapshotStore store = new(directory, fileName);
         try
         {
-            foreach (string name in directory.Disk.List(directory.Path))
-            {
-                if (name.StartsWith(fileName + '.', StringComparison.Ordinal)
-                    && (name.EndsWith(TakenSuffix, StringComparison.Ordinal)
-                        || name.EndsWith(ReceivedSuffix, StringComparison.Ordinal)))
-                {
-                    directory.Disk.Delete(directory.PathOf(name));
-                }
-            }
-
+            store.DeleteTemporaryFiles(fileName);
             store.RecoverDisplaced();
             if (directory.Disk.Exists(store.Path))
                 store._latest = directory.Disk.Open(store.Path, DiskOpen.Read);
@@ -166,7 +160,7 @@ public sealed class SnapshotStore : IDisposable
                 _latest!.Dispose();
                 _latest = null;
                 _id = default;
-                _checksum = null;
+                _fileChecksum = null;
             }
 
             string aside = $"{Path}.{suffix}";
@@ -202,8 +196,9 @@ public sealed class SnapshotStore : IDisposable
             if (_chunk.Length < maxBytes)
                 _chunk = new byte[maxBytes];
 
+            // Reading through the checksum verifies the file while it is sent.
             Span<byte> buffer = _chunk.AsSpan(0, maxBytes);
-            int count = _checksum?.ReadChunk(_latest, buffer, offset) ?? _latest.Read(buffer, offset);
+            int count = _fileChecksum?.ReadChunk(_latest, buffer, offset) ?? _latest.Read(buffer, offset);
             return _chunk.AsMemory(0, count);
         }
     }
@@ -273,7 +268,7 @@ public sealed class SnapshotStore : IDisposable
     {
         SnapshotStream content = DetachReceived(snapshot);
         Invariant.Check(content.Length == snapshot.Size, "Only a complete snapshot may be installed.");
-        bool isLatest = content.Commit(snapshot.Checksum) is not null;
+        bool isLatest = content.Commit(snapshot.Checksum) is not null; // Commit calls Replace
         DropReceived();
         return isLatest;
     }
@@ -283,8 +278,8 @@ public sealed class SnapshotStore : IDisposable
     {
         lock (_receptionLock)
         {
-            _arrived?.Content.Dispose();
-            _arrived = null;
+            _awaitingInstall?.Content.Dispose();
+            _awaitingInstall = null;
         }
     }
 
@@ -313,7 +308,7 @@ public sealed class SnapshotStore : IDisposable
         lock (_replacing)
         {
             if (!_isClosed && _latest is not null)
-                _checksum ??= SnapshotChecksum.Compute(_latest);
+                _fileChecksum ??= SnapshotChecksum.Compute(_latest);
         }
     }
 
@@ -321,7 +316,7 @@ public sealed class SnapshotStore : IDisposable
     internal bool IsStillLatest(SnapshotChecksum checksum)
     {
         lock (_replacing)
-            return _checksum == checksum;
+            return _fileChecksum == checksum;
     }
 
     /// <summary>
@@ -346,18 +341,7 @@ public sealed class SnapshotStore : IDisposable
             {
                 MoveIntoPlace(temporary);
                 _directory.Disk.SyncDirectory(_directory.Path);
-                IDiskFile replaced = _directory.Disk.Open(Path, DiskOpen.Read);
-                IDiskFile? former;
-                lock (_gate)
-                {
-                    Invariant.Check(id.Last.Index >= _id.Last.Index, "The snapshot must never move back.");
-                    former = _latest;
-                    _latest = replaced;
-                    _id = id;
-                    _checksum = new SnapshotChecksum(Path, id.Size, crc);
-                }
-
-                former?.Dispose(); // outside _gate, so that the consensus thread does not wait
+                SwitchToNewFile(id, crc);
                 Replaced?.Invoke();
                 return true;
             }
@@ -366,6 +350,34 @@ public sealed class SnapshotStore : IDisposable
                 removal?.End();
             }
         }
+    }
+
+    private void DeleteTemporaryFiles(string fileName)
+    {
+        foreach (string name in _directory.Disk.List(_directory.Path))
+        {
+            bool isTemporary = name.EndsWith(TakenSuffix, StringComparison.Ordinal)
+                || name.EndsWith(ReceivedSuffix, StringComparison.Ordinal);
+            if (isTemporary && name.StartsWith(fileName + '.', StringComparison.Ordinal))
+                _directory.Disk.Delete(_directory.PathOf(name));
+        }
+    }
+
+    /// <summary>Opens the file that has just been moved into place, and closes the former one.</summary>
+    private void SwitchToNewFile(SnapshotId id, uint crc)
+    {
+        IDiskFile opened = _directory.Disk.Open(Path, DiskOpen.Read);
+        IDiskFile? former;
+        lock (_gate)
+        {
+            Invariant.Check(id.Last.Index >= _id.Last.Index, "The snapshot must never move back.");
+            former = _latest;
+            _latest = opened;
+            _id = id;
+            _fileChecksum = new SnapshotChecksum(Path, id.Size, crc);
+        }
+
+        former?.Dispose(); // outside _gate, so that the consensus thread does not wait
     }
 
     private void MoveIntoPlace(string temporary)
@@ -445,13 +457,13 @@ public sealed class SnapshotStore : IDisposable
         {
             if (_receiving is not null && _receiving.Id == snapshot && _receiving.Content.Length == snapshot.Size)
             {
-                _arrived?.Content.Dispose();
-                _arrived = _receiving;
+                _awaitingInstall?.Content.Dispose();
+                _awaitingInstall = _receiving;
                 _receiving = null;
             }
 
-            return _arrived is not null && _arrived.Id == snapshot
-                ? _arrived.Content
+            return _awaitingInstall is not null && _awaitingInstall.Id == snapshot
+                ? _awaitingInstall.Content
                 : throw new InvalidOperationException($"Snapshot {snapshot} was not received, or not all of it.");
         }
     }

@@ -12,11 +12,17 @@ namespace Raft.Storage.LowLevel;
 /// the leader refuses writes that would leave too little space for the next snapshot.
 /// </summary>
 /// <remarks>
-/// As the disk fills, writes are refused in four stages, so that the more important writes still find space. Entries
-/// that add data are refused when the free space falls below the next snapshot's size plus <c>Reserve</c>. A snapshot
-/// being written is abandoned when only half of the reserve is free. All entries are refused at a quarter of the
-/// reserve, and the log's own writes fail at an eighth. The next snapshot is assumed to be no larger than the latest
-/// one plus the log. Methods and properties need the consensus lock unless they are documented as thread-safe.
+/// As the free space shrinks, writes are refused in stages, so that the more important ones still find space:
+/// <code>
+/// free space below    consequence
+/// WantedFreeBytes     none yet, but an operator should act
+/// RequiredFreeBytes   the disk is "full": entries that add data are refused
+/// Reserve / 2         a snapshot being written is abandoned
+/// Reserve / 4         all entries are refused
+/// Reserve / 8         the log's own writes fail
+/// </code>
+/// The next snapshot is assumed to be no larger than the latest one plus the log. Methods and properties need the
+/// consensus lock unless they are documented as thread-safe.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
@@ -35,17 +41,14 @@ public sealed class DiskBudget
     private ReplicaFiles? _files;
     private long _diskSize;
 
-    // The required free space minus the log's size, as of the last Measure. Adding the current log size accounts for
+    // The required free space minus the log's size, as of the last estimate. Adding the current log size accounts for
     // the growth since then.
     private long _requiredMinusLogSize;
 
-    // The log's size at the last Check.
-    private long _logSize;
+    private long _logSizeAtLastCheck;
     private volatile bool _isLimitedByDisk;
     private volatile bool _isFilling;
-
-    // Whether the voters that still have disk space are too few to form a majority.
-    private bool _lacksMajority;
+    private bool _lacksMajorityWithSpace;
 
     // Whether the last attempt to take a snapshot succeeded. If not, twice the space is kept for the next one.
     private bool _hasLastSnapshotSucceeded = true;
@@ -61,15 +64,13 @@ public sealed class DiskBudget
         _logger = logger;
     }
 
-    /// <summary>
-    /// The log size at which a snapshot is due. It is the configured limit, capped at a third of the available space.
-    /// The second third is for the next snapshot, which may grow by the size of the log. The last third is for the
-    /// entries written while that snapshot is taken. The available space excludes the reserve, and also the room for a
-    /// second snapshot as large as the latest one. Thread-safe.
-    /// </summary>
+    /// <summary>The log size at which a snapshot is due. Thread-safe.</summary>
     internal long LogLimit => Math.Min(_maxLogBytes(), SpaceForLog);
 
-    /// <summary>The cap that the disk puts on <see cref="LogLimit"/>. Thread-safe.</summary>
+    /// <summary>
+    /// A third of the available space. The second third is for the next snapshot's growth, and the last for the entries
+    /// written while it is taken. Thread-safe.
+    /// </summary>
     internal long SpaceForLog
     {
         get
@@ -77,7 +78,11 @@ public sealed class DiskBudget
             // A huge value means that the space is unlimited or unknown; adding to it could overflow.
             long available = Log.FreeBytes;
             if (available <= long.MaxValue / 2)
-                available += _files!.Snapshots.UnfinishedBytes + Log.FileSize - _files.Snapshots.Size - Reserve;
+            {
+                long inTemporaryUse = _files!.Snapshots.UnfinishedBytes + Log.FileSize;
+                long forSecondSnapshot = _files.Snapshots.Size;
+                available += inTemporaryUse - forSecondSnapshot - Reserve;
+            }
 
             return Math.Max(available / 3, Reserve / 2);
         }
@@ -96,10 +101,8 @@ public sealed class DiskBudget
     public bool IsFull => Log.FreeBytes < RequiredFreeBytes;
 
     /// <summary>
-    /// The free space below which an operator should act; 0 before the log is open. The space of the log and of a
-    /// snapshot in progress is released regularly, so it counts as free. The threshold is reached when the member's
-    /// files and the free space together fall below the smaller of two sizes: three snapshots plus a margin, or two
-    /// snapshots plus twice the log's limit. Writes are refused at about two and a half snapshots. Thread-safe.
+    /// The free space below which an operator should act; 0 before the log is open. It allows for a second snapshot,
+    /// and for a log of twice its limit or of a snapshot's size plus a margin, whichever is less. Thread-safe.
     /// </summary>
     public long WantedFreeBytes
     {
@@ -112,9 +115,9 @@ public sealed class DiskBudget
             long twoLogs = 2 * Math.Min(_maxLogBytes(), long.MaxValue / 2); // capped against overflow
             long forLog = Math.Min(snapshots.Size + margin, twoLogs);
 
-            // One of the snapshots is on the disk already, so only the next one and the log need free space.
-            long forGrowth = snapshots.Size + forLog;
-            long wanted = forGrowth - log.FileSize - log.SpareBytes - snapshots.UnfinishedBytes;
+            long forSnapshotAndLog = snapshots.Size + forLog;
+            long alreadyOccupied = log.FileSize + log.SpareBytes + snapshots.UnfinishedBytes;
+            long wanted = forSnapshotAndLog - alreadyOccupied;
             return Math.Max(2 * Reserve, Math.Max(wanted, RequiredFreeBytes));
         }
     }
@@ -122,10 +125,7 @@ public sealed class DiskBudget
     /// <summary>The safety margin of free space: a sixteenth of the disk, between 1 and 64 MB.</summary>
     private long Reserve => Math.Clamp(_diskSize / 16, Megabyte, 64 * Megabyte);
 
-    /// <summary>
-    /// The free space below which writes that add data are refused: the reserve plus the space for the next snapshot,
-    /// which may grow by the size of the whole log.
-    /// </summary>
+    /// <summary>The reserve, plus the part of the next snapshot that is not written yet.</summary>
     private long RequiredFreeBytes =>
         Volatile.Read(ref _requiredMinusLogSize) + Log.FileSize - _files!.Snapshots.UnfinishedBytes;
 
@@ -151,13 +151,13 @@ public sealed class DiskBudget
     /// <summary>Whether the leader may append an entry of this size that can make the state grow.</summary>
     public bool HasSpaceForData(long bytes)
     {
-        if (_lacksMajority)
+        if (_lacksMajorityWithSpace)
             return false;
 
         if (Log.FreeBytes - bytes >= RequiredFreeBytes)
             return true;
 
-        Measure(); // recent entries may have replaced data, instead of adding to it
+        EstimateRequiredSpace(); // recent entries may have replaced data, instead of adding to it
         return Log.FreeBytes - bytes >= RequiredFreeBytes;
     }
 
@@ -194,33 +194,20 @@ public sealed class DiskBudget
     internal void Check(RaftServer server, Acknowledgers acknowledgers, bool canSave)
     {
         _hasLastSnapshotSucceeded = canSave;
-        Measure();
+        EstimateRequiredSpace();
         MeasureLogGrowth();
         if (server.Role != RaftRole.Leader)
             _fullMembers.Clear();
 
         bool isFull = IsFull;
-        _lacksMajority = _fullMembers.Count > 0
+        _lacksMajorityWithSpace = _fullMembers.Count > 0
             && !server.Configuration.HasMajority(_fullMembers, static (voter, full) => !full.Contains(voter.Id));
-        if (!isFull && !_lacksMajority)
-        {
-            if (_refusingSince != 0)
-                _logger.LogInformation("The disk has room again");
-
-            _refusingSince = 0;
-        }
+        if (!isFull && !_lacksMajorityWithSpace)
+            OnSpaceAvailable();
         else if (_refusingSince == 0)
-        {
-            _refusingSince = _time.Milliseconds();
-            string whose = isFull ? "The disk is" : $"The disks of the nodes {string.Join(", ", _fullMembers)} are";
-            _logger.LogWarning(
-                "{Whose} nearly full, {Free} bytes are free beside '{Snapshot}': a leader refuses what may "
-                + "add data. Make room, or delete data", whose, Log.FreeBytes, _files!.Snapshots.Path);
-        }
+            OnSpaceExhausted(isFull);
         else if (isFull && _time.Milliseconds() - _refusingSince > TransferDelay)
-        {
             TransferLeadership(server, acknowledgers);
-        }
     }
 
     /// <summary>
@@ -250,7 +237,24 @@ public sealed class DiskBudget
         server.Options = options;
         Log.LookForRoom();
         _hasLastSnapshotSucceeded = true;
-        Measure();
+        EstimateRequiredSpace();
+    }
+
+    private void OnSpaceExhausted(bool isOwnDiskFull)
+    {
+        _refusingSince = _time.Milliseconds();
+        string whose = isOwnDiskFull ? "The disk is" : $"The disks of the nodes {string.Join(", ", _fullMembers)} are";
+        _logger.LogWarning(
+            "{Whose} nearly full, {Free} bytes are free beside '{Snapshot}': a leader refuses what may "
+            + "add data. Make room, or delete data", whose, Log.FreeBytes, _files!.Snapshots.Path);
+    }
+
+    private void OnSpaceAvailable()
+    {
+        if (_refusingSince != 0)
+            _logger.LogInformation("The disk has room again");
+
+        _refusingSince = 0;
     }
 
     private void MeasureLogGrowth()
@@ -258,12 +262,11 @@ public sealed class DiskBudget
         long size = Log.FileSize;
         long limit = LogLimit;
         _isLimitedByDisk = limit < _maxLogBytes();
-        _isFilling = _isLimitedByDisk && size - _logSize > limit / 64;
-        _logSize = size;
+        _isFilling = _isLimitedByDisk && size - _logSizeAtLastCheck > limit / 64;
+        _logSizeAtLastCheck = size;
     }
 
-    /// <summary>Estimates the size of the next snapshot anew, and with it the required free space.</summary>
-    private void Measure()
+    private void EstimateRequiredSpace()
     {
         long log = Log.FileSize;
         long next = Math.Min(_files!.Snapshots.Size + log, _maxSnapshotBytes());

@@ -83,7 +83,7 @@ internal sealed class DiskStallPolicy
     /// </summary>
     private TimeSpan MeasureBacklog(RaftServer server, RaftLog log, LogBacklog backlog)
     {
-        long written = log.Syncer.Written;
+        long written = log.Syncer.WrittenBytes;
         if (!backlog.IsOverLimit || written >= _timedBacklog?.End)
         {
             _timedBacklog = null;

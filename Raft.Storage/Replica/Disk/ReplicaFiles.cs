@@ -14,6 +14,10 @@ namespace Raft.Storage.LowLevel;
 /// A member's files: its identity and vote, its log, and its latest snapshot. The directory is locked until this is
 /// disposed.
 /// </summary>
+/// <remarks>
+/// The member also keeps a "note" of how much it has made durable (<c>DurableNote</c>). Files that hold less
+/// than that have suffered a "loss", and the member then refuses to start (but see <c>AcceptLoss</c>).
+/// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public sealed class ReplicaFiles : IDisposable
@@ -23,14 +27,15 @@ public sealed class ReplicaFiles : IDisposable
     internal const string VersionName = "raft.version";
     internal const string WitnessName = "raft.witness";
 
-    // The files that are written with DataDirectory.Replace.
-    private static readonly string[] ReplacedNames =
+    // The files that are written under a temporary name, which a crash can leave behind.
+    private static readonly string[] AtomicallyReplacedNames =
         [MetadataFile.FileName, ResultsName, HoldFile.FileName, LeaseFile.FileName, VersionName];
 
     // The files that a node makes besides its log, its snapshot and its lock.
     private static readonly string[] FixedNames =
     [
-        .. ReplacedNames, .. ReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
+        .. AtomicallyReplacedNames,
+        .. AtomicallyReplacedNames.Select(static name => name + DataDirectory.TemporarySuffix),
         StateDigests.MarkerFileName, StateConfirmation.FileName, RefusalsName, WitnessName,
         ApplyMark.FileName, SnapshotStamp.FileName, DurableNote.FileName, OwnerNote.FileName,
     ];
@@ -40,7 +45,7 @@ public sealed class ReplicaFiles : IDisposable
 
     // Set only if the metadata file is damaged: the identity as read from the log, and the error to throw later.
     private readonly (Metadata Owner, LogDamagedException Cause) _lostMetadata;
-    private DurableNoteWriter? _note;
+    private DurableNoteWriter? _noteWriter;
     private bool _isClosed;
 
     /// <summary>Opens the directory of a member, or an empty one.</summary>
@@ -160,7 +165,7 @@ public sealed class ReplicaFiles : IDisposable
     /// </param>
     public void SaveIdentity(string clusterId, int nodeId, bool isFounding)
     {
-        // A new member must not inherit the confirmation of an earlier node in this directory.
+        // A new member must not inherit an earlier node's marker, which says that its state has matched the others'.
         if (_directory.Disk.Exists(_directory.PathOf(StateConfirmation.FileName)))
             _directory.Delete(StateConfirmation.FileName);
 
@@ -222,8 +227,8 @@ public sealed class ReplicaFiles : IDisposable
     {
         DurableNoteWriter note = new(_directory, MetadataFile);
         RaftLogOptions options = settings(LogOptions());
-        Log = RaftLog.Open(_directory, Platform.Simulation?.Configure(options) ?? options, EnsureComplete, note);
-        _note = note;
+        Log = RaftLog.Open(_directory, Platform.Simulation?.Configure(options) ?? options, EnsureNothingIsLost, note);
+        _noteWriter = note;
         MetadataFile.Saved += note.WriteBoth;
         foreach (string warning in Log.Warnings)
             logger.LogWarning("{Warning}", warning);
@@ -231,10 +236,10 @@ public sealed class ReplicaFiles : IDisposable
         return Log;
     }
 
-    /// <summary>Called when all files have been accepted, before the member acknowledges what they hold.</summary>
-    internal void OnStarting() => _note!.WriteBoth();
+    /// <summary>Writes both copies of the note, before the member acknowledges what its accepted files hold.</summary>
+    internal void OnStarting() => _noteWriter!.WriteBoth();
 
-    /// <summary>The persistent state from which a server starts.</summary>
+    /// <summary>Checks that the files fit together, and returns the state from which a server starts.</summary>
     /// <param name="snapshot">The snapshot that was loaded.</param>
     /// <exception cref="SnapshotDamagedException">There is a gap between the snapshot and the log.</exception>
     internal RaftRestart Restart(RaftSnapshot? snapshot)
@@ -270,7 +275,7 @@ public sealed class ReplicaFiles : IDisposable
         {
             _isClosed = true;
             Log?.Dispose();
-            _note?.Dispose();
+            _noteWriter?.Dispose();
             _metadata?.Dispose();
             Snapshots?.Dispose();
         }
@@ -327,7 +332,7 @@ public sealed class ReplicaFiles : IDisposable
         }
     }
 
-    private void EnsureComplete(LogRecovery? log)
+    private void EnsureNothingIsLost(LogRecovery? log)
     {
         if (FindLoss(log) is { } loss)
             throw new LogDamagedException(loss);
@@ -340,7 +345,8 @@ public sealed class ReplicaFiles : IDisposable
     }
 
     /// <exception cref="StorageException">
-    /// The log's name seems mistyped. That is no damage, so the member must not archive its files and join again.
+    /// The node's real log seems to have another name. That is not returned as a loss, because a member with a loss may
+    /// archive its files and join again.
     /// </exception>
     private Loss? FindLoss(LogRecovery? log)
     {

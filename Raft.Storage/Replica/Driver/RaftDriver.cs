@@ -21,11 +21,19 @@ internal sealed record DriverParts(
 /// has no thread, clock or socket of its own, so a simulator can run it.
 /// </summary>
 /// <remarks>
-/// The host is the application that runs this replica, and a waiter is its handle for a proposal or a read. Every
-/// waiter is in exactly one of three queues: <see cref="PendingProposals{T}"/> for proposals that this member has
-/// appended as the leader, <see cref="Forwarding"/> for proposals sent to another leader, and <see cref="Reads"/>. When
-/// a waiter leaves its queue, the host gets exactly one callback. Methods and properties must be used within a step,
-/// that is, under the lock of <see cref="Steps"/>, unless they are documented as thread-safe.
+/// The owner is the <c>RaftReplica</c> that contains this driver. The host is the application that runs the
+/// replica, and a waiter is its handle for a proposal or a read. Every waiter is in exactly one of three queues:
+/// <see cref="PendingProposals{T}"/> for proposals that this member has appended as the leader,
+/// <see cref="Forwarding"/> for proposals sent to another leader, and <see cref="Reads"/>. When a waiter leaves its
+/// queue, the host gets exactly one callback.
+/// <para>
+/// A proposal that times out normally fails. If the host still awaits its outcome, it stays queued and is "overdue",
+/// and the host is asked again at every tick.
+/// </para>
+/// <para>
+/// Methods and properties must be used within a step, that is, under the lock of <see cref="Steps"/>, unless they are
+/// documented as thread-safe.
+/// </para>
 /// </remarks>
 internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepHost, IDeferredWork, IRequestQueues
 {
@@ -46,14 +54,14 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly StallTimer _commitStall;
     private readonly PeerRoundTrips _roundTrips;
     private readonly FollowerSyncTimes _syncTimes;
-    private long _resolved; // how many waiters of _pending were resolved, or failed at their timeout
-    private int _overdue; // how many of the oldest waiters of _pending wait on beyond their timeout
-    private long _delivered; // the last entry that the host got; reset by a snapshot, which may end before it
+    private long _pendingCompleted; // how many waiters of _pending were resolved, or failed at their timeout
+    private int _pendingOverdue; // how many of the oldest waiters of _pending are overdue
+    private long _lastGivenToHost; // a log index; reset by a snapshot, which may end before it
     private long _timeouts;
     private ReplicaFiles? _files;
     private bool _isNewLeader;
     private volatile bool _isReplicationDeferred;
-    private volatile bool _isApplyLagging; // whether committed entries wait to be applied
+    private volatile bool _isApplyLagging;
     private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, 0, 0, "not a member"));
 
     public RaftDriver(IReplicaHost<TWaiter> host, IProposalAdmission<TWaiter> admission, DriverParts parts)
@@ -298,7 +306,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (_isReplicationDeferred)
         {
             _isReplicationDeferred = false;
-            Steps.Step(static server => server.Replicate());
+            Steps.Step(static server => server.Replicate()); // every step ends with Deliver
         }
         else
         {
@@ -334,7 +342,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _readQuorum.Reset();
         _commitNotifier.Reset();
-        _overdue = 0;
+        _pendingOverdue = 0;
         while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
         {
             if (FindEntry(id) is { } entry && (_host.SurvivesLeaderChange(waiter) || AwaitsOutcome(waiter, entry)))
@@ -356,6 +364,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public override void Send(int to, in VoteRequest message)
     {
+        // Pre-votes are dropped while the term is slow to save, because a new election would waste the running one.
         if (!message.IsPreVote || Steps.Terms!.MayRequestPreVotes(Steps.Server!.Options))
             base.Send(to, message);
     }
@@ -374,7 +383,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
         Counters.AppendedEntries += message.Entries.Length;
         if (!_readQuorum.TryDelay(to, message, _roundTrips.IsPipelined(to)))
-            Write(to, message);
+            SendAppendNow(to, message);
     }
 
     public override void Send(int to, in TimeoutNow message)
@@ -393,32 +402,15 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     void IRaftCallbacks.Apply(in LogEntry entry)
     {
         Affinity.Require(ThreadRole.Consensus);
-        Invariant.Check(entry.Index > _delivered, "the host gets each entry once, in order");
-        _delivered = entry.Index;
+        Invariant.Check(entry.Index > _lastGivenToHost, "the host gets each entry once, in order");
+        _lastGivenToHost = entry.Index;
         Steps.Backlog.OnCommitted(entry.Payload.Length);
         Holds?.OnDelivering(entry);
 
         // Strip the proposal id header. The id's session is 0 if the entry has no header.
         ReadOnlyMemory<byte> payload = entry.Payload;
         ProposalId id = entry.Type == EntryType.Application ? _header.Remove(ref payload) : default;
-        bool hasWaiter = false;
-        TWaiter waiter = default!;
-
-        // Besides its own waiter, an entry can resolve waiters whose entries were lost.
-        while (_pending.TryResolve(entry.Id, out TWaiter pending, out ProposalFate fate))
-        {
-            _resolved++;
-            _overdue = Math.Max(0, _overdue - 1);
-            if (fate == ProposalFate.Committed)
-            {
-                waiter = pending;
-                hasWaiter = true;
-            }
-            else
-            {
-                _host.OnLost(pending, fate);
-            }
-        }
+        bool hasWaiter = TryResolvePending(entry.Id, out TWaiter waiter);
 
         // The waiter may be in Forwarding instead. The sequence is 0 unless this member has forwarded the entry.
         long ownSequence = id.Session == Forwarding.Session ? id.Sequence : 0;
@@ -473,21 +465,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (change.Leader != 0)
             Steps.Terms!.OnLeaderKnown();
 
-        if (change.Role == RaftRole.Candidate)
-            Counters.Elections++;
-
-        if (change.Leader != 0 && change.Leader != before.Leader)
-            Counters.LeaderChanges++;
-
-        if (before != change)
-        {
-            object leader = change.Leader == 0 ? "unknown" : change.Leader;
-            _logger.LogInformation(
-                "Now {Role} in term {Term}, leader {Leader}: {Reason}",
-                change.Role, change.Term, leader, change.Reason);
-        }
-
-        _tracing.Write(RaftTrace.Node, $"{change.Role} in term {change.Term}, leader {change.Leader}: {change.Reason}");
+        CountAndLog(before, change);
         _state = new StateBox(change);
         _owner.OnStateChanged(change);
     }
@@ -513,7 +491,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     void IRaftCallbacks.InstallSnapshot(RaftSnapshot snapshot)
     {
-        _delivered = 0;
+        _lastGivenToHost = 0;
         _tracing.Write(
             RaftTrace.Node, $"a snapshot up to {snapshot.Id.Last}, {snapshot.Id.Size} bytes, has been received");
         _owner.OnSnapshotReceived(snapshot);
@@ -537,12 +515,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         if (_isNewLeader)
         {
             _isNewLeader = false;
-            _host.OnBecameLeader(server);
-
-            // A follower may have forwarded proposals to the old leader. It learns their outcome when it applies an
-            // entry of the new term, so send every member the commit index as soon as such an entry commits.
-            foreach (Member member in server.Configuration.Members)
-                _forwardedProposalHandler.AwaitCommit(member.Id, new EntryId(server.Term, server.Cursors.Last));
+            OnBecameLeader(server);
         }
 
         Reads.RetryWithNewLeader(server);
@@ -553,11 +526,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _forwardedProposalHandler.SendCommitIndex(server);
         _packer.ReleaseFullBlocks();
 
-        // Deadlines pause while the apply loop lags. They must not pause if it cannot go on at all, because it needs a
-        // snapshot or is held before the next entry.
         LogCursors cursors = server.Cursors;
-        bool mayApply = !server.NeedsSnapshot && cursors.Applied + 1 != server.HeldAt;
-        _isApplyLagging = mayApply && cursors.Applied < cursors.Committed;
+        _isApplyLagging = IsApplyLagging(server, cursors);
         _commitNotifier.OnStep(server, cursors.Committed);
         _host.OnStepCompleted(server);
         _logTrace.OnStep(Steps.Log!);
@@ -576,7 +546,71 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _tracing.Write(
             RaftTrace.RaftLibrary,
             $"to node {node}: {kind}{(queue is null ? ", dropped: there is no connection" : "")}");
+
+        // No message may leave before the term and the vote are durable.
         return queue is not null && Steps.Terms!.IsSaving ? Steps.Terms.DelayFor(node) : queue;
+    }
+
+    /// <summary>
+    /// Whether committed entries wait for the apply loop, which pauses the deadlines of requests. A loop that cannot go
+    /// on at all, because it needs a snapshot or is held before the next entry, must not pause them.
+    /// </summary>
+    private static bool IsApplyLagging(RaftServer server, in LogCursors cursors)
+    {
+        bool mayApply = !server.NeedsSnapshot && cursors.Applied + 1 != server.HeldAt;
+        return mayApply && cursors.Applied < cursors.Committed;
+    }
+
+    /// <summary>Takes a committed entry's waiter, and fails the waiters whose entries it shows to be lost.</summary>
+    private bool TryResolvePending(EntryId committed, out TWaiter waiter)
+    {
+        bool hasWaiter = false;
+        waiter = default!;
+        while (_pending.TryResolve(committed, out TWaiter pending, out ProposalFate fate))
+        {
+            _pendingCompleted++;
+            _pendingOverdue = Math.Max(0, _pendingOverdue - 1);
+            if (fate == ProposalFate.Committed)
+            {
+                waiter = pending;
+                hasWaiter = true;
+            }
+            else
+            {
+                _host.OnLost(pending, fate);
+            }
+        }
+
+        return hasWaiter;
+    }
+
+    private void OnBecameLeader(RaftServer server)
+    {
+        _host.OnBecameLeader(server);
+
+        // A follower may have forwarded proposals to the old leader. It learns their outcome when it applies an entry
+        // of the new term, so send every member the commit index as soon as such an entry commits.
+        foreach (Member member in server.Configuration.Members)
+            _forwardedProposalHandler.AwaitCommit(member.Id, new EntryId(server.Term, server.Cursors.Last));
+    }
+
+    private void CountAndLog(in RaftChange before, in RaftChange change)
+    {
+        if (change.Role == RaftRole.Candidate)
+            Counters.Elections++;
+
+        if (change.Leader != 0 && change.Leader != before.Leader)
+            Counters.LeaderChanges++;
+
+        if (before != change)
+        {
+            object leader = change.Leader == 0 ? "unknown" : change.Leader;
+            _logger.LogInformation(
+                "Now {Role} in term {Term}, leader {Leader}: {Reason}",
+                change.Role, change.Term, leader, change.Reason);
+        }
+
+        _tracing.Write(RaftTrace.Node, $"{change.Role} in term {change.Term}, leader {change.Leader}: {change.Reason}");
     }
 
     /// <summary>
@@ -593,7 +627,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return _dispatcher.IsDispatching;
     }
 
-    private void Write(int to, in AppendRequest message)
+    private void SendAppendNow(int to, in AppendRequest message)
     {
         _roundTrips.OnSent(to, message.Term, message.Round);
         _syncTimes.OnSent(to, message);
@@ -610,18 +644,11 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         TimeSpan timeout = _host.RequestTimeout;
         long bytes = server.WaitingBytes;
-
-        // The waiters of _pending are numbered from 1, in the order of their arrival. Overdue ones have timed out
-        // before, but the host is asked about them again at every tick.
-        long lastHandled = _resolved + _overdue;
-        long newest = _resolved + _pending.Count;
-        long lastExpired = _commitStall.Sample(lastHandled, newest, timeout, _isApplyLagging, bytes);
-        bool hasExpired = lastExpired > lastHandled;
-        if (hasExpired || _overdue > 0)
-            AbandonPending((int)(lastExpired - _resolved));
+        bool hasExpired = ExpirePending(timeout, bytes);
 
         // The proposals in Forwarding were made after those in _pending, so they must not time out first.
-        hasExpired |= Forwarding.Expire(timeout, isPaused: _isApplyLagging || _pending.Count > _overdue, bytes);
+        bool isForwardingPaused = _isApplyLagging || _pending.Count > _pendingOverdue;
+        hasExpired |= Forwarding.Expire(timeout, isForwardingPaused, bytes);
         hasExpired |= Reads.Expire(timeout, isPaused: _isApplyLagging);
         if (hasExpired)
         {
@@ -629,7 +656,23 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             Outage.OnTimedOut();
         }
 
-        Outage.OnTick(timeout, Forwarding.ReachesLeader, _overdue > 0 || Forwarding.IsAnyOverdue, _isApplyLagging);
+        Outage.OnTick(timeout, Forwarding.ReachesLeader, IsAnyProposalOverdue(), _isApplyLagging);
+    }
+
+    private bool IsAnyProposalOverdue() => _pendingOverdue > 0 || Forwarding.IsAnyOverdue;
+
+    /// <summary>Returns whether any appended proposal has newly timed out.</summary>
+    private bool ExpirePending(TimeSpan timeout, long bytes)
+    {
+        // The timer numbers the waiters from 1: first the completed ones, then the overdue ones, then all others.
+        long lastHandled = _pendingCompleted + _pendingOverdue;
+        long newest = _pendingCompleted + _pending.Count;
+        long lastExpired = _commitStall.Sample(lastHandled, newest, timeout, _isApplyLagging, bytes);
+        bool hasExpired = lastExpired > lastHandled;
+        if (hasExpired || _pendingOverdue > 0)
+            AbandonPending((int)(lastExpired - _pendingCompleted));
+
+        return hasExpired;
     }
 
     /// <summary>Fails the oldest appended proposals, except those whose outcome the host awaits.</summary>
@@ -640,7 +683,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
             all.Add((id, waiter));
 
-        _overdue = 0;
+        _pendingOverdue = 0;
         foreach ((int place, (EntryId id, TWaiter waiter)) in all.Index())
         {
             if (place >= count)
@@ -650,11 +693,11 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             else if (AwaitsOutcome(waiter, FindEntry(id)))
             {
                 _pending.Add(id, waiter);
-                _overdue++;
+                _pendingOverdue++;
             }
             else
             {
-                _resolved++;
+                _pendingCompleted++;
                 _host.OnLost(waiter, ProposalFate.Unknown);
             }
         }
@@ -677,7 +720,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         Affinity.Require(ThreadRole.Consensus);
         while (_readQuorum.TryRelease(out int to, out AppendRequest message))
-            Write(to, message);
+            SendAppendNow(to, message);
     }
 
     /// <summary>Boxes the struct, so that other threads can read it atomically.</summary>

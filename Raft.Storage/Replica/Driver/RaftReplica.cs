@@ -39,7 +39,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private INodeClock? _clock;
     private TimeSpan _stopTimeout;
     private long _lastHousekeepingAt;
-    private (TimeSpan Lease, long DueAt)? _shorterLease;
+    private (TimeSpan Lease, long DueAt)? _deferredLease;
     private bool _isStopped;
 
     private protected RaftReplica(ReplicaOptions options, IReplicaHost host, ApplyLoop loop, ISnapshotFormat format)
@@ -106,24 +106,6 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>The clock for the timestamps of entries, which keeps running if the wall clocks are set back.</summary>
     public ClusterClock ClusterClock { get; }
 
-    /// <summary>The time until the next tick is due.</summary>
-    /// <remarks>
-    /// The tick is scheduled for the exact moment at which the election timeout expires. If timeouts were rounded up to
-    /// a common tick interval, servers that drew different timeouts would still campaign together and split the vote.
-    /// </remarks>
-    internal TimeSpan UntilTick
-    {
-        get
-        {
-            TimeSpan next = Min(SleepOrGetTickInterval(),
-                Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
-            if (Disk.IsFilling)
-                next = Min(next, FillingDiskTick);
-
-            return next > ShortestTick ? next : ShortestTick;
-        }
-    }
-
     internal TimeProvider Time => _options.TimeProvider;
 
     /// <summary>Whether this member leads, or has a connection on which it can forward proposals.</summary>
@@ -156,7 +138,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     /// <summary>
-    /// Starts the clock, which ticks until the replica stops. It ticks even while this node belongs to no cluster.
+    /// Starts the clock: the thread or timer whose ticks drive timeouts and housekeeping until the replica stops. It
+    /// ticks even while this node belongs to no cluster.
     /// </summary>
     public void StartClock()
     {
@@ -164,15 +147,15 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         TimeProvider time = _options.TimeProvider;
         if (_options.SharesClock && (time is BootClock || Platform.IsSimulated))
         {
-            _clock = new SharedClock(() => UntilTick, Tick);
-            Steps.WakeClock = _clock.Wake;
+            _clock = new SharedClock(PlanNextTick, Tick);
+            Steps.WakeClock = _clock.Wake; // only this kind of clock sleeps while the cluster is quiescent
             return;
         }
 
         if (time is BootClock)
-            _clock = new RaftClock(() => UntilTick, Tick);
+            _clock = new RaftClock(PlanNextTick, Tick);
         else
-            _clock = new TimerClock(time, () => UntilTick, Tick);
+            _clock = new TimerClock(time, PlanNextTick, Tick);
     }
 
     /// <summary>
@@ -209,6 +192,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         RaftLog log = OpenLog();
         RaftRestart restart = Files!.Restart(snapshot);
         log.SnapshotTime = snapshot?.Time ?? 0;
+        log.CanRepairDamage = true;
         if (snapshot is not null)
         {
             Files.Snapshots.ComputeChecksum();
@@ -268,9 +252,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        // Do not run the apply loop inside this call, because reading from the connection pauses until the call
-        // returns. On an epoll thread (SocketLoop), this ban usually makes no difference: that thread signals the apply
-        // loop only after it has read all ready connections.
+        // The ban keeps the apply loop off this thread, because the connection is not read until this call returns.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         Steps.Receive(from, frame, scratch);
     }
@@ -387,7 +369,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
     private protected abstract void StopDriver();
 
-    private protected abstract void AdvanceTime();
+    private protected abstract void TickDriver();
 
     private protected abstract void Flush();
 
@@ -427,27 +409,36 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         return _options.ConfigureLog?.Invoke(forDisk) ?? forDisk;
     }
 
-    /// <summary>
-    /// The host's tick interval, or a longer sleep while the cluster is quiescent. In that case the clock is also
-    /// marked as asleep, so that a step wakes it when needed.
-    /// </summary>
-    private TimeSpan SleepOrGetTickInterval()
+    /// <summary>Returns the time until the next tick, and puts the clock to sleep in a quiescent cluster.</summary>
+    private TimeSpan PlanNextTick()
+    {
+        TimeSpan next = TryBeginSleep() ?? _host.TickInterval;
+
+        // Tick exactly when the election timeout expires. If timeouts were rounded up to a common tick interval,
+        // servers that drew different timeouts would still campaign together and split the vote.
+        next = Min(next, Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
+        if (Disk.IsFilling)
+            next = Min(next, FillingDiskTick);
+
+        return next > ShortestTick ? next : ShortestTick;
+    }
+
+    /// <summary>Returns how long the clock sleeps unless a step wakes it, or null if it must keep ticking.</summary>
+    private TimeSpan? TryBeginSleep()
     {
         using (Steps.Lock())
         {
-            if (Steps.Server is { } server && Steps.TrySleep(server))
-            {
-                // Round up to a common grid, so that the process wakes once for many replicas. A heartbeat is then
-                // late by at most a quarter of the election timeout.
-                long grid = Math.Max(1, Min(server.Options.ElectionTimeout, LongestSleep).Ticks / 4);
-                long now = Time.Elapsed().Ticks;
-                long due = now + Min(server.UntilDue, LongestSleep).Ticks;
-                long dueOnGrid = due + grid - (due % grid);
-                return new TimeSpan(dueOnGrid - now);
-            }
-        }
+            if (Steps.Server is not { } server || !Steps.TrySleep(server))
+                return null;
 
-        return _host.TickInterval;
+            // Round up to a common grid, so that the process wakes once for many replicas. A heartbeat is then late by
+            // at most a quarter of the election timeout.
+            long grid = Math.Max(1, Min(server.Options.ElectionTimeout, LongestSleep).Ticks / 4);
+            long now = Time.Elapsed().Ticks;
+            long due = now + Min(server.UntilDue, LongestSleep).Ticks;
+            long dueOnGrid = due + grid - (due % grid);
+            return new TimeSpan(dueOnGrid - now);
+        }
     }
 
     private void RunTick()
@@ -458,7 +449,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         else
             ClusterClock.OnFollowerTick(Loop.ClusterTime, Loop.LastApplied.Term);
 
-        AdvanceTime();
+        TickDriver();
         long now = _options.TimeProvider.Milliseconds();
         bool isHousekeepingDue = now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds;
         if (IsStarted && (isHousekeepingDue || Disk.IsFilling))
@@ -482,18 +473,22 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         if (granted > recorded)
             new LeaseFile(Files!).Write(granted);
         else if (granted < recorded)
-            _shorterLease = (granted, _options.TimeProvider.Milliseconds() + (long)recorded.TotalMilliseconds);
+            _deferredLease = (granted, _options.TimeProvider.Milliseconds() + (long)recorded.TotalMilliseconds);
+    }
+
+    private void RecordDeferredLeaseIfDue()
+    {
+        // RunTick has just set _lastHousekeepingAt to the present time.
+        if (_deferredLease is var (lease, dueAt) && _lastHousekeepingAt > dueAt && !Disk.IsFilling)
+        {
+            _deferredLease = null;
+            new LeaseFile(Files!).Write(lease);
+        }
     }
 
     private void RunHousekeeping(RaftServer server)
     {
-        // Finish what RecordLease has deferred. RunTick has just set _lastHousekeepingAt to the present time.
-        if (_shorterLease is var (lease, dueAt) && _lastHousekeepingAt > dueAt && !Disk.IsFilling)
-        {
-            _shorterLease = null;
-            new LeaseFile(Files!).Write(lease);
-        }
-
+        RecordDeferredLeaseIfDue();
         Disk.Check(server, Acknowledgers, canSave: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)
             Rotation.Decide(server);

@@ -37,9 +37,10 @@ public enum BatchContent
 /// request ends, one callback of <see cref="IReplicaHost{TWaiter}"/> returns the waiter with the outcome.
 /// </summary>
 /// <remarks>
-/// A "step" is one input to Raft, processed under the consensus lock. <see cref="TryPropose"/> and
-/// <see cref="TryRead"/> take one step for each request. <see cref="Submit{TState}"/> takes one step for a whole batch
-/// of requests, and does not copy their payloads.
+/// A "step" is one input to Raft, processed under the consensus lock. <see cref="TryPropose"/> (on any member),
+/// <c>Propose</c> (only on the leader) and <see cref="TryRead"/> take one step for each request.
+/// <see cref="Submit{TState}"/> takes one step for a whole batch, and does not copy payloads. Within a batch, the
+/// counterparts of those three are <see cref="Forward"/>, <see cref="Append"/> and <see cref="RequestRead"/>.
 /// </remarks>
 /// <typeparam name="TWaiter">Identifies a request. Its default value stands for no request.</typeparam>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -187,24 +188,15 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
         {
             try
             {
-                if (content == BatchContent.None || _steps.Server is not { } server)
+                if (content != BatchContent.None && _steps.Server is { } server)
                 {
-                    batch(_steps.Server, state);
+                    BeginBatchStep(server, content);
+                    batch(server, state);
+                    EndBatchStep(server, isDeferred);
                 }
                 else
                 {
-                    bool hasReads = (content & BatchContent.Reads) != 0;
-                    if (hasReads && server is { Role: RaftRole.Leader, Options.LeaseReads: true })
-                        _steps.AdvanceTime(server); // the lease depends on the current time
-
-                    _steps.Begin(server);
-                    batch(server, state);
-                    if (isDeferred)
-                        Driver.DeferReplication();
-                    else
-                        server.Replicate();
-
-                    _steps.End(server);
+                    batch(_steps.Server, state);
                 }
             }
             catch (Exception exception)
@@ -277,7 +269,7 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     internal override void FailProposalsInSnapshot(EntryId last, ClusterConfiguration members, AppliedProposals applied)
     {
-        // The table has no record of a removed node, so any of its proposals may have been applied.
+        // AppliedProposals forgets removed nodes. If this node is one, any of its proposals may have been applied.
         bool isRemoved = members.HasRemoved(ProposalHeader.NodeOf(Session));
         long lastAppliedSequence = isRemoved ? long.MaxValue : applied.Latest(Session);
         Driver.Forwarding.FailCoveredBySnapshot(last, lastAppliedSequence);
@@ -288,9 +280,28 @@ public sealed class RaftReplica<TWaiter> : RaftReplica
 
     private protected override void StopDriver() => Driver.Stop();
 
-    private protected override void AdvanceTime() => Driver.Periodic();
+    private protected override void TickDriver() => Driver.Periodic();
 
     private protected override void Flush() => Driver.Deliver();
+
+    private void BeginBatchStep(RaftServer server, BatchContent content)
+    {
+        bool hasReads = (content & BatchContent.Reads) != 0;
+        if (hasReads && server is { Role: RaftRole.Leader, Options.LeaseReads: true })
+            _steps.AdvanceTime(server); // the lease depends on the current time
+
+        _steps.Begin(server);
+    }
+
+    private void EndBatchStep(RaftServer server, bool defersReplication)
+    {
+        if (defersReplication)
+            Driver.DeferReplication();
+        else
+            server.Replicate();
+
+        _steps.End(server);
+    }
 
     private ProposalForwarder<TWaiter> ForwarderOfStep()
     {

@@ -32,19 +32,24 @@ internal interface IStepHost
 }
 
 /// <summary>
-/// The only access to a <see cref="RaftServer"/> and its log. Every input is one step under a short lock: update the
-/// server's time and applied index, pass it the input, and start a sync. Messages and replies are sent after the lock
-/// is released, on the same thread.
+/// The only access to a <see cref="RaftServer"/> and its log. Every input is one step under a short lock: give the
+/// server the timestamp for new entries and the applied index, pass it the input, and start a sync. Messages and
+/// replies are sent after the lock is released, on the same thread.
 /// </summary>
+/// <remarks>
+/// The server's timeouts run on a separate, monotonic time (<c>AdvanceTime</c>). The replica's clock advances it
+/// at each tick. In a quiescent cluster that clock may sleep, that is, skip its ticks. Each step then advances the time
+/// itself, and the step that ends the quiescence wakes the clock.
+/// </remarks>
 internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 {
     private readonly Lock _lock = new();
     private readonly DiskStallPolicy _diskStalls = new();
-    private TimeSpan _lastTickAt;
+    private TimeSpan _timeAdvancedAt;
     private long _reportedApplied;
     private long _syncRequestedThrough;
     private bool _isClockAsleep;
-    private volatile bool _isSyncDue;
+    private volatile bool _syncsAfterSending;
 
     /// <summary>Null before <see cref="Start"/>, and after <see cref="Stop"/> or a failure.</summary>
     public RaftServer? Server { get; private set; }
@@ -74,8 +79,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
 
     /// <summary>
     /// Marks the clock as asleep if it may skip its ticks for <see cref="RaftServer.UntilDue"/>, and returns whether it
-    /// may. While it sleeps, each step advances the time itself, and the step that ends the quiescence wakes the clock.
-    /// Under the lock.
+    /// may. Under the lock.
     /// </summary>
     public bool TrySleep(RaftServer server)
     {
@@ -93,7 +97,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
         Affinity.Require(ThreadRole.Consensus);
         Log = log;
         _reportedApplied = host.Applied;
-        _lastTickAt = time.Elapsed();
+        _timeAdvancedAt = time.Elapsed();
         Server = create();
     }
 
@@ -116,7 +120,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// </summary>
     public void LogSynced() => Run(static (server, log) => server.LogSynced(log!.Durable), Log);
 
-    /// <summary>Advances time, and detects a stalled disk.</summary>
+    /// <summary>Handles a tick of the clock, which ends any sleep: advances time, and detects a stalled disk.</summary>
     public void Periodic() => Run(
         static (server, steps) =>
         {
@@ -181,15 +185,13 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     {
         Affinity.Require(ThreadRole.Consensus);
 
-        // Raft counts a message as received at the time of the next tick. Tick now, so that an idle heartbeat need not
-        // wake the clock.
+        // Raft dates a received message by the next advance of its time, which must not wait for the end of the sleep.
         if (_isClockAsleep)
             AdvanceTime(server);
 
         Backlog.Update(server, Log!);
         host.OnStepCompleted(server);
 
-        // Wake the clock if this step has ended the quiescence.
         if (_isClockAsleep && !IsQuiescent(server))
         {
             _isClockAsleep = false;
@@ -205,24 +207,24 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// </summary>
     public void OnSent()
     {
-        if (!_isSyncDue)
+        if (!_syncsAfterSending)
             return;
 
         using (Lock())
         {
-            _isSyncDue = false;
+            _syncsAfterSending = false;
             if (Server is not null)
                 Log!.StartSync();
         }
     }
 
-    /// <summary>Advances the server's monotonic clock to now. Under the lock.</summary>
+    /// <summary>Advances the server's monotonic time to now, and runs its timeouts. Under the lock.</summary>
     public void AdvanceTime(RaftServer server)
     {
         Affinity.Require(ThreadRole.Consensus);
         TimeSpan now = time.Elapsed();
-        server.Periodic(now - _lastTickAt);
-        _lastTickAt = now;
+        server.Periodic(now - _timeAdvancedAt);
+        _timeAdvancedAt = now;
     }
 
     /// <summary>Drops the server after an input has thrown. Under the lock.</summary>
@@ -244,7 +246,7 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
             return;
 
         if (isLeader)
-            _isSyncDue = true; // OnSent starts it
+            _syncsAfterSending = true; // OnSent starts it
         else
             Log!.StartSync();
 

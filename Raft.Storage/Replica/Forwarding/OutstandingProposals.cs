@@ -3,7 +3,7 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>A proposal whose outcome is not known yet.</summary>
-/// <param name="Sequence">Its sequence number; 0 before it is sent.</param>
+/// <param name="Sequence">Its sequence number; 0 until it is first sent, and reset for a new leader.</param>
 /// <param name="Entry">The entry that this member appended for it as the leader, if any.</param>
 /// <param name="Payload">The payload, including the header that carries the sequence number.</param>
 /// <param name="Waiter">The host's handle for the request that awaits the outcome.</param>
@@ -27,9 +27,10 @@ internal sealed class OutstandingProposals<T>
     // the leader may send later refusals before it repeats the lost one.
     private readonly PriorityQueue<byte, long> _refusals = new();
 
-    // The proposals in order: first those in flight, then those that wait to be sent or resent.
-    private Queue<OutstandingProposal<T>> _sent = new();
-    private Queue<OutstandingProposal<T>> _waiting = new();
+    // The proposals in order: first those in flight, then those to be sent. Rewind moves the former back, so a leader
+    // may already have a proposal that is in _toSend (see MayCommit).
+    private Queue<OutstandingProposal<T>> _inFlight = new();
+    private Queue<OutstandingProposal<T>> _toSend = new();
     private long _lastSequence;
 
     // The term of the leader that may have received the queued proposals; 0 if none has.
@@ -38,7 +39,7 @@ internal sealed class OutstandingProposals<T>
     private long _appliedTerm;
 
     /// <summary>The number of proposals.</summary>
-    public int Count => _sent.Count + _waiting.Count;
+    public int Count => _inFlight.Count + _toSend.Count;
 
     /// <summary>The size of their payloads.</summary>
     public long Bytes { get; private set; }
@@ -50,10 +51,10 @@ internal sealed class OutstandingProposals<T>
     public bool HasProposals => Count > 0;
 
     /// <summary>Whether any proposal is in flight.</summary>
-    public bool AnySent => _sent.Count > 0;
+    public bool AnySent => _inFlight.Count > 0;
 
     /// <summary>The sequence number of the oldest proposal in flight; 0 if there is none.</summary>
-    public long OldestSequence => _sent.TryPeek(out OutstandingProposal<T> oldest) ? oldest.Sequence : 0;
+    public long OldestSequence => _inFlight.TryPeek(out OutstandingProposal<T> oldest) ? oldest.Sequence : 0;
 
     /// <summary>Bytes of the oldest proposal; 0 if there is none.</summary>
     public int OldestLength => Count > 0 ? Oldest.Payload.Length : 0;
@@ -65,17 +66,17 @@ internal sealed class OutstandingProposals<T>
     public int Overdue { get; private set; }
 
     /// <summary>Whether some proposals are not sent yet, or have to be sent again.</summary>
-    public bool AnyUnsent => _waiting.Count > 0;
+    public bool AnyUnsent => _toSend.Count > 0;
 
     /// <summary>Whether some proposals were sent to the leader of a term other than <paramref name="term"/>.</summary>
-    public bool AnySentBefore(long term) => _sentInTerm != 0 && _sentInTerm != term;
+    public bool AnySentToOtherLeader(long term) => _sentInTerm != 0 && _sentInTerm != term;
 
     /// <summary>Queues a proposal, and retains its payload until it leaves the queue.</summary>
     public void Add(ReadOnlyMemory<byte> payload, T waiter)
     {
         PayloadBlock.Retain(payload);
         Bytes += payload.Length;
-        _waiting.Enqueue(new OutstandingProposal<T>(0, EntryId.None, payload, waiter));
+        _toSend.Enqueue(new OutstandingProposal<T>(0, EntryId.None, payload, waiter));
     }
 
     /// <summary>
@@ -88,7 +89,7 @@ internal sealed class OutstandingProposals<T>
     public void AddAppended(EntryId entry, ReadOnlyMemory<byte> payload, T waiter)
     {
         Bytes += payload.Length;
-        _sent.Enqueue(new OutstandingProposal<T>(0, entry, payload, waiter));
+        _inFlight.Enqueue(new OutstandingProposal<T>(0, entry, payload, waiter));
         _sentInTerm = entry.Term;
     }
 
@@ -99,40 +100,40 @@ internal sealed class OutstandingProposals<T>
     public bool TryPeek(long term, out OutstandingProposal<T> next)
     {
         // Once the leader has changed and an entry of a later term has been applied, it is safe to resend.
-        if (AnySentBefore(term) && _appliedTerm > _sentInTerm)
+        if (AnySentToOtherLeader(term) && _appliedTerm > _sentInTerm)
             PrepareForNewLeader();
 
         next = default;
-        return !AnySentBefore(term) && _waiting.TryPeek(out next);
+        return !AnySentToOtherLeader(term) && _toSend.TryPeek(out next);
     }
 
     /// <summary>Marks the proposal that <see cref="TryPeek"/> returned as sent to the leader of a term.</summary>
     /// <returns>The sequence number that its header must carry.</returns>
     public long MarkSent(long term)
     {
-        Invariant.Check(!AnySentBefore(term), "proposals are in flight to one leader at a time");
-        OutstandingProposal<T> next = _waiting.Dequeue();
-        long number = next.Sequence > 0 ? next.Sequence : ++_lastSequence;
-        _sent.Enqueue(next with { Sequence = number });
+        Invariant.Check(!AnySentToOtherLeader(term), "proposals are in flight to one leader at a time");
+        OutstandingProposal<T> next = _toSend.Dequeue();
+        long sequence = next.Sequence > 0 ? next.Sequence : ++_lastSequence;
+        _inFlight.Enqueue(next with { Sequence = sequence });
         _sentInTerm = term;
-        return number;
+        return sequence;
     }
 
     /// <summary>Removes the proposal that <see cref="TryPeek"/> returned.</summary>
-    public void Drop() => Forget(_waiting.Dequeue());
+    public void Drop() => Forget(_toSend.Dequeue());
 
     /// <summary>Marks all proposals as unsent, so that they are sent again from the oldest on.</summary>
     public void Rewind()
     {
-        if (_sent.Count == 0)
+        if (_inFlight.Count == 0)
             return;
 
-        // A queue cannot be added to at its front. So collect all proposals in _sent, and then swap the two queues.
-        foreach (OutstandingProposal<T> later in _waiting)
-            _sent.Enqueue(later);
+        // A queue cannot be added to at its front. So collect all proposals in _inFlight, and then swap the two queues.
+        foreach (OutstandingProposal<T> later in _toSend)
+            _inFlight.Enqueue(later);
 
-        (_sent, _waiting) = (_waiting, _sent);
-        _sent.Clear();
+        (_inFlight, _toSend) = (_toSend, _inFlight);
+        _inFlight.Clear();
     }
 
     /// <summary>Records that the leader has refused a proposal permanently.</summary>
@@ -141,13 +142,13 @@ internal sealed class OutstandingProposals<T>
     /// <summary>
     /// Removes the oldest proposal if it was refused. Refusals are reported in the order of the proposals.
     /// </summary>
-    /// <param name="applied">
+    /// <param name="appliedSequence">
     /// The sequence number of a proposal that is being applied, or 0. Proposals are applied in order, so any earlier
     /// proposal that is still queued must have been refused.
     /// </param>
     /// <param name="waiter">The proposal's waiter.</param>
     /// <param name="reason">The leader's reason; 0 if that has not arrived.</param>
-    public bool TryTakeRefused(long applied, out T waiter, out byte reason)
+    public bool TryTakeRefused(long appliedSequence, out T waiter, out byte reason)
     {
         waiter = default!;
         reason = 0;
@@ -158,8 +159,8 @@ internal sealed class OutstandingProposals<T>
         while (_refusals.TryPeek(out _, out long stale) && stale < oldest)
             _refusals.Dequeue();
 
-        bool isRefused = _refusals.TryPeek(out byte given, out long number) && number == oldest;
-        bool isOvertaken = oldest < applied;
+        bool isRefused = _refusals.TryPeek(out byte given, out long refused) && refused == oldest;
+        bool isOvertaken = oldest < appliedSequence;
         if (!isRefused && !isOvertaken)
             return false;
 
@@ -182,8 +183,9 @@ internal sealed class OutstandingProposals<T>
             return false;
 
         OutstandingProposal<T> oldest = Oldest;
+        bool isItsAppendedEntry = entry == oldest.Entry;
         bool hasItsSequence = sequence != 0 && sequence == oldest.Sequence;
-        if (entry != oldest.Entry && !hasItsSequence)
+        if (!isItsAppendedEntry && !hasItsSequence)
             return false;
 
         waiter = TakeOldest();
@@ -195,15 +197,15 @@ internal sealed class OutstandingProposals<T>
     /// false.
     /// </summary>
     /// <param name="last">The snapshot's last entry.</param>
-    /// <param name="applied">
+    /// <param name="appliedSequence">
     /// The highest sequence number of this process's proposals that the snapshot includes.
     /// </param>
     /// <param name="covered">The proposal, whose payload is no longer valid.</param>
-    public bool TryTakeCoveredBySnapshot(EntryId last, long applied, out OutstandingProposal<T> covered)
+    public bool TryTakeCoveredBySnapshot(EntryId last, long appliedSequence, out OutstandingProposal<T> covered)
     {
         _appliedTerm = last.Term;
         covered = default;
-        if (!MayOldestCommit || !MayBeCovered(Oldest, last, applied))
+        if (Count == 0 || !MayCommit(Oldest) || !MayBeCovered(Oldest, last, appliedSequence))
             return false;
 
         covered = Oldest;
@@ -212,35 +214,34 @@ internal sealed class OutstandingProposals<T>
     }
 
     /// <summary>The waiters of the proposals whose outcome a snapshot may hide.</summary>
-    public IEnumerable<T> CoveredBy(EntryId last, long applied) => _sent.Concat(_waiting)
-        .Where(proposal => MayBeCovered(proposal, last, applied)).Select(proposal => proposal.Waiter);
+    public IEnumerable<T> CoveredBy(EntryId last, long appliedSequence) => _inFlight.Concat(_toSend)
+        .Where(proposal => MayBeCovered(proposal, last, appliedSequence)).Select(proposal => proposal.Waiter);
 
-    /// <summary>Whether an entry is from a later term than the leader to which the proposals were sent.</summary>
-    public bool AreSupersededBy(EntryId entry) => _sentInTerm != 0 && _sentInTerm < entry.Term;
+    public bool WereSentBeforeTermOf(EntryId entry) => _sentInTerm != 0 && _sentInTerm < entry.Term;
 
     /// <summary>
     /// Removes the proposals whose effect an installed snapshot may include, and returns their waiters. A proposal
     /// keeps its place if tryRepeat returns true for it, which means that applying it twice is harmless.
-    /// Call it only if AreSupersededBy(last), because it marks all remaining proposals as unsent.
+    /// Call it only if WereSentBeforeTermOf(last), because it marks all remaining proposals as unsent.
     /// </summary>
-    public List<T> TakeUnrepeatable(EntryId last, long applied, Func<T, bool> tryRepeat)
+    public List<T> TakeUnrepeatable(EntryId last, long appliedSequence, Func<T, bool> tryRepeat)
     {
         _appliedTerm = last.Term;
         List<T> taken = [];
 
-        // Gather all proposals in _waiting, and rotate that queue once, so that those that stay keep their order.
+        // Gather all proposals in _toSend, and rotate that queue once, so that those that stay keep their order.
         Rewind();
-        for (int left = _waiting.Count; left > 0; left--)
+        for (int left = _toSend.Count; left > 0; left--)
         {
-            OutstandingProposal<T> next = _waiting.Dequeue();
-            if (MayBeCovered(next, last, applied) && !tryRepeat(next.Waiter))
+            OutstandingProposal<T> next = _toSend.Dequeue();
+            if (MayBeCovered(next, last, appliedSequence) && !tryRepeat(next.Waiter))
             {
                 Forget(next);
                 taken.Add(next.Waiter);
             }
             else
             {
-                _waiting.Enqueue(next);
+                _toSend.Enqueue(next);
             }
         }
 
@@ -260,7 +261,7 @@ internal sealed class OutstandingProposals<T>
         int seen = 0;
 
         // Each queue is rotated once, so that the proposals that stay keep their order.
-        foreach (Queue<OutstandingProposal<T>> queue in (Queue<OutstandingProposal<T>>[])[_sent, _waiting])
+        foreach (Queue<OutstandingProposal<T>> queue in (Queue<OutstandingProposal<T>>[])[_inFlight, _toSend])
         {
             for (int left = queue.Count; left > 0; left--)
             {
@@ -282,18 +283,16 @@ internal sealed class OutstandingProposals<T>
         return abandoned;
     }
 
-    private OutstandingProposal<T> Oldest => _sent.Count > 0 ? _sent.Peek() : _waiting.Peek();
-
-    private bool MayOldestCommit => Count > 0 && MayCommit(Oldest);
+    private OutstandingProposal<T> Oldest => _inFlight.Count > 0 ? _inFlight.Peek() : _toSend.Peek();
 
     /// <summary>Whether a leader may have received a proposal, so that it can still be committed.</summary>
     private bool MayCommit(in OutstandingProposal<T> proposal) =>
         _sentInTerm != 0 && (proposal.Sequence > 0 || proposal.Entry != EntryId.None);
 
-    private static bool MayBeCovered(in OutstandingProposal<T> proposal, EntryId last, long applied)
+    private static bool MayBeCovered(in OutstandingProposal<T> proposal, EntryId last, long appliedSequence)
     {
         if (proposal.Sequence > 0)
-            return proposal.Sequence <= applied;
+            return proposal.Sequence <= appliedSequence;
 
         return proposal.Entry != EntryId.None && proposal.Entry.Index <= last.Index;
     }
@@ -303,16 +302,16 @@ internal sealed class OutstandingProposals<T>
         Rewind();
         _sentInTerm = 0;
 
-        // Give all proposals new sequence numbers. A proposal that this member appended as leader has no number yet
-        // and gets a new, high one. If the proposals after it kept their old, lower numbers, the leader would drop
-        // them as duplicates. Their old entries were overwritten, so no snapshot can cover those.
-        for (int left = _waiting.Count; left > 0; left--)
-            _waiting.Enqueue(_waiting.Dequeue() with { Sequence = 0, Entry = EntryId.None });
+        // Clear the sequence numbers, so that MarkSent gives new ones. A proposal that this member appended as leader
+        // has none yet and gets a high one. If the proposals after it kept their lower numbers, the leader would drop
+        // them as duplicates. Also clear the entry ids: those entries were overwritten, so no snapshot covers them.
+        for (int left = _toSend.Count; left > 0; left--)
+            _toSend.Enqueue(_toSend.Dequeue() with { Sequence = 0, Entry = EntryId.None });
     }
 
     private T TakeOldest()
     {
-        OutstandingProposal<T> oldest = _sent.Count > 0 ? _sent.Dequeue() : _waiting.Dequeue();
+        OutstandingProposal<T> oldest = _inFlight.Count > 0 ? _inFlight.Dequeue() : _toSend.Dequeue();
         Forget(oldest);
         return oldest.Waiter;
     }

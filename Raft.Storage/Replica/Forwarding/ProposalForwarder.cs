@@ -19,6 +19,9 @@ namespace Raft.Storage.Driver;
 /// proposals here if it cannot append them at once, or if proposals that it forwarded as a follower are still
 /// unresolved.
 /// </para>
+/// <para>
+/// A proposal that fails is either refused, and certainly has no effect, or lost, and has an unknown outcome.
+/// </para>
 /// </remarks>
 internal sealed class ProposalForwarder<TWaiter>(
     IPeerLinks links, ProposalHeader header, IProposalAdmission<TWaiter> admission, IReplicaHost<TWaiter> host,
@@ -30,7 +33,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     // Milliseconds before resending a proposal that the leader has deferred (asked to be retried later).
     private const int DeferralDelay = 10;
 
-    // Milliseconds without progress before resending. The limit doubles with each resend.
+    // Milliseconds of silence before resending. The limit doubles with each resend.
     private const int InitialSilenceLimit = 1000;
 
     private const int MaxResendWindow = 1 << 30;
@@ -39,24 +42,26 @@ internal sealed class ProposalForwarder<TWaiter>(
     private readonly List<ForwardedEntry> _frame = [];
     private readonly StallTimer _stall = new(time);
 
-    // The connection that carried the last frame. Elsewhere in the comments, "the queue" means _proposals.
+    // The connection that carried the last frame. If it or the term changes, sending starts over.
     private IFrameQueue? _queue;
+    private long _term;
 
     // A separate connection for large proposals, and the link that opened it.
     private IFrameLane? _lane;
     private IPeerLink? _laneOwner;
     private bool _isLargeInFlight;
 
-    // Whether some proposals had to wait. If so, the host is asked whether each is still wanted before it is sent.
-    private bool _isDelayed;
+    // Set while proposals have had to wait. The host is then asked whether each is still wanted before it is sent.
+    private bool _checksWithdrawals;
     private volatile bool _reachesLeader = true;
-    private long _term; // the term in which the last frame was sent
-    private long _outcomes; // how many waiters were reported to the host, or handed to the driver
-    private long _resendAt;
     private long _leaderSeenAt = time.Milliseconds();
-    private long _progressAt;
-    private bool _hasProgressed;
+    private long _outcomes; // for an invariant: the waiters that were reported to the host, or handed to the driver
+    private long _deferredUntil;
+
+    // Silence is time in which nothing is sent or resolved. Too much of it causes a resend.
+    private long _silentSince;
     private long _silenceLimit = InitialSilenceLimit;
+    private bool _hasResolvedSinceTick;
 
     // Resending uses slow start: first one frame, then twice as many bytes each time everything sent has been resolved.
     // The reason is that the leader may be merely slow. It then has the proposals already, and must not be sent the
@@ -79,10 +84,10 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>The size of the oldest unresolved proposal; 0 if there is none.</summary>
     public int OldestLength => _proposals.OldestLength;
 
-    /// <summary>How many proposals have entered the queue.</summary>
+    /// <summary>How many proposals have ever been queued.</summary>
     public long Newest => _proposals.Completed + _proposals.Count;
 
-    /// <summary>How many have left it.</summary>
+    /// <summary>How many of those are no longer queued.</summary>
     public long Completed => _proposals.Completed;
 
     /// <summary>Whether this node led, or had a connection to a leader, at the last tick. Thread-safe.</summary>
@@ -135,35 +140,35 @@ internal sealed class ProposalForwarder<TWaiter>(
         Invariant.Check(_outcomes == _proposals.Completed, "a proposal leaves the queue with exactly one outcome");
         if (_proposals.Count == 0)
         {
-            _isDelayed = false;
+            _checksWithdrawals = false;
             return;
         }
 
-        _isDelayed |= _proposals.AnySentBefore(server.Term);
-        ReportRefusals(applied: 0); // a refusal may have arrived, or a refused proposal may now be the oldest
+        _checksWithdrawals |= _proposals.AnySentToOtherLeader(server.Term);
+        ReportRefusals(appliedSequence: 0); // one may have arrived, or a refused proposal may now be the oldest
         if (server.Role == RaftRole.Leader)
-            Append(server, log, pending);
+            AppendAsLeader(server, log, pending);
         else if (server.Leader != 0 && links.LinkTo(server.Leader) is { Queue: { } queue } link)
             Send(link, queue, server.Term, server.Options.MaxEntryBytes);
 
-        _isDelayed = _proposals.AnyUnsent;
+        _checksWithdrawals = _proposals.AnyUnsent;
     }
 
     /// <summary>Finds the waiter of a committed entry, if it is one of these proposals.</summary>
     /// <param name="entry">The id of the entry.</param>
-    /// <param name="number">The entry's sequence number if it belongs to this session, otherwise 0.</param>
+    /// <param name="sequence">The entry's sequence number if it belongs to this session, otherwise 0.</param>
     /// <param name="waiter">The host's handle for the request that awaits the entry.</param>
-    public bool TryResolve(EntryId entry, long number, out TWaiter waiter)
+    public bool TryResolve(EntryId entry, long sequence, out TWaiter waiter)
     {
         waiter = default!;
         if (!_proposals.HasProposals)
             return false;
 
-        ReportRefusals(number);
-        if (!_proposals.TryResolve(entry, number, out waiter))
+        ReportRefusals(sequence);
+        if (!_proposals.TryResolve(entry, sequence, out waiter))
             return false;
 
-        _hasProgressed = true;
+        _hasResolvedSinceTick = true;
         _outcomes++;
         return true;
     }
@@ -171,18 +176,18 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>Handles the leader's refusal of a proposal.</summary>
     public void Receive(ref ByteReader reader)
     {
-        (long session, long number, ProposalRefusal reason) = ForwardingCodec.ReadRefusal(ref reader);
+        (long session, long sequence, ProposalRefusal reason) = ForwardingCodec.ReadRefusal(ref reader);
         if (session != Session)
             return;
 
         if (reason == ProposalRefusal.Deferred)
         {
             ResendFromOldest();
-            _resendAt = time.Milliseconds() + DeferralDelay;
+            _deferredUntil = time.Milliseconds() + DeferralDelay;
         }
         else
         {
-            _proposals.RecordRefusal(number, (byte)reason);
+            _proposals.RecordRefusal(sequence, (byte)reason);
         }
     }
 
@@ -208,10 +213,10 @@ internal sealed class ProposalForwarder<TWaiter>(
 
         // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
         double resendTimeout = ResendTimeout();
-        if (_proposals.AnySent && now - _progressAt > resendTimeout)
+        if (_proposals.AnySent && now - _silentSince > resendTimeout)
         {
             ResendFromOldest();
-            _progressAt = now;
+            _silentSince = now;
             _silenceLimit *= 2;
         }
     }
@@ -224,15 +229,14 @@ internal sealed class ProposalForwarder<TWaiter>(
     public bool Expire(TimeSpan timeout, bool isPaused, long uncommittedBytes)
     {
         Affinity.Require(ThreadRole.Consensus);
-        // Proposals are numbered from 1 in the order of queueing, and `expired` is the last one that has timed out.
-        // Overdue ones count as completed for the timer, so that they do not time out again.
-        long completed = _proposals.Completed + _proposals.Overdue;
-        long expired = _stall.Sample(completed, _proposals.Completed + _proposals.Count, timeout, isPaused,
-            uncommittedBytes + _proposals.OldestLength);
-        if (expired > completed || IsAnyOverdue)
-            Abandon((int)(expired - _proposals.Completed), keepsAwaited: true);
+        // The timer numbers the proposals from 1: first the completed ones, then the overdue ones, then all others.
+        long lastHandled = Completed + _proposals.Overdue;
+        long lastExpired = _stall.Sample(lastHandled, Newest, timeout, isPaused, uncommittedBytes + OldestLength);
+        bool hasExpired = lastExpired > lastHandled;
+        if (hasExpired || IsAnyOverdue)
+            Abandon((int)(lastExpired - Completed), keepsAwaited: true);
 
-        return expired > completed;
+        return hasExpired;
     }
 
     /// <summary>Fails all proposals. The outcome of those that a leader may have received is unknown.</summary>
@@ -240,25 +244,25 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     /// <summary>
     /// Fails the proposals that an installed snapshot may already include. This member never applies their entries, so
-    /// it cannot compute their results. The other proposals stay queued. <c>applied</c> is the highest sequence number
-    /// of this session that the snapshot includes.
+    /// it cannot compute their results. The other proposals stay queued. <c>appliedSequence</c> is the highest sequence
+    /// number of this session that the snapshot includes.
     /// </summary>
-    public void FailCoveredBySnapshot(EntryId last, long applied)
+    public void FailCoveredBySnapshot(EntryId last, long appliedSequence)
     {
         Affinity.Require(ThreadRole.Consensus);
 
         // Proposals that went to an earlier leader will all be resent, so the idempotent ones can keep their place.
-        bool keepPlace = _proposals.AreSupersededBy(last);
-        OnCovered?.Invoke(_proposals.CoveredBy(last, applied), keepPlace);
+        bool keepPlace = _proposals.WereSentBeforeTermOf(last);
+        OnCovered?.Invoke(_proposals.CoveredBy(last, appliedSequence), keepPlace);
         if (TryRepeat is { } tryRepeat && keepPlace)
         {
-            foreach (TWaiter lost in _proposals.TakeUnrepeatable(last, applied, tryRepeat))
+            foreach (TWaiter lost in _proposals.TakeUnrepeatable(last, appliedSequence, tryRepeat))
                 Lose(lost);
 
             return;
         }
 
-        while (_proposals.TryTakeCoveredBySnapshot(last, applied, out OutstandingProposal<TWaiter> covered))
+        while (_proposals.TryTakeCoveredBySnapshot(last, appliedSequence, out OutstandingProposal<TWaiter> covered))
         {
             _outcomes++;
             host.OnCoveredBySnapshot(covered.Waiter, new ProposalId(Session, covered.Sequence), covered.Entry);
@@ -267,13 +271,13 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private void NoteProgress(long now)
     {
-        if (_hasProgressed)
-            _progressAt = now;
+        if (_hasResolvedSinceTick)
+            _silentSince = now;
 
-        if (_hasProgressed || !HasProposals)
+        if (_hasResolvedSinceTick || !HasProposals)
             _silenceLimit = InitialSilenceLimit;
 
-        _hasProgressed = false;
+        _hasResolvedSinceTick = false;
     }
 
     /// <summary>In milliseconds. A large proposal is costly to resend, so it gets half of its whole timeout.</summary>
@@ -304,7 +308,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     }
 
     /// <summary>On a leader: appends the queued proposals to its own log, until one has to wait.</summary>
-    private void Append(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
+    private void AppendAsLeader(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
         while (_proposals.TryPeek(server.Term, out OutstandingProposal<TWaiter> next))
         {
@@ -326,7 +330,7 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private ProposalRefusal Admit(RaftServer server, RaftLog log, in OutstandingProposal<TWaiter> proposal)
     {
-        if (_isDelayed && host.IsWithdrawn(proposal.Waiter))
+        if (_checksWithdrawals && host.IsWithdrawn(proposal.Waiter))
             return ProposalRefusal.Withdrawn;
 
         ProposalRefusal reason = admission.Admit(server, log, condition: null, header.Unwrap(proposal.Payload.Span));
@@ -353,11 +357,10 @@ internal sealed class ProposalForwarder<TWaiter>(
     private bool TryPrepareSending(IFrameQueue queue, long term)
     {
         bool isLargeProposalLost = _isLargeInFlight && (_lane!.HasEnded || term != _term);
-        // Start over after a new connection, a new term or a lost large proposal. In all other cases, widen the resend
-        // window once it is used up and everything sent is resolved.
-        if (queue != _queue || term != _term || isLargeProposalLost)
+        bool mustStartOver = queue != _queue || term != _term || isLargeProposalLost;
+        if (mustStartOver)
         {
-            if (time.Milliseconds() < _resendAt)
+            if (time.Milliseconds() < _deferredUntil)
                 return false;
 
             // Frames in flight may be lost with the old connection. In a new term, TryPeek rewinds once that is safe.
@@ -386,7 +389,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     {
         condition = null;
         bool wasSent = proposal.Sequence > 0;
-        if (!wasSent && _isDelayed && host.IsWithdrawn(proposal.Waiter))
+        if (!wasSent && _checksWithdrawals && host.IsWithdrawn(proposal.Waiter))
             return ProposalRefusal.Withdrawn;
 
         // The leader could not even refuse a proposal that exceeds a frame: it would close the connection.
@@ -446,17 +449,21 @@ internal sealed class ProposalForwarder<TWaiter>(
             SendFrame(queue, term);
     }
 
+    private void OpenLaneIfNeeded(IPeerLink link)
+    {
+        if (_lane is { HasEnded: false } && _laneOwner == link)
+            return;
+
+        // After a refused lane, the main connection carries one large proposal, and the next one tries again.
+        bool wasRefused = _laneOwner == link && _lane is { WasAccepted: false };
+        _lane?.Dispose(); // it may lead to a former leader
+        _lane = wasRefused ? null : link.OpenLane();
+        _laneOwner = link;
+    }
+
     private void SendLarge(IPeerLink link, IFrameQueue queue, long term, in ForwardedEntry entry)
     {
-        if (_lane is not { HasEnded: false } || _laneOwner != link)
-        {
-            // After a refused lane, the main connection carries this proposal, and the next one tries again.
-            bool wasRefused = _laneOwner == link && _lane is { WasAccepted: false };
-            _lane?.Dispose(); // it may lead to a former leader
-            _lane = wasRefused ? null : link.OpenLane();
-            _laneOwner = link;
-        }
-
+        OpenLaneIfNeeded(link);
         if (_lane is null)
         {
             _frame.Add(entry);
@@ -466,10 +473,8 @@ internal sealed class ProposalForwarder<TWaiter>(
 
         ForwardingFrameInfo head = new(term, Session, _proposals.OldestSequence, StartsAtOldest: true);
         _lane.Send(ForwardingCodec.HeadOf(head, entry), entry.Payload, []);
-        _leaderSeenAt = _progressAt = time.Milliseconds();
+        OnFrameSent(queue, term);
         _isLargeInFlight = true;
-        _queue = queue;
-        _term = term;
     }
 
     private void SendFrame(IFrameQueue queue, long term)
@@ -481,18 +486,23 @@ internal sealed class ProposalForwarder<TWaiter>(
         ForwardingCodec.Write(
             queue, new ForwardingFrameInfo(term, Session, _proposals.OldestSequence, isFirst), _frame);
         _frame.Clear();
-        _leaderSeenAt = _progressAt = time.Milliseconds();
+        OnFrameSent(queue, term);
+    }
+
+    private void OnFrameSent(IFrameQueue queue, long term)
+    {
+        _leaderSeenAt = _silentSince = time.Milliseconds();
         _queue = queue;
         _term = term;
     }
 
     /// <summary>
-    /// Reports refused proposals to the host, in order. <paramref name="applied"/> is the sequence number of the
-    /// proposal being applied, or 0. Any earlier proposal that is still queued must have been refused.
+    /// Reports refused proposals to the host, in order. <paramref name="appliedSequence"/> is the sequence number of
+    /// the proposal being applied, or 0. Any earlier proposal that is still queued must have been refused.
     /// </summary>
-    private void ReportRefusals(long applied)
+    private void ReportRefusals(long appliedSequence)
     {
-        while (_proposals.TryTakeRefused(applied, out TWaiter waiter, out byte reason))
+        while (_proposals.TryTakeRefused(appliedSequence, out TWaiter waiter, out byte reason))
             Refuse(waiter, reason == 0 ? ProposalRefusal.Unspecified : (ProposalRefusal)reason);
     }
 

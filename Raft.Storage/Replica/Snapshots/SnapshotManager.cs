@@ -10,6 +10,11 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// The state is captured on the apply loop, written to a temporary file, synced and renamed. Only then may Raft discard
 /// the entries that it covers. A failed attempt changes nothing, and is repeated after a pause.
+/// <para>
+/// Members normally take their automatic snapshots in turns, which the leader grants (<c>SnapshotRotation</c>).
+/// A snapshot is "optional" if the log's size does not require it: it shortens a restart, or the host has requested it.
+/// An "export" takes the same steps, but writes another file and compacts nothing.
+/// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
@@ -30,9 +35,12 @@ public sealed class SnapshotManager
     private readonly SnapshotSchedule _schedule;
     private BackgroundThread? _writer;
     private int _isBusy;
+
+    // These describe the attempt in progress. An I/O error while writing only ends it. Any other exception fails the
+    // replica, unless _toleratesAnyFailure is set, which it can be only for an optional snapshot.
     private long _startedAt;
-    private string? _exportPath; // set if the snapshot in progress is an export
-    private bool _mayFail; // whether the snapshot in progress is optional, and the replica survives any exception
+    private string? _exportPath;
+    private bool _toleratesAnyFailure;
     private long _capturedTime;
     private long _receivedBeforeCapture;
 
@@ -110,7 +118,7 @@ public sealed class SnapshotManager
     internal Action<RaftServer, SnapshotId>? Reported { get; set; }
 
     /// <summary>Whether the snapshot in progress only serves to shorten a restart, and may fail.</summary>
-    internal bool IsOnlyForReplay => _mayFail && IsRequested?.Invoke() != true;
+    internal bool IsOnlyForReplay => _toleratesAnyFailure && IsRequested?.Invoke() != true;
 
     internal SnapshotInstaller Installer { get; }
 
@@ -124,7 +132,7 @@ public sealed class SnapshotManager
     {
         while (true)
         {
-            string? failure = await Begin(keepsTail).ConfigureAwait(false);
+            string? failure = await BeginAttempt(keepsTail).ConfigureAwait(false);
             if (failure != Busy || !waits)
                 return failure;
 
@@ -143,12 +151,17 @@ public sealed class SnapshotManager
         if (IsInProgress)
             return;
 
-        // TryAcquire requests this member's turn. An immediate snapshot requests it too, but does not wait for it.
         SnapshotUrgency urgency = _schedule.GetUrgency();
         if (urgency == SnapshotUrgency.None || GetBlockedReason() is not null)
+        {
             _replica.Rotation.Withdraw();
-        else if (_replica.Rotation.TryAcquire() || urgency == SnapshotUrgency.Immediate)
-            _ = Begin(keepsTail: true, isOptional: urgency == SnapshotUrgency.Optional);
+            return;
+        }
+
+        // An immediate snapshot requests its turn too, but does not wait for it.
+        bool isOwnTurn = _replica.Rotation.TryAcquire();
+        if (isOwnTurn || urgency == SnapshotUrgency.Immediate)
+            _ = BeginAttempt(keepsTail: true, isOptional: urgency == SnapshotUrgency.Optional);
     }
 
     /// <summary>Begins a snapshot, unless one is in progress or has just failed. Call it outside a step.</summary>
@@ -156,12 +169,12 @@ public sealed class SnapshotManager
     {
         Affinity.Forbid(ThreadRole.Consensus);
         if (_schedule.MayRetry())
-            _ = Begin(keepsTail: true);
+            _ = BeginAttempt(keepsTail: true);
     }
 
     /// <summary>Writes the state to another file. The node's own snapshot and its log stay as they are.</summary>
     /// <returns>Null when the file is on disk; otherwise the reason why it was not written.</returns>
-    internal Task<string?> ExportAsync(string path) => Begin(keepsTail: true, path);
+    internal Task<string?> ExportAsync(string path) => BeginAttempt(keepsTail: true, path);
 
     /// <summary>Waits until no background thread writes a snapshot.</summary>
     internal void JoinWriter() => _writer?.Join();
@@ -195,7 +208,7 @@ public sealed class SnapshotManager
         return _loop.AppliedIndex == 0 ? "nothing has been applied yet" : null;
     }
 
-    private Task<string?> Begin(bool keepsTail, string? exportPath = null, bool isOptional = false)
+    private Task<string?> BeginAttempt(bool keepsTail, string? exportPath = null, bool isOptional = false)
     {
         if (GetBlockedReason() is { } obstacle)
             return Task.FromResult<string?>(obstacle);
@@ -205,7 +218,7 @@ public sealed class SnapshotManager
 
         _startedAt = _time.Milliseconds();
         _exportPath = exportPath;
-        _mayFail = isOptional && _options.SurvivesOptionalSnapshots;
+        _toleratesAnyFailure = isOptional && _options.SurvivesOptionalSnapshots;
         Completion<string?> done = new();
         _loop.Post(() => Capture(keepsTail, done));
         return done.Task;
@@ -222,7 +235,7 @@ public sealed class SnapshotManager
         string? obstacle = members.UsedIds.Count == 0 ? Stopped : GetBlockedReason();
         if (obstacle is not null)
         {
-            End(done, obstacle);
+            EndAttempt(done, obstacle);
             return;
         }
 
@@ -237,10 +250,10 @@ public sealed class SnapshotManager
         {
             capture = _format.Capture(last, _loop.ClusterTime, members);
         }
-        catch (Exception exception) when (_mayFail)
+        catch (Exception exception) when (_toleratesAnyFailure)
         {
-            Record(exception.Message);
-            End(done, exception.Message);
+            RecordOutcome(exception.Message);
+            EndAttempt(done, exception.Message);
             return;
         }
 
@@ -269,8 +282,8 @@ public sealed class SnapshotManager
         }
 
         capture.Release?.Invoke();
-        Record(failure);
-        End(done, failure);
+        RecordOutcome(failure);
+        EndAttempt(done, failure);
     }
 
     private void WriteInBackground(SnapshotCapture capture, EntryId last, bool keepsTail, Completion<string?> done)
@@ -282,7 +295,7 @@ public sealed class SnapshotManager
             if (capture.Release is { } release)
                 _loop.Invoke(release);
 
-            Record(failure);
+            RecordOutcome(failure);
         }
         catch (OperationCanceledException) when (_loop.HasStopped)
         {
@@ -293,48 +306,23 @@ public sealed class SnapshotManager
             _replica.Fail(exception);
         }
 
-        End(done, failure);
+        EndAttempt(done, failure);
     }
 
-    /// <summary>
-    /// Writes the file and, unless it is an export, lets Raft compact the log. Returns the reason for a failure, or
-    /// null.
-    /// </summary>
+    /// <summary>Returns the reason for a failure, or null.</summary>
     private string? Write(SnapshotCapture capture, EntryId last, bool keepsTail)
     {
         try
         {
             if (_exportPath is { } path)
-            {
-                using SnapshotStream export =
-                    new(Store, last, path, _replica.Files!.Directory, reserve: 0) { IsThrottled = true };
-                capture.Write(export);
-                export.Keep();
-                return null;
-            }
+                WriteExport(capture, last, path);
+            else
+                StoreAndCompact(capture, last, keepsTail);
 
-            using SnapshotStream file = Store.Create(last);
-            ulong checksum = capture.Write(file);
-            if (file.Commit(checksum) is { } id)
-            {
-                _replica.Step(server =>
-                {
-                    if (Store.IsLocalSnapshotObsolete)
-                        return;
-
-                    _replica.Files!.Log!.SnapshotTime = _capturedTime;
-                    _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index));
-                    Reported?.Invoke(server, id);
-                });
-                _logger.LogInformation(
-                    "Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size, Store.Path);
-            }
-
-            _schedule.OnWritten(Store.Id);
             return null;
         }
         catch (Exception exception) when (
-            _mayFail || exception is IOException or StorageException or UnauthorizedAccessException)
+            _toleratesAnyFailure || exception is IOException or StorageException or UnauthorizedAccessException)
         {
             // A snapshot from the leader that was stored meanwhile holds all that this one would have held.
             bool isSuperseded = _exportPath is null && ReceivedCount > _receivedBeforeCapture;
@@ -342,8 +330,42 @@ public sealed class SnapshotManager
         }
     }
 
+    private void WriteExport(SnapshotCapture capture, EntryId last, string path)
+    {
+        using SnapshotStream export =
+            new(Store, last, path, _replica.Files!.Directory, reserve: 0) { IsThrottled = true };
+        capture.Write(export);
+        export.Keep();
+    }
+
+    private void StoreAndCompact(SnapshotCapture capture, EntryId last, bool keepsTail)
+    {
+        using SnapshotStream file = Store.Create(last);
+        ulong checksum = capture.Write(file);
+
+        // Commit returns null if a snapshot from the leader has superseded this one.
+        if (file.Commit(checksum) is { } id)
+        {
+            _replica.Step(server => CompactLog(server, id, keepsTail));
+            _logger.LogInformation(
+                "Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size, Store.Path);
+        }
+
+        _schedule.OnWritten(Store.Id);
+    }
+
+    private void CompactLog(RaftServer server, SnapshotId id, bool keepsTail)
+    {
+        if (Store.IsLocalSnapshotObsolete)
+            return;
+
+        _replica.Files!.Log!.SnapshotTime = _capturedTime;
+        _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index));
+        Reported?.Invoke(server, id);
+    }
+
     /// <summary>Counts and logs the outcome of an attempt, and schedules the next. Null means success.</summary>
-    private void Record(string? failure)
+    private void RecordOutcome(string? failure)
     {
         if (_exportPath is not null)
             return;
@@ -356,7 +378,7 @@ public sealed class SnapshotManager
             LastDuration = TimeSpan.FromMilliseconds(took);
             _schedule.OnSucceeded();
         }
-        else if (_mayFail)
+        else if (_toleratesAnyFailure)
         {
             _schedule.OnOptionalFailed(took);
             _logger.LogWarning("No snapshot was taken, so a restart replays the log as before: {Reason}", failure);
@@ -368,7 +390,7 @@ public sealed class SnapshotManager
         }
     }
 
-    private void End(Completion<string?> done, string? failure)
+    private void EndAttempt(Completion<string?> done, string? failure)
     {
         InProgress = EntryId.None;
         _replica.Rotation.Release();

@@ -7,15 +7,19 @@ internal enum SnapshotUrgency
 {
     None,
 
-    /// <summary>As <see cref="InTurn"/>, but the size of the log does not ask for it.</summary>
+    /// <summary>Only to shorten a restart, or at the host's request. It waits like <see cref="InTurn"/>.</summary>
     Optional,
 
-    /// <summary>Once the leader permits it (<see cref="SnapshotRotation"/>).</summary>
+    /// <summary>For the log's size, once the leader permits it (<see cref="SnapshotRotation"/>).</summary>
     InTurn,
     Immediate,
 }
 
 /// <summary>Decides when a snapshot is due, and how long to pause after an attempt has failed.</summary>
+/// <remarks>
+/// The server takes a snapshot when the log exceeds a size. RaftNode sets a SnapshotInterval instead, and takes one
+/// whenever the log has grown by that many bytes.
+/// </remarks>
 internal sealed class SnapshotSchedule(
     RaftReplica replica, ApplyLoop loop, ISnapshotFormat format, ReplicaOptions options)
 {
@@ -35,9 +39,9 @@ internal sealed class SnapshotSchedule(
     private long _retryAt = long.MinValue;
     private long _stateSizeAtFailure;
 
-    // The size of the log at the latest capture, and at the one before it.
-    private long _logSizeAtCapture;
-    private long _logSizeAtPreviousCapture;
+    // The log size from which growth is measured: the smallest since the latest capture, because compaction follows it.
+    private long _growthBaseline;
+    private long _previousGrowthBaseline;
 
     // Cached from the SnapshotStore, whose lock is held while it reads a chunk from disk. The apply loop must not wait
     // for that lock.
@@ -52,8 +56,8 @@ internal sealed class SnapshotSchedule(
     /// <summary>Called on the apply loop before the state is captured.</summary>
     public void OnCapturing()
     {
-        _logSizeAtPreviousCapture = _logSizeAtCapture;
-        _logSizeAtCapture = replica.Files!.Log!.FileSize;
+        _previousGrowthBaseline = _growthBaseline;
+        _growthBaseline = replica.Files!.Log!.FileSize;
         _replayCost.OnCapturing();
     }
 
@@ -89,7 +93,7 @@ internal sealed class SnapshotSchedule(
     {
         // Measure the log's growth from the previous capture again. Otherwise each attempt would postpone the regular
         // snapshot, and the log would grow without a limit.
-        _logSizeAtCapture = _logSizeAtPreviousCapture;
+        _growthBaseline = _previousGrowthBaseline;
         long pause = (long)RetryMilliseconds << _optionalFailures;
         _optionalFailures = Math.Min(_optionalFailures + 1, MaxRetryDoublings);
         Volatile.Write(ref _optionalRetryAt, Now + pause + (RetryFactor * milliseconds));
@@ -126,12 +130,10 @@ internal sealed class SnapshotSchedule(
         return urgency;
     }
 
-    /// <summary>Whether a snapshot is due, for members that take one per interval of log bytes.</summary>
     private SnapshotUrgency UrgencyByGrowth(long interval, long size)
     {
-        // Compaction shrinks the log after a capture, so growth counts from the smallest size since then.
-        _logSizeAtCapture = Math.Min(_logSizeAtCapture, size);
-        long growth = size - _logSizeAtCapture;
+        _growthBaseline = Math.Min(_growthBaseline, size);
+        long growth = size - _growthBaseline;
 
         // On a small disk, the log can exceed its limit before it has grown by the interval.
         bool mayBeDue = growth >= interval || replica.Disk.IsLimitedByDisk;
@@ -139,9 +141,6 @@ internal sealed class SnapshotSchedule(
             return SnapshotUrgency.None;
 
         long limit = replica.Disk.LogLimit;
-
-        // If the log is over its limit and has grown by a quarter of that limit, take the snapshot at once. Otherwise
-        // wait until the leader grants this member its turn (Rotation).
         if (size > limit && growth > limit / 4)
             return SnapshotUrgency.Immediate;
 
@@ -149,9 +148,9 @@ internal sealed class SnapshotSchedule(
     }
 
     /// <summary>
-    /// Whether a snapshot is due, for members that limit the size of their log. A new snapshot forces a follower that
-    /// is still receiving the previous one to start over. If writes are faster than its link, that follower would never
-    /// finish. So during a transfer, the new snapshot is postponed until the log reaches a hard limit.
+    /// A new snapshot forces a follower that is still receiving the previous one to start over. If writes are faster
+    /// than its link, it would never finish. So during a transfer, or while a reader lags, the new snapshot is
+    /// postponed until the log reaches a hard limit.
     /// </summary>
     private SnapshotUrgency UrgencyBySize(long size)
     {
@@ -173,26 +172,22 @@ internal sealed class SnapshotSchedule(
         return size > urgentSize ? SnapshotUrgency.Immediate : SnapshotUrgency.InTurn;
     }
 
-    /// <summary>
-    /// Whether a snapshot is due to shorten a restart, or for the host. It is never urgent, so it waits for a transfer.
-    /// It waits for a lagging reader of the log, such as an archiver, only if compaction might not keep that reader's
-    /// entries (see <see cref="SnapshotManager.RetainAfter"/>).
-    /// </summary>
     private bool IsOptionalDue(long size)
     {
         bool isWanted = _replayCost.IsTooHigh || replica.Snapshots.IsRequested?.Invoke() == true;
         if (!isWanted || Now <= Volatile.Read(ref _optionalRetryAt))
             return false;
 
-        return MayRetry() && !MustWaitForOthers(size);
+        return MayRetry() && !MustOptionalWait(size);
     }
 
-    private bool MustWaitForOthers(long size) => replica.Read(
+    // Compaction keeps a reader's entries up to half of the log's limit, so a smaller log need not wait for the reader.
+    private bool MustOptionalWait(long size) => replica.Read(
         server => server.IsSendingSnapshot || (size > replica.Disk.LogLimit / 2 && IsReaderLagging()), false);
 
     /// <summary>
-    /// Within a step: whether <see cref="SnapshotManager.RetainAfter"/> asks for more entries than compaction is
-    /// likely to keep. Compaction is assumed to keep a third of the log's entries.
+    /// Within a step: whether an outside reader of the log, such as an archiver, needs more entries than compaction is
+    /// likely to keep (<see cref="SnapshotManager.RetainAfter"/>). That is assumed to be a third of the log's entries.
     /// </summary>
     private bool IsReaderLagging()
     {

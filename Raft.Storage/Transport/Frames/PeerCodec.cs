@@ -96,8 +96,13 @@ internal enum PeerFrame : byte
 /// <summary>
 /// Encodes and decodes Raft's messages. A frame consists of its length (4 bytes), its kind (1 byte) and its fields, all
 /// little-endian. The length does not count its own 4 bytes. New fields are only ever appended, because earlier
-/// releases ignore trailing bytes.
+/// releases ignore trailing bytes. A trailing field that is absent reads as 0.
 /// </summary>
+/// <remarks>
+/// Some frames also carry the sender's status: its wall clock, its flags, or the "snapshot permit", which names the
+/// node that may save a snapshot now. The Read methods leave the reader at the status, for their caller. They therefore
+/// only peek at the fields of Raft that follow it.
+/// </remarks>
 internal static class PeerCodec
 {
     /// <summary>Length and kind.</summary>
@@ -119,8 +124,12 @@ internal static class PeerCodec
     // Term, leader, previous entry, commit index, heartbeat round and entry count.
     private const int AppendHeaderSize = 8 + 4 + 16 + 8 + 8 + 4;
 
-    // The last entry that the follower has acknowledged, and the id of the node that may save a snapshot.
-    private const int AppendTailSize = 16 + 8;
+    // The last entry that the follower has acknowledged, and the snapshot permit.
+    private const int MinAppendTailSize = 16 + 8;
+
+    // The bits of a byte of flags, in the order of the arguments of Flags.
+    private const int FirstFlag = 1;
+    private const int SecondFlag = 2;
 
     // In each Write, the sum lists the sizes of the fields in the order in which they are written.
     public static void Write(IFrameQueue queue, in VoteRequest message) =>
@@ -134,7 +143,7 @@ internal static class PeerCodec
             Begin(span, PeerFrame.VoteReply).Put(m.Message.Term).Put(Flags(m.Message.IsPreVote, m.Message.Granted))
                 .Put(m.Message.StoreId).Put(m.Time).End());
 
-    /// <summary>Writes an append, followed by the id of the node that may save a snapshot now.</summary>
+    /// <summary>Writes an append as head, last payload and tail (see <c>EncodeHeadAndTail</c>).</summary>
     public static void Write(IFrameQueue queue, in AppendRequest message, long snapshotPermit) =>
         queue.Append(LengthOf(message), (Message: message, Permit: snapshotPermit), static (span, in m) =>
     {
@@ -174,14 +183,14 @@ internal static class PeerCodec
     /// last, unless both are zero.
     /// </summary>
     public static void Write(IFrameQueue queue, in AppendReply message, long time, PeerStatusFlags flags) =>
-        queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8 + (HasTail(message) ? 8 + 8 : 0),
+        queue.Append(HeaderSize + 8 + 1 + 8 + 16 + 8 + 8 + 8 + 8 + (HasRunIdOrLease(message) ? 8 + 8 : 0),
             (Message: message, Time: time, Status: (long)flags), static (span, in m) =>
             {
                 ByteWriter writer = Begin(span, PeerFrame.AppendReply).Put(m.Message.Term)
                     .Put(Flags(m.Message.Success, m.Message.Success && m.Message.IsQuiet))
                     .Put(m.Message.Match).Put(m.Message.Hint)
                     .Put(m.Message.Round).Put(m.Message.StoreId).Put(m.Time).Put(m.Status);
-                if (HasTail(m.Message))
+                if (HasRunIdOrLease(m.Message))
                     writer = writer.Put(m.Message.RunId).Put(m.Message.Lease.Ticks);
 
                 writer.End();
@@ -262,7 +271,8 @@ internal static class PeerCodec
         int candidate = reader.Int();
         EntryId last = reader.Id();
         byte flags = reader.Byte();
-        return new VoteRequest(term, candidate, last, IsPreVote: (flags & 1) != 0, IsTransfer: (flags & 2) != 0);
+        return new VoteRequest(
+            term, candidate, last, IsPreVote: (flags & FirstFlag) != 0, IsTransfer: (flags & SecondFlag) != 0);
     }
 
     public static VoteReply ReadVoteReply(ref ByteReader reader)
@@ -270,7 +280,7 @@ internal static class PeerCodec
         long term = reader.Long();
         byte flags = reader.Byte();
         long storeId = reader.Long();
-        return new VoteReply(term, IsPreVote: (flags & 1) != 0, Granted: (flags & 2) != 0, storeId);
+        return new VoteReply(term, IsPreVote: (flags & FirstFlag) != 0, Granted: (flags & SecondFlag) != 0, storeId);
     }
 
     /// <summary>
@@ -298,13 +308,12 @@ internal static class PeerCodec
         }
 
         EntryId acknowledged = new(reader.OptionalLong(), reader.OptionalLong());
-        // The next field is the snapshot permit, which is not read here. The optional fields follow it.
-        return new AppendRequest(term, leader, previous, committed, round,
-            entries.AsMemory(0, count))
+        const int snapshotPermitSize = sizeof(long);
+        return new AppendRequest(term, leader, previous, committed, round, entries.AsMemory(0, count))
         {
             Acknowledged = acknowledged,
-            QuietFor = new TimeSpan(reader.PeekLongAt(sizeof(long))),
-            Announced = reader.PeekLongAt(2 * sizeof(long)),
+            QuietFor = new TimeSpan(reader.PeekLongAt(snapshotPermitSize)),
+            Announced = reader.PeekLongAt(snapshotPermitSize + sizeof(long)),
         };
     }
 
@@ -312,15 +321,16 @@ internal static class PeerCodec
     {
         long term = reader.Long();
         byte flags = reader.Byte();
-        // Bit 1 (IsQuiet) is only ever set together with bit 0 (Success), so any flag means success.
+        const int clockAndFlagsSize = 2 * sizeof(long);
+
+        // IsQuiet is only ever set together with Success, so any flag means success.
         return new AppendReply(
             term, Success: flags != 0, Match: reader.Long(), Hint: reader.Id(), Round: reader.Long(),
             StoreId: reader.Long())
         {
-            IsQuiet = (flags & 2) != 0,
-            // The wall clock and the status flags, which are not read here, precede these fields.
-            RunId = reader.PeekLongAt(2 * sizeof(long)),
-            Lease = new TimeSpan(reader.PeekLongAt(3 * sizeof(long))),
+            IsQuiet = (flags & SecondFlag) != 0,
+            RunId = reader.PeekLongAt(clockAndFlagsSize),
+            Lease = new TimeSpan(reader.PeekLongAt(clockAndFlagsSize + sizeof(long))),
         };
     }
 
@@ -366,21 +376,21 @@ internal static class PeerCodec
     }
 
     /// <summary>
-    /// The size of the fields after the entries. QuietFor, the longer heartbeat interval of an idle leader, is included
-    /// only if it is not zero or Announced follows it. Announced is included only if it is not zero.
+    /// The size of the fields after the entries. The last two are QuietFor (the heartbeat interval of an idle leader)
+    /// and Announced (the index for a follower commit). Of these, trailing zeros are left out.
     /// </summary>
     private static int TailSize(in AppendRequest m)
     {
         if (m.Announced > 0)
-            return AppendTailSize + (2 * sizeof(long));
-        return m.QuietFor > TimeSpan.Zero ? AppendTailSize + sizeof(long) : AppendTailSize;
+            return MinAppendTailSize + (2 * sizeof(long));
+        return m.QuietFor > TimeSpan.Zero ? MinAppendTailSize + sizeof(long) : MinAppendTailSize;
     }
 
     /// <summary>Writes the fields after the entries, which older releases ignore.</summary>
     private static void WriteTail(Span<byte> tail, in AppendRequest m, long snapshotPermit)
     {
         ByteWriter writer = new ByteWriter(tail).Put(m.Acknowledged).Put(snapshotPermit);
-        if (tail.Length > AppendTailSize)
+        if (tail.Length > MinAppendTailSize)
             writer = writer.Put(m.QuietFor.Ticks);
 
         if (m.Announced > 0)
@@ -389,11 +399,10 @@ internal static class PeerCodec
         writer.End();
     }
 
-    private static bool HasTail(in AppendReply m) => m.RunId != 0 || m.Lease != TimeSpan.Zero;
+    private static bool HasRunIdOrLease(in AppendReply m) => m.RunId != 0 || m.Lease != TimeSpan.Zero;
 
     private static ReadOnlySpan<byte> LastPayload(in AppendRequest message) =>
         message.Entries.IsEmpty ? default : message.Entries.Span[^1].Payload.Span;
 
-    /// <summary>Packs two flags into bits 0 and 1.</summary>
-    private static byte Flags(bool first, bool second) => (byte)((first ? 1 : 0) | (second ? 2 : 0));
+    private static byte Flags(bool first, bool second) => (byte)((first ? FirstFlag : 0) | (second ? SecondFlag : 0));
 }
