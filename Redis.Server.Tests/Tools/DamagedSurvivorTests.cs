@@ -112,6 +112,27 @@ internal sealed class DamagedSurvivorTests : IDisposable
 
     [Test]
     [LongInGate]
+    public void Recover_WithAnUncommittedEntryThatThrows_ChangesNothing()
+    {
+        using (SimulatedCluster cluster = SimulatedCluster.Start())
+        {
+            cluster.Network.Partition([1]);
+            cluster[1].Connect().Send("SET fatal:throw x");
+            cluster.RunFor(50);
+            CopyFiles(cluster[1]);
+        }
+
+        string[] before = Directory.GetFileSystemEntries(_directory.Path);
+
+        string output = Run(ExitCode.DataDamaged,
+            "recover", "--yes", "--dir", _directory.Path, "--raft.fail-keys", FatalEntries.Prefix);
+
+        Assert.That(output, Does.Contain("The state could not be restored"));
+        Assert.That(Directory.GetFileSystemEntries(_directory.Path), Is.EquivalentTo(before));
+    }
+
+    [Test]
+    [LongInGate]
     public void Verify_AcceptsAnOlderCopyOfTheLog()
     {
         CopySurvivor();

@@ -243,11 +243,13 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         while (ApplyLoop.AppliedIndex < last && !Ended.IsCompleted)
             await Platform.Delay(PollInterval).ConfigureAwait(false);
 
+        if (Ended.IsCompleted)
+            return $"The state could not be restored: {Ended.Exception?.InnerException?.Message}";
+
         // The node may have been in the middle of receiving a dataset that replaces all keys. That transfer can never
         // finish now, so discard the partial copy.
         ApplyLoop.Invoke(DataReplacement.Of(_context).DropCopy);
-        return Ended.IsCompleted ? $"The state could not be restored: {Ended.Exception?.InnerException?.Message}"
-            : await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
+        return await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
 
     public void OnRemoved()
