@@ -201,14 +201,26 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
         if (files.Snapshots.Id != _checkedSnapshot)
         {
             _checkedSnapshot = files.Snapshots.Id;
-            using Stream file = files.Snapshots.OpenRead();
-            StateCopies.Check(_world, $"the snapshot of n{Id}", file);
+            CheckSnapshot(files);
         }
 
         long saved = _checkedSnapshot.Last.Index;
         Rule.Holds(Applied >= saved, $"n{Id} takes its state to be older than its snapshot");
         Rule.Holds(Replica.Steps.Server!.Cursors.Synced <= Math.Max(saved, files.Log!.Durable.Index),
             $"n{Id} counts entries that are not on its disk");
+    }
+
+    private void CheckSnapshot(ReplicaFiles files)
+    {
+        // A node that has lost its snapshot may start, but only if its log still has every entry.
+        if (!files.Snapshots.Exists)
+        {
+            Rule.Holds(files.Log!.Base.Index == 0, $"n{Id} runs without the snapshot that its log follows");
+            return;
+        }
+
+        using Stream file = files.Snapshots.OpenRead();
+        StateCopies.Check(_world, $"the snapshot of n{Id}", file);
     }
 
     /// <summary>Delays the timers of a node's options, which do not include its ticks.</summary>
