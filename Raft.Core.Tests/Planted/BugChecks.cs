@@ -17,8 +17,9 @@ internal sealed class BugChecks(string assembly)
     public Func<string?>[] ForCore() =>
     [
         () => Simulate($"find-seed 0 {FirstSeeds}"),
+        () => RunTests("test =~ /Tests[.](Core|Scenarios)[.]/"),
         () => Simulate($"find-seed {FirstSeeds} {SuiteSeeds.Count - FirstSeeds}"),
-        () => RunTests("test !~ /SimulationProperties|Storage/"),
+        () => RunTests("test =~ /Tests[.]Simulation[.]/ and cat != Long"),
         TestDriver,
         TestStorage,
     ];
