@@ -55,16 +55,23 @@ internal sealed class DiskStallPolicy
         TimeSpan othersTime = MeasureOthers(server, othersIndex);
         TimeSpan clearlySlower = 2 * othersTime;
         bool isBacklogLasting = backlogTime > BacklogTimeouts * server.Options.ElectionTimeout;
-        if (isBacklogLasting && othersIndex >= own.Committed && backlogTime > clearlySlower)
+
+        // The backlog consists of committed entries, so the others are free of it only if they have synced them all.
+        bool othersHaveNoBacklog = othersIndex >= own.Committed;
+
+        // One long sync needs less proof: the others have synced some entry that the leader has not.
+        bool othersAreAhead = othersIndex > own.Synced;
+        if (isBacklogLasting && othersHaveNoBacklog && backlogTime > clearlySlower)
         {
             server.DiskStalled($"the disk is slower than the writes, of which {log.UnwrittenBytes} bytes wait for it");
         }
-        else if (othersIndex > own.Synced && syncTime > clearlySlower)
+        else if (othersAreAhead && syncTime > clearlySlower)
         {
-            // A witness gets only what the leader has synced, and so the commit can lag.
-            bool delaysCommits = own.Committed <= own.Synced;
+            // The others normally commit past the leader's disk. They cannot if their majority needs a witness, because
+            // a witness is sent only what the leader has synced. Clients then wait for this sync.
+            bool commitsBypassDisk = own.Committed > own.Synced;
             bool takesMemory = log.UnwrittenBytes > LogBacklog.LimitOf(server.Options);
-            ReportLongSync(server, log, isUrgent: delaysCommits || takesMemory);
+            ReportLongSync(server, log, isUrgent: !commitsBypassDisk || takesMemory);
         }
     }
 
@@ -73,6 +80,9 @@ internal sealed class DiskStallPolicy
         TimeSpan syncTime = log.Statistics.Running;
         TimeSpan timeout = server.Options.ElectionTimeout;
         TimeSpan tolerated = isUrgent ? timeout : HarmlessTimeouts * timeout;
+
+        // Large writes can keep a healthy disk busy. Load estimates when even a slow disk would have finished them, and
+        // the sync counts as stalled only a timeout after that.
         if (syncTime > tolerated && log.Load.IsOverdueBy(timeout))
             server.DiskStalled($"a write to disk has taken {syncTime.TotalMilliseconds:0} ms so far");
     }

@@ -63,6 +63,7 @@ internal sealed class LeaderReplacement(ILogger logger)
         if (term == _leadersTerm)
             return;
 
+        // A new term ends the attempt at once, but is recorded only when its leader is known.
         EndAttempt();
         if (leader == 0)
             return;
@@ -80,7 +81,8 @@ internal sealed class LeaderReplacement(ILogger logger)
     public void Update(LimpVerdict verdict, long term, TimeSpan electionTimeout, TimeSpan now)
     {
         UpdateCooldowns(verdict, now);
-        bool shouldReplace = verdict.ShouldReplaceLeader && term == _leadersTerm && !IsInCooldown;
+        bool isLeaderCurrent = term == _leadersTerm; // false during an election
+        bool shouldReplace = verdict.ShouldReplaceLeader && isLeaderCurrent && !IsInCooldown;
         if (shouldReplace)
         {
             _slowSince ??= now;
@@ -90,7 +92,7 @@ internal sealed class LeaderReplacement(ILogger logger)
         if (_attempt is { } attempt)
             ContinueAttempt(attempt, mayForceElection: shouldReplace && verdict.MayForceElection, now);
         else if (!shouldReplace)
-            OnLeaderAccepted(now);
+            ForgetPastSlowness(now);
         else if (IsAttemptDue(now))
             BeginAttempt(verdict.LeadersWorkLimit, electionTimeout, now);
     }
@@ -142,7 +144,7 @@ internal sealed class LeaderReplacement(ILogger logger)
         _slowSince = null;
     }
 
-    private void OnLeaderAccepted(TimeSpan now)
+    private void ForgetPastSlowness(TimeSpan now)
     {
         _slowSince = null;
         if (now - _lastSlowAt >= ForcedElectionMemory)

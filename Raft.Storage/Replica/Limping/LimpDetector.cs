@@ -21,8 +21,8 @@ namespace Raft.Storage.Limping;
 /// </item>
 /// <item>It sends the next echoes, which carry this member's report (<see cref="EchoExchange"/>).</item>
 /// </list>
-/// An idle cluster has no rounds. They start when this member wants echoes (OnTick) or a peer asks for them (Receive).
-/// Each round then schedules the next, as long as echoes await their replies or a replacement is under way.
+/// A round is scheduled when echoes are needed (PollNeedForEchoes), or when the last round has left work
+/// unfinished (HasUnfinishedWork). An idle cluster therefore has no rounds.
 /// None of this bears on safety, because to Raft an ignored leader is a partitioned one.
 /// </remarks>
 internal sealed class LimpDetector
@@ -111,15 +111,8 @@ internal sealed class LimpDetector
         if (!_peers.CanBeCompared)
             return;
 
-        // Findings go stale once the echoes have stopped.
-        if (_schedule.IsIdle(now) && _self.Report.Findings.Count > 0)
-        {
-            _peers.All.ForEach(static peer => peer.Late.OnIdle());
-            WithdrawFindings();
-        }
-
-        NoteNewRequests(server, now);
-        if (IsEchoWanted(now))
+        WithdrawFindingsIfIdle(now);
+        if (PollNeedForEchoes(server, now))
             ScheduleRound(now);
     }
 
@@ -193,12 +186,41 @@ internal sealed class LimpDetector
         AdvanceReplacement(server, verdict, now);
         UpdateReadiness(server, verdict, now);
 
-        NoteNewRequests(server, now);
-        if (IsEchoWanted(now))
+        if (PollNeedForEchoes(server, now))
             SendEchoes(server, now);
 
-        if (_comparison.HasEchoesInFlight || _replacement.IsUnderWay)
+        if (HasUnfinishedWork())
             ScheduleRound(now);
+    }
+
+    /// <summary>Records any new requests of clients, and returns whether there is a reason to send echoes.</summary>
+    private bool PollNeedForEchoes(RaftServer server, TimeSpan now)
+    {
+        if (_self.PollNewRequests(server))
+            _schedule.OnUse(now);
+
+        return _schedule.IsInUse // this member has had requests since its last echo
+            || _schedule.IsRequestedByPeer // a peer has had requests, or has a suspicion
+            || HasSuspicion(now)
+            || _exchange.CanReachNewPeer();
+    }
+
+    private bool HasUnfinishedWork() => _comparison.HasEchoesInFlight || _replacement.IsUnderWay;
+
+    /// <summary>A suspicion keeps the echoes going between requests, so that light use reaches a verdict.</summary>
+    private bool HasSuspicion(TimeSpan now)
+    {
+        if (!_schedule.WasRecentlyUsed(now))
+            return false;
+
+        return _self.Waits.HasRecentWaits || _replacement.IsPending || _peers.All.Exists(static peer => peer.IsSuspect);
+    }
+
+    /// <summary>Rounds follow each other more quickly while a member is suspected, or is recovering.</summary>
+    private void ScheduleRound(TimeSpan now)
+    {
+        bool isUrgent = HasSuspicion(now) || !_recovering.IsEmpty;
+        _schedule.StartTimer(isUrgent, now);
     }
 
     private Evidence CollectEvidence(RaftServer server, TimeSpan now)
@@ -268,49 +290,17 @@ internal sealed class LimpDetector
     private void SendEchoes(RaftServer server, TimeSpan now)
     {
         UpdateOwnReport(server, now);
-
-        // These two flags ask the peers to measure too. Only echoes carry them, so the next update clears them.
-        EchoReport report = _self.Report;
-        report.Set(EchoFlags.InUse, _schedule.IsInUse);
-        report.Set(EchoFlags.Suspects, HasSuspicion(now));
+        _self.AskPeersToMeasure(_schedule.IsInUse, HasSuspicion(now));
         _schedule.OnEchoSent(now);
-        _exchange.Send(report, _replacement.Leader, selfLimps: _limping.Contains(server.NodeId), now);
+        _exchange.Send(_self.Report, _replacement.Leader, selfLimps: _limping.Contains(server.NodeId), now);
     }
 
-    /// <summary>
-    /// Writes the latest measurements and decisions into this member's report. The report is one reused object, so
-    /// every verdict, echo and reply begins with this call.
-    /// </summary>
+    /// <summary>Brings this member's report up to date. Every verdict, echo and reply begins with this.</summary>
     private void UpdateOwnReport(RaftServer server, TimeSpan now)
     {
         TimeSpan workLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
         bool mayReplaceLeader = _replacesLeader && !_replacement.IsInCooldown;
         _self.UpdateReport(server, workLimit, _isUnready, mayReplaceLeader, now);
-    }
-
-    private void NoteNewRequests(RaftServer server, TimeSpan now)
-    {
-        if (_self.PollNewRequests(server))
-            _schedule.OnUse(now);
-    }
-
-    private bool IsEchoWanted(TimeSpan now) =>
-        _schedule.IsInUse || _schedule.IsRequestedByPeer || HasSuspicion(now) || _exchange.CanReachNewPeer();
-
-    /// <summary>A suspicion keeps the echoes going between requests, so that light use reaches a verdict.</summary>
-    private bool HasSuspicion(TimeSpan now)
-    {
-        if (!_schedule.WasRecentlyUsed(now))
-            return false;
-
-        return _self.Waits.HasRecentWaits || _replacement.IsPending || _peers.All.Exists(static peer => peer.IsSuspect);
-    }
-
-    /// <summary>Rounds follow each other more quickly while a member is suspected, or is recovering.</summary>
-    private void ScheduleRound(TimeSpan now)
-    {
-        bool isUrgent = HasSuspicion(now) || !_recovering.IsEmpty;
-        _schedule.StartTimer(isUrgent, now);
     }
 
     private void OnStateChanged(RaftChange change)
@@ -341,11 +331,19 @@ internal sealed class LimpDetector
         WithdrawFindings();
     }
 
-    /// <summary>Takes back what this member has found about its peers, and about its own waits.</summary>
+    /// <summary>Findings go stale once the echoes have stopped.</summary>
+    private void WithdrawFindingsIfIdle(TimeSpan now)
+    {
+        if (_schedule.IsIdle(now) && _self.Report.Findings.Count > 0)
+        {
+            _peers.All.ForEach(static peer => peer.Late.OnIdle());
+            WithdrawFindings();
+        }
+    }
+
     private void WithdrawFindings()
     {
-        _self.Report.Findings.Clear();
-        _self.Waits.Reset();
+        _self.ForgetFindings();
         _isUnready = false;
     }
 }

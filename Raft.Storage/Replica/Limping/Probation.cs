@@ -16,24 +16,46 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     private static readonly TimeSpan LoadMoveTime = TimeSpan.FromSeconds(10);
 
     private readonly TimeSpan _drainedAt = beganAt + DrainTime;
+    private readonly TimeSpan _usualEnd = beganAt + UsualLength;
 
-    public TimeSpan EndsAt { get; private set; } = beganAt + UsualLength;
+    // When the former leader was last found slow although it had had the time to drain its backlog.
+    private TimeSpan? _faultSeenAt;
 
-    /// <summary>Whether a leader that has been found slow has taken over the former leader's load.</summary>
-    public bool HasLoadMovedTo(int slowLeader, LimpVerdict verdict, TimeSpan now) =>
-        slowLeader != formerLeader && !FormerLeaderSeemsFaulty(verdict, now);
-
-    /// <summary>
-    /// If the former leader seems faulty, the change was right, and the usual length is dropped. One doubt remains: its
-    /// clients may only be late to move. So the probation then ends LoadMoveTime after it last seemed faulty.
-    /// </summary>
-    public void WatchFormerLeader(LimpVerdict verdict, int leader, TimeSpan now)
+    public bool HasEnded(TimeSpan now)
     {
-        if (leader != formerLeader && FormerLeaderSeemsFaulty(verdict, now))
-            EndsAt = now + LoadMoveTime;
+        // A fault of the former leader suggests that the change was right, so the usual length no longer applies. But
+        // what looks like a fault may be the load of clients that are still connected to it. The probation therefore
+        // lasts while it stays slow, and then long enough for that load to show at the successor.
+        if (_faultSeenAt is { } faultSeenAt)
+            return now >= faultSeenAt + LoadMoveTime;
+
+        return now >= _usualEnd;
     }
 
-    /// <summary>Whether it is slow although it has had the time to drain its backlog.</summary>
-    private bool FormerLeaderSeemsFaulty(LimpVerdict verdict, TimeSpan now) =>
-        now >= _drainedAt && verdict.Slow.Contains(formerLeader);
+    /// <summary>Whether a slow leader fails the probation, which means that the change has not helped.</summary>
+    public bool IsFailedBy(int slowLeader, LimpVerdict verdict, TimeSpan now)
+    {
+        // Only a successor is on probation, and the former leader may have been elected again.
+        if (slowLeader == formerLeader)
+            return false;
+
+        // A successor that is slow this soon is assumed to have inherited the load.
+        if (now < _drainedAt)
+            return true;
+
+        // If the former leader has recovered, the slowness has followed the leadership.
+        bool hasFormerLeaderRecovered = !verdict.Slow.Contains(formerLeader);
+        return hasFormerLeaderRecovered;
+    }
+
+    /// <summary>Records whether the former leader seems faulty, which decides when the probation ends.</summary>
+    public void Update(LimpVerdict verdict, int leader, TimeSpan now)
+    {
+        // If it leads again, the load may explain why it is slow.
+        if (leader == formerLeader)
+            return;
+
+        if (now >= _drainedAt && verdict.Slow.Contains(formerLeader))
+            _faultSeenAt = now;
+    }
 }

@@ -45,10 +45,10 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } cooldown)
             ExtendCooldown(cooldown, now);
-        else if (isLeaderSlow && _probation is not null && _probation.HasLoadMovedTo(leader, verdict, now))
+        else if (isLeaderSlow && _probation is not null && _probation.IsFailedBy(leader, verdict, now))
             BeginCooldown(leader, now);
         else
-            _probation?.WatchFormerLeader(verdict, leader, now);
+            _probation?.Update(verdict, leader, now);
     }
 
     private void ExtendCooldown(Cooldown cooldown, TimeSpan now)
@@ -78,7 +78,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
     private void Expire(TimeSpan now)
     {
-        if (_probation is { } probation && now >= probation.EndsAt)
+        if (_probation is { } probation && probation.HasEnded(now))
             _probation = null;
 
         if (_cooldown is not { } cooldown)

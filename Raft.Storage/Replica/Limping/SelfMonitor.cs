@@ -10,6 +10,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
     private bool _isAnyPeerCatchingUp;
     private TimeSpan? _workSeenAt; // when leader-only work last ran here; null if it never has
 
+    /// <summary>What this member tells its peers. The object is reused, and only this class changes it.</summary>
     public EchoReport Report { get; } = new();
 
     public RequestWaits Waits { get; } = new();
@@ -44,10 +45,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
             SampleWaits(server, wasUnready, now);
     }
 
-    /// <summary>
-    /// Rewrites the figures and flags of <see cref="Report"/>. InUse and Suspects are left off, because replies do not
-    /// carry them. The caller sets them before it sends an echo.
-    /// </summary>
+    /// <summary>Rewrites the figures and all flags of <see cref="Report"/>, and keeps its findings.</summary>
     public void UpdateReport(RaftServer server, TimeSpan workLimit, bool isUnready, bool mayReplaceLeader, TimeSpan now)
     {
         if (workLimit > TimeSpan.Zero)
@@ -62,7 +60,8 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         // A leader that may be slowed by its leader-only work refuses to be replaced. The work would begin again at the
         // next leader, and slow that one too.
         bool seesNetworkDelay = SeesNetworkDelay(now);
-        bool mayBeSlowedByWork = now - _workSeenAt < Thresholds.WorkMemory && !seesNetworkDelay;
+        bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
+        bool mayBeSlowedByWork = hasWorkedRecently && !seesNetworkDelay;
 
         Report.Flags = EchoFlags.None;
         Report.Set(EchoFlags.ReplacesLeader, mayReplaceLeader && !mayBeSlowedByWork);
@@ -71,6 +70,23 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         Report.Set(EchoFlags.IsStarved, processor.IsStarved);
         Report.Set(EchoFlags.SeesNetworkDelay, seesNetworkDelay);
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
+    }
+
+    /// <summary>
+    /// Adds the two flags that make the peers send echoes too. Replies must not carry them, so they last only until the
+    /// next UpdateReport.
+    /// </summary>
+    public void AskPeersToMeasure(bool isInUse, bool hasSuspicion)
+    {
+        Report.Set(EchoFlags.InUse, isInUse);
+        Report.Set(EchoFlags.Suspects, hasSuspicion);
+    }
+
+    /// <summary>Forgets what this member has found about its peers, and about its own waits.</summary>
+    public void ForgetFindings()
+    {
+        Report.Findings.Clear();
+        Waits.Reset();
     }
 
     private void SampleWaits(RaftServer server, bool wasUnready, TimeSpan now)
@@ -95,7 +111,10 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         return isEligible && hasSoundData && hasUsableDisk;
     }
 
-    /// <summary>A starved process delays its timers as well as its echoes, and a bad network only the echoes.</summary>
+    /// <summary>
+    /// Whether the echoes to a majority take longer than the pauses of this process explain. Such pauses show as late
+    /// timers, whereas a bad network delays only the echoes.
+    /// </summary>
     private bool SeesNetworkDelay(TimeSpan now)
     {
         TimeSpan explained = Thresholds.Margin + (Thresholds.PausesPerRoundTrip * processor.LongestPause.At(now));
