@@ -23,6 +23,8 @@ internal sealed class ImageAdapter(
     private const int JsonLevelsPerObject = 3; // at most: a wrapper, its array, and a pair
 
     private readonly StoredGraph _graph = new(image);
+
+    // The hints about its own types that the writer has appended to the image, if any (see ImageNotes).
     private readonly JsonElement? _notes = Member(image[image.GetArrayLength() - 1], ImageFormat.Notes);
 
     // For each stored object id, the shapes in which the object has been written, with their new ids.
@@ -72,7 +74,7 @@ internal sealed class ImageAdapter(
             return;
 
         shape = ShapeToWrite(shape, place);
-        if (shape is null || Member(stored, ImageFormat.Code) is not null)
+        if (shape is null || RefersToCode(stored))
         {
             Copy(stored);
         }
@@ -83,7 +85,8 @@ internal sealed class ImageAdapter(
         else
         {
             json.WriteStartObject();
-            if (!TryWriteReference(_graph.Follow(stored), shape, place, out bool isShared))
+            bool isReference = WriteHeader(_graph.Follow(stored), shape, place, out bool isShared);
+            if (!isReference)
             {
                 if (place is Slot && shape is CollectionShape items and not FrozenShape)
                     ReplaceLostComparer(_graph.Unwrap(stored), items, place);
@@ -98,11 +101,16 @@ internal sealed class ImageAdapter(
             json.Flush();
     }
 
+    // Code, such as a comparer made from a lambda, is not stored as data, so there is nothing to adapt.
+    private static bool RefersToCode(JsonElement stored) => Member(stored, ImageFormat.Code) is not null;
+
     private Shape? ShapeToWrite(Shape? shape, Place place) =>
         shape is ConvertedShape ? catalog.WithoutConverter(shape.Type) // the converter could not read the value
         : MustBecomeGrowable(shape, place) ? place.Shape
         : shape;
 
+    // An initializer can change in two ways. A collection that takes a comparer may have gained one, which is left to
+    // ReplaceLostComparer. For any other, the change is from a fixed size, as of an array, to a list that can grow.
     private bool MustBecomeGrowable(Shape? shape, Place place) =>
         shape is not (null or CollectionShape { Comparer: not null }) && HasInitializerChanged(place, shape);
 
@@ -178,13 +186,17 @@ internal sealed class ImageAdapter(
 
     /// <summary>Whether the member's initializer has since gained a comparer, or become a list that can grow.</summary>
     private bool HasInitializerChanged(Place place, Shape shape) =>
-        place is Slot slot && slot.DiffersFromInitializer(shape) && ImageNotes.IsOwnKind(_notes, slot, shape) == false;
+        place is Slot slot && slot.DiffersFromInitializer(shape) && IsKindOfFormerInitializer(slot, shape);
+
+    // IsOwnKind is true if the program itself had assigned this kind of collection, and null if the image does not say.
+    private bool IsKindOfFormerInitializer(Slot slot, Shape shape) =>
+        ImageNotes.IsOwnKind(_notes, slot, shape) == false;
 
     /// <summary>
     /// Writes the type, and for a shared object its id or a reference. Returns true for a reference; otherwise the
     /// caller must write the content. An object is written again if no earlier copy fits the member's type.
     /// </summary>
-    private bool TryWriteReference(JsonElement value, Shape shape, Place place, out bool isShared)
+    private bool WriteHeader(JsonElement value, Shape shape, Place place, out bool isShared)
     {
         List<(Shape Shape, int Id)>? forms = place.IsReference && Member(value, ImageFormat.Id) is { } stored
             ? WrittenFormsOf(stored) : null;
@@ -367,8 +379,9 @@ internal sealed class ImageAdapter(
 
     /// <summary>
     /// Whether a value was stored as an ImmutableArray or a Memory. Those are written as [array], which looks like a
-    /// list with one element. The stored type name decides, or else the form of that element. The shape is a PartsShape
-    /// if this build declares such a struct.
+    /// list with one element: [[1, 2]] is either an ImmutableArray of two numbers, or a list that holds one array.
+    /// The stored type name decides, or else the form of that element. The shape is a PartsShape if this build declares
+    /// such a struct.
     /// </summary>
     private bool WasArrayInStruct(JsonElement value, Shape shape, CollectionShape content, string? storedType)
     {

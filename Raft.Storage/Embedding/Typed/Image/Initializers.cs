@@ -19,6 +19,9 @@ namespace Raft.Storage.Typed;
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal sealed class Initializers
 {
+    // Passed in place of isExclusive, which is needed only to undo a constructor's changes to its arguments.
+    private const Func<object, bool>? WithoutUndo = null;
+
     private readonly ShapeCatalog _catalog;
     private readonly ObjectShape _shape;
     private readonly Candidate[] _constructors;
@@ -27,10 +30,10 @@ internal sealed class Initializers
     {
         (_catalog, _shape) = (catalog, shape);
 
-        // Copy constructors are excluded. A [JsonConstructor] is preferred, and then the fewest parameters.
+        // A [JsonConstructor] is preferred, and then the fewest parameters.
         _constructors = [.. shape.Type.GetConstructors(TypeFacts.Declared)
             .Select(constructor => (Constructor: constructor, Parameters: constructor.GetParameters()))
-            .Where(one => one.Parameters is not [{ } original] || original.ParameterType != shape.Type)
+            .Where(one => !IsCopyConstructor(one.Parameters, shape.Type))
             .OrderBy(one => (!one.Constructor.IsDefined(typeof(JsonConstructorAttribute)), one.Parameters.Length))
             .Select(one => new Candidate(one.Constructor, one.Parameters, SourcesOf(one.Parameters)))];
     }
@@ -46,14 +49,9 @@ internal sealed class Initializers
     /// The only public constructor, if the preferred one is hidden; otherwise empty. A hidden constructor may leave a
     /// new member unset that the public one initializes.
     /// </summary>
-    private Candidate[] PublicAlternative => field ??= PrefersHiddenConstructor
-        && Array.FindAll(_constructors, one => one.Constructor.IsPublic) is [{ } only] ? [only] : [];
+    private Candidate[] PublicAlternative => field ??= FindPublicAlternative();
 
-    private bool PrefersHiddenConstructor => _constructors is [{ Parameters: [], Constructor: var first }, ..]
-        && !first.IsPublic && !first.IsDefined(typeof(JsonConstructorAttribute));
-
-    private int[] SlotsOnlyPublicSets => field ??= PublicAlternative is not [{ } only] ? []
-        : [.. Enumerable.Range(0, _shape.Slots.Length).Where(slot => IsInitializedOnlyBy(only, slot))];
+    private int[] SlotsOnlyPublicSets => field ??= FindSlotsOnlyPublicSets();
 
     /// <summary>Runs the initializers of an object whose stored fields have been read.</summary>
     /// <param name="target">The object.</param>
@@ -85,16 +83,10 @@ internal sealed class Initializers
         object?[]? madeBySecondRun = null;
         for (int i = 0; i < slots.Length; i++)
         {
-            // Keep a wired object only if the constructor has created it, in which case a second run creates another.
-            if (arguments[i] is { } value && made[i] is { } wired && MayBeWired(slots[i], value, wired)
-                && IsInOneSlot(wired) && MadeBySecondRun(i) != wired)
-            {
+            if (arguments[i] is { } value && made[i] is { } wired && MustKeepWired(i, value, wired))
                 MoveContent(slots[i].Shape, value, wired);
-            }
             else if (isStored[i])
-            {
                 slots[i].Field.SetValue(target, stored[i]);
-            }
         }
 
         HasRun = true;
@@ -102,16 +94,21 @@ internal sealed class Initializers
 
         bool IsInOneSlot(object part) => made.Count(other => other == part) == 1;
 
-        object? MadeBySecondRun(int index)
+        bool MustKeepWired(int index, object storedPart, object madePart)
         {
+            if (!MayBeWired(slots[index], storedPart, madePart) || !IsInOneSlot(madePart))
+                return false;
+
+            // Keep the part only if the constructor has created it. To find out, run the constructor a second time, on
+            // a spare object: a part that it takes from elsewhere, such as a static field, is the same in both runs.
             madeBySecondRun ??= ValuesOf(Prototype(constructors, arguments, isExclusive));
-            return madeBySecondRun[index];
+            return madeBySecondRun[index] != madePart;
         }
     }
 
     /// <summary>Constructs a new object. Unlike <see cref="Run"/>, it does not undo changes to the arguments.</summary>
     /// <param name="arguments">For each slot, a value that the constructor may get and change.</param>
-    public object Prototype(object?[] arguments) => Prototype(_constructors, arguments, isExclusive: null);
+    public object Prototype(object?[] arguments) => Prototype(_constructors, arguments, WithoutUndo);
 
     /// <summary>
     /// Creates an object whose members were never set. If no constructor may run, or all reject zeros, the defaults of
@@ -152,6 +149,9 @@ internal sealed class Initializers
     private static CollectionShape? CollectionPartOf(Shape shape) =>
         (shape as ObjectShape)?.Collection ?? shape as CollectionShape;
 
+    private static bool IsCopyConstructor(ParameterInfo[] parameters, Type type) =>
+        parameters.Length == 1 && parameters[0].ParameterType == type;
+
     private static bool IsNamedLike(FieldInfo field, ParameterInfo parameter) =>
         field.SourceName().TrimStart('_').Equals(parameter.Name, StringComparison.OrdinalIgnoreCase);
 
@@ -170,8 +170,26 @@ internal sealed class Initializers
     private bool TryConstructWithDefaults(Candidate[] constructors, object target)
     {
         Exception? failure =
-            TryConstructors(constructors, target, new object?[_shape.Slots.Length], isExclusive: null);
+            TryConstructors(constructors, target, new object?[_shape.Slots.Length], WithoutUndo);
         return failure is null;
+    }
+
+    private Candidate[] FindPublicAlternative()
+    {
+        if (_constructors.Length == 0 || !_constructors[0].IsHidden)
+            return [];
+
+        Candidate[] publicOnes = Array.FindAll(_constructors, one => one.Constructor.IsPublic);
+        return publicOnes.Length == 1 ? publicOnes : [];
+    }
+
+    private int[] FindSlotsOnlyPublicSets()
+    {
+        if (PublicAlternative.Length == 0)
+            return [];
+
+        Candidate only = PublicAlternative[0];
+        return [.. Enumerable.Range(0, _shape.Slots.Length).Where(slot => IsInitializedOnlyBy(only, slot))];
     }
 
     private bool IsInitializedOnlyBy(Candidate only, int slot) =>
@@ -240,10 +258,12 @@ internal sealed class Initializers
             foreach (Slot slot in _shape.Slots)
                 slot.Field.SetValue(target, null);
 
-            // Without isExclusive, the constructor may change its arguments, so nothing is saved.
             List<(Shape Shape, object Copy, object Value)> saved = [];
-            foreach (int source in isExclusive is null ? [] : sources.Where(source => source >= 0))
-                SaveForUndo(arguments[source], isExclusive!, saved);
+            if (isExclusive is not null) // see WithoutUndo
+            {
+                foreach (int source in sources.Where(source => source >= 0))
+                    SaveForUndo(arguments[source], isExclusive, saved);
+            }
 
             try
             {
@@ -330,6 +350,9 @@ internal sealed class Initializers
     private sealed record Candidate(ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)
     {
         public ConstructorGuard Guard => field ??= new ConstructorGuard(Constructor);
+
+        public bool IsHidden =>
+            Parameters.Length == 0 && !Constructor.IsPublic && !Constructor.IsDefined(typeof(JsonConstructorAttribute));
 
         public bool RequiresArgumentFor(int slot) => ParameterOf(slot) is { HasDefaultValue: false };
 
