@@ -24,10 +24,11 @@ internal static class GroupDatabases
         return int.Parse(number, CultureInfo.InvariantCulture);
     }
 
-    /// <summary>The number that the leader of several members proposes, unless it is the founder.</summary>
+    /// <summary>Chooses between the leader's number and the group's, if Edited finds no edit.</summary>
     /// <remarks>
-    /// Until the group version announces the option, an edit cannot be told from a stale file. The higher number then
-    /// wins, because a lower one could hide keys.
+    /// If the group version announces the option, a difference without an edit means a stale file, so the group's
+    /// number stays. In earlier versions, an edit cannot be told from a stale file. The higher number then wins,
+    /// because a lower one could hide keys.
     /// </remarks>
     /// <param name="own">The number in the leader's configuration.</param>
     /// <param name="present">The number that the group uses now.</param>
