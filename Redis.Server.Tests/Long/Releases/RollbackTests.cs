@@ -33,7 +33,7 @@ internal sealed class RollbackTests(string release, int version, int groupCount)
             await _groups.AssignAsync("0 8191 1 0", "8192 16383 1 0");
 
         foreach ((TestCluster group, string tag) in _groups.Groups.Zip(Tags))
-            _loads[group] = new WriteLoad(group, writers: 1, keyPrefix: tag);
+            _loads[group] = new WriteLoad(group, writers: 1, keyPrefix: tag, RollingUpgrade.PaceMilliseconds);
     }
 
     [TearDown]

@@ -6,6 +6,9 @@ namespace Redis.Server.Tests.Releases;
 /// <param name="release">The commit of that release.</param>
 internal abstract class RollingUpgrade(string release)
 {
+    // The load runs for minutes. A faster one leaves a log whose replay can outlast a deadline on a busy machine.
+    public const int PaceMilliseconds = 50;
+
     protected TestCluster Cluster { get; private set; } = null!;
 
     /// <summary>The program of the earlier release.</summary>

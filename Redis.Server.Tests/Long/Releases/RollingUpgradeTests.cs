@@ -26,7 +26,7 @@ internal sealed class RollingUpgradeTests(string release, int version) : Rolling
         await Eventually.TrueAsync("the old version", async () => await VersionAsync(nodes[2]) == version);
         Assert.That(await nodes[0].AskAsync("ACL", "SETUSER", "ann", "on", ">pw", "~*", "+@all", "-flushall"),
             Is.EqualTo("+OK"));
-        await using WriteLoad load = new(Cluster, writers: 2);
+        await using WriteLoad load = new(Cluster, writers: 2, paceMilliseconds: PaceMilliseconds);
         await using ApplicationLoad application = new(Cluster);
         await load.ProgressAsync(100);
         await application.ProgressAsync();

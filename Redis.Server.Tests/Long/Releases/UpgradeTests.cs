@@ -13,7 +13,7 @@ internal sealed class UpgradeTests(string release) : RollingUpgrade(release)
     [Test]
     public async Task ASingleUpgradedNode_IsRefusedWithAMessage_AndCanGoBack()
     {
-        await using WriteLoad load = new(Cluster, writers: 2);
+        await using WriteLoad load = new(Cluster, writers: 2, paceMilliseconds: PaceMilliseconds);
         await load.ProgressAsync(100);
         TestNode node = await Cluster.FollowerAsync();
         await node.TerminateAsync();

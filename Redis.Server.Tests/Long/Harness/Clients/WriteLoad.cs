@@ -13,17 +13,17 @@ internal sealed class WriteLoad : IAsyncDisposable
     private const int PairsInFlight = 4;
     private const int KeysARead = 400;
 
-    private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(10);
-
     private readonly TestCluster _cluster;
+    private readonly TimeSpan _pace;
     private readonly CancellationTokenSource _stop = new();
     private readonly Writer[] _writers;
     private readonly Task[] _running;
     private int _acknowledged;
 
-    public WriteLoad(TestCluster cluster, int writers, string keyPrefix = "")
+    public WriteLoad(TestCluster cluster, int writers, string keyPrefix = "", int paceMilliseconds = 10)
     {
         _cluster = cluster;
+        _pace = TimeSpan.FromMilliseconds(paceMilliseconds);
         _writers = [.. Enumerable.Range(0, writers).Select(number => new Writer(number, keyPrefix))];
         _running = [.. _writers.Select(writer => Task.Run(() => RunAsync(writer)))];
     }
@@ -55,7 +55,7 @@ internal sealed class WriteLoad : IAsyncDisposable
 
     private async Task RunAsync(Writer writer)
     {
-        using PeriodicTimer pace = new(Pace);
+        using PeriodicTimer pace = new(_pace);
         TestClient? client = null;
         for (int node = writer.Number; !_stop.IsCancellationRequested; node++)
         {
