@@ -21,9 +21,12 @@ namespace Raft.Storage.Limping;
 /// </item>
 /// <item>It sends the next echoes, which carry this member's report (<see cref="EchoExchange"/>).</item>
 /// </list>
-/// A round is scheduled when echoes are needed (PollNeedForEchoes), or when the last round has left work
-/// unfinished (HasUnfinishedWork). An idle cluster therefore has no rounds.
-/// None of this bears on safety, because to Raft an ignored leader is a partitioned one.
+/// Each round runs from a one-shot timer. Rounds go on while clients use any member or a member is suspected, so an
+/// idle cluster has none.
+/// <para>
+/// If a slow leader does not hand over, the followers ignore its messages and elect another. That does not bear on
+/// safety, because to Raft it is a partition.
+/// </para>
 /// </remarks>
 internal sealed class LimpDetector
 {
@@ -112,6 +115,8 @@ internal sealed class LimpDetector
             return;
 
         WithdrawFindingsIfIdle(now);
+
+        // Start the rounds, unless they are running.
         if (PollNeedForEchoes(server, now))
             ScheduleRound(now);
     }
@@ -154,6 +159,7 @@ internal sealed class LimpDetector
         if (_peers.Find(from) is not { } peer)
             return;
 
+        // A peer's request starts the rounds at once, instead of at the next tick.
         _schedule.OnPeerReport(peer.Report, now);
         if (_schedule.IsRequestedByPeer)
             ScheduleRound(now);
@@ -189,6 +195,7 @@ internal sealed class LimpDetector
         if (PollNeedForEchoes(server, now))
             SendEchoes(server, now);
 
+        // The echoes just sent need another round to be judged, which keeps the rounds going.
         if (HasUnfinishedWork())
             ScheduleRound(now);
     }

@@ -8,10 +8,13 @@ namespace Raft.Storage.Limping;
 /// </summary>
 internal readonly record struct LimpVerdict
 {
-    /// <summary>The members that limp (run, but answer late or not at all), which may include this one.</summary>
+    /// <summary>
+    /// The mild grade, which causes a warning: the members that run, but often answer late or not at all. They may
+    /// include this one.
+    /// </summary>
     public ImmutableArray<LimpingMember> Limping { get; init; }
 
-    /// <summary>The ids of the members that a majority finds too slow to lead.</summary>
+    /// <summary>The severe grade: the ids of the limping members that a majority finds too slow to lead.</summary>
     public ImmutableArray<int> Slow { get; init; }
 
     /// <summary>
@@ -90,8 +93,8 @@ internal readonly record struct LimpVerdict
         || MajorityFinds(evidence, evidence.Leader, Finding.Slow);
 
     /// <summary>
-    /// Blames the network only on clear signs, and otherwise the processor. Replacements stop once two leaders in a row
-    /// have been slow for the same cause, so a load that follows the leader must always be given the same one.
+    /// Unlike a warning, this blames the processor when in doubt. An overload shows no clear sign at some leaders, and
+    /// it is recognized only if two leaders in a row are slow for the same cause.
     /// </summary>
     private static LimpCause FindLeadersCause(Evidence evidence)
     {

@@ -4,6 +4,16 @@ namespace Raft.Storage.Limping;
 /// The period after a slow leader's replacement. It shows whether that leader had a fault of its own, or whether a load
 /// follows the leadership, and makes the successor slow too. This class has no clock.
 /// </summary>
+/// <remarks>
+/// The end of the probation depends on the former leader:
+/// <list type="bullet">
+/// <item>If it recovers within DrainTime, the probation has its UsualLength.</item>
+/// <item>
+/// If it stays slow, the probation lasts until it has recovered, plus LoadMoveTime. That may be shorter or longer than
+/// usual. Had its clients' load kept it slow, that load would show at the successor by then.
+/// </item>
+/// </list>
+/// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
     // A load near the limit may need minutes to get the successor found slow.
@@ -18,14 +28,11 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     private readonly TimeSpan _drainedAt = beganAt + DrainTime;
     private readonly TimeSpan _usualEnd = beganAt + UsualLength;
 
-    // When the former leader was last found slow although it had had the time to drain its backlog.
+    // The latest round after _drainedAt that found the former leader slow; null if there was none.
     private TimeSpan? _faultSeenAt;
 
     public bool HasEnded(TimeSpan now)
     {
-        // A fault of the former leader suggests that the change was right, so the usual length no longer applies. But
-        // what looks like a fault may be the load of clients that are still connected to it. The probation therefore
-        // lasts while it stays slow, and then long enough for that load to show at the successor.
         if (_faultSeenAt is { } faultSeenAt)
             return now >= faultSeenAt + LoadMoveTime;
 

@@ -8,7 +8,7 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// The successor of a slow leader is on <see cref="Probation"/>. If it fails that, the cooldown begins. Every member
-/// keeps track of the cooldown, so it outlasts a restart or a transfer.
+/// keeps track of the cooldown in memory, so the others still observe it when one has restarted.
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 {
