@@ -3,8 +3,8 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Decides when echoes (pings between members) are sent: about ten times a second after a suspicion, a quarter as often
-/// while all is well, and not at all in an idle cluster.
+/// The one-shot timer of the next round of echoes (pings between members). Rounds follow each other about ten times a
+/// second after a suspicion, and a quarter as often while all is well.
 /// </summary>
 /// <param name="timer">Fires when the next round is due.</param>
 /// <param name="processor">Learns how punctually the timer fires.</param>
@@ -18,60 +18,19 @@ internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
     private static readonly TimeSpan LongInterval = TimeSpan.FromMilliseconds(400);
     private static readonly TimeSpan TimeUntilLongInterval = TimeSpan.FromSeconds(20);
 
-    private static readonly TimeSpan RecentUse = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan TimeUntilIdle = TimeSpan.FromSeconds(3);
 
     private (TimeSpan SetAt, TimeSpan Interval)? _runningTimer;
-    private TimeSpan _usedAt;
     private TimeSpan _echoedAt;
     private TimeSpan _suspectedAt;
     private double _jitter; // from 0 to 1
 
-    /// <summary>Whether this member has seen requests since its last echo.</summary>
-    public bool IsInUse { get; private set; }
-
-    /// <summary>Whether another member has asked this one to measure since its last echo.</summary>
-    public bool IsRequestedByPeer { get; private set; }
-
-    /// <summary>Whether this or another member has seen requests in the last seconds.</summary>
-    public bool WasRecentlyUsed(TimeSpan now) => now - _usedAt < RecentUse;
-
     /// <summary>Whether the echoes have stopped.</summary>
     public bool IsIdle(TimeSpan now) => _runningTimer is null && now - _echoedAt > TimeUntilIdle;
 
-    public void OnUse(TimeSpan now)
-    {
-        _usedAt = now;
-        IsInUse = true;
-    }
-
     public void UseShortInterval(TimeSpan now) => _suspectedAt = now;
 
-    /// <summary>
-    /// Records a peer's request to measure. This does not set <see cref="IsInUse"/>, because that flag is sent back to
-    /// the peers, and the members would keep each other awake for ever.
-    /// </summary>
-    public void OnPeerReport(EchoReport report, TimeSpan now)
-    {
-        if (report.Has(EchoFlags.InUse))
-        {
-            _usedAt = now;
-            IsRequestedByPeer = true;
-        }
-
-        if (report.Has(EchoFlags.Suspects))
-        {
-            UseShortInterval(now);
-            IsRequestedByPeer = true;
-        }
-    }
-
-    public void OnEchoSent(TimeSpan now)
-    {
-        IsInUse = false;
-        IsRequestedByPeer = false;
-        _echoedAt = now;
-    }
+    public void OnEchoSent(TimeSpan now) => _echoedAt = now;
 
     /// <summary>Starts the timer, unless it is running.</summary>
     public void StartTimer(bool isUrgent, TimeSpan now)

@@ -7,9 +7,19 @@ namespace Raft.Storage.Limping;
 /// about the same time. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// In an attempt, the leader first gets time to hand over, which costs clients the least and lets its leader-only work
-/// end. But the message that asks its successor to campaign can be stuck behind a backlog for many seconds. So the
-/// followers then force an election: they ignore the leader, as if it had died.
+/// A replacement has three stages.
+/// <list type="number">
+/// <item>Waiting (_slowSince): verdicts are against the leader, but no attempt is due yet.</item>
+/// <item>
+/// Hand-over (_attempt): the leader gets time to hand over, which costs clients the least and lets its leader-only work
+/// end.
+/// </item>
+/// <item>
+/// Forced election (Attempt.IgnoresLeader): the followers ignore the leader, as if it had died, because its message to
+/// the successor can be stuck behind a backlog for many seconds.
+/// </item>
+/// </list>
+/// An attempt ends only with a new term or at its deadline, so that a wavering verdict does not restart it.
 /// </remarks>
 internal sealed class LeaderReplacement(ILogger logger)
 {

@@ -21,8 +21,7 @@ namespace Raft.Storage.Limping;
 /// </item>
 /// <item>It sends the next echoes, which carry this member's report (<see cref="EchoExchange"/>).</item>
 /// </list>
-/// Each round runs from a one-shot timer. Rounds go on while clients use any member or a member is suspected, so an
-/// idle cluster has none.
+/// Rounds start when the <see cref="EchoDemand"/> wants echoes, and stop when a round leaves nothing to follow up.
 /// <para>
 /// If a slow leader does not hand over, the followers ignore its messages and elect another. That does not bear on
 /// safety, because to Raft it is a partition.
@@ -35,6 +34,7 @@ internal sealed class LimpDetector
 
     // Measuring
     private readonly EchoPeers _peers = new();
+    private readonly EchoDemand _demand;
     private readonly EchoSchedule _schedule;
     private readonly EchoExchange _exchange;
     private readonly PeerComparison _comparison;
@@ -63,6 +63,7 @@ internal sealed class LimpDetector
         _exchange = new EchoExchange(links, _peers, _comparison);
         _self = new SelfMonitor(replica, queues, _peers, processor);
         _replacement = new LeaderReplacement(options.Logger);
+        _demand = new EchoDemand(_peers, _exchange, _self.Waits, _replacement);
         replica.StateChanged += OnStateChanged;
     }
 
@@ -103,7 +104,7 @@ internal sealed class LimpDetector
     public bool IsRecovering(int node) => _peers.CanBeCompared && _recovering.Contains(node);
 
     /// <summary>Causes another round of echoes, even in an idle cluster.</summary>
-    public void RequestEchoes() => _schedule.OnUse(Now);
+    public void RequestEchoes() => _demand.OnRequests(Now);
 
     public void OnTick(RaftServer server)
     {
@@ -115,9 +116,8 @@ internal sealed class LimpDetector
             return;
 
         WithdrawFindingsIfIdle(now);
-
-        // Start the rounds, unless they are running.
-        if (PollNeedForEchoes(server, now))
+        RecordNewRequests(server, now);
+        if (_demand.WantsEchoes(now))
             ScheduleRound(now);
     }
 
@@ -159,9 +159,12 @@ internal sealed class LimpDetector
         if (_peers.Find(from) is not { } peer)
             return;
 
-        // A peer's request starts the rounds at once, instead of at the next tick.
-        _schedule.OnPeerReport(peer.Report, now);
-        if (_schedule.IsRequestedByPeer)
+        _demand.OnPeerReport(peer.Report, now);
+        if (peer.Report.Has(EchoFlags.Suspects))
+            _schedule.UseShortInterval(now);
+
+        // OnTick would notice this demand too, but later.
+        if (_demand.IsAskedByPeer)
             ScheduleRound(now);
     }
 
@@ -192,43 +195,24 @@ internal sealed class LimpDetector
         AdvanceReplacement(server, verdict, now);
         UpdateReadiness(server, verdict, now);
 
-        if (PollNeedForEchoes(server, now))
+        RecordNewRequests(server, now);
+        if (_demand.WantsEchoes(now))
             SendEchoes(server, now);
 
-        // The echoes just sent need another round to be judged, which keeps the rounds going.
-        if (HasUnfinishedWork())
+        bool needsFollowUp = _comparison.HasEchoesInFlight || _replacement.IsUnderWay;
+        if (needsFollowUp)
             ScheduleRound(now);
     }
 
-    /// <summary>Records any new requests of clients, and returns whether there is a reason to send echoes.</summary>
-    private bool PollNeedForEchoes(RaftServer server, TimeSpan now)
+    private void RecordNewRequests(RaftServer server, TimeSpan now)
     {
         if (_self.PollNewRequests(server))
-            _schedule.OnUse(now);
-
-        return _schedule.IsInUse // this member has had requests since its last echo
-            || _schedule.IsRequestedByPeer // a peer has had requests, or has a suspicion
-            || HasSuspicion(now)
-            || _exchange.CanReachNewPeer();
+            _demand.OnRequests(now);
     }
 
-    private bool HasUnfinishedWork() => _comparison.HasEchoesInFlight || _replacement.IsUnderWay;
-
-    /// <summary>A suspicion keeps the echoes going between requests, so that light use reaches a verdict.</summary>
-    private bool HasSuspicion(TimeSpan now)
-    {
-        if (!_schedule.WasRecentlyUsed(now))
-            return false;
-
-        return _self.Waits.HasRecentWaits || _replacement.IsPending || _peers.All.Exists(static peer => peer.IsSuspect);
-    }
-
-    /// <summary>Rounds follow each other more quickly while a member is suspected, or is recovering.</summary>
-    private void ScheduleRound(TimeSpan now)
-    {
-        bool isUrgent = HasSuspicion(now) || !_recovering.IsEmpty;
-        _schedule.StartTimer(isUrgent, now);
-    }
+    /// <summary>Does nothing if a round is scheduled already. Urgency only chooses the shorter interval.</summary>
+    private void ScheduleRound(TimeSpan now) =>
+        _schedule.StartTimer(isUrgent: _demand.HasSuspicion(now) || !_recovering.IsEmpty, now);
 
     private Evidence CollectEvidence(RaftServer server, TimeSpan now)
     {
@@ -297,7 +281,8 @@ internal sealed class LimpDetector
     private void SendEchoes(RaftServer server, TimeSpan now)
     {
         UpdateOwnReport(server, now);
-        _self.AskPeersToMeasure(_schedule.IsInUse, HasSuspicion(now));
+        _self.AskPeersToMeasure(_demand.HasNewRequests, _demand.HasSuspicion(now));
+        _demand.OnEchoSent();
         _schedule.OnEchoSent(now);
         _exchange.Send(_self.Report, _replacement.Leader, selfLimps: _limping.Contains(server.NodeId), now);
     }

@@ -48,12 +48,12 @@ internal static class PeerFindings
     private static bool IsWorseThan(EchoPeer peer, EchoPeer other, int echoes)
     {
         // A very bad link is no standard.
-        if (other.HasStoppedAnswering || other.Late.LatencySpikes > Thresholds.ManySpikes)
+        if (other.HasStoppedAnswering || HasSevereLoss(other))
             return false;
 
         // If the other link loses packets too, the peer must be late more often than any loss explains.
         double share = peer.Late.ShareOf(echoes);
-        if (other.Late.LatencySpikes > Thresholds.SeveralSpikes && share < Thresholds.NearlyAlwaysLate)
+        if (HasHeavyLoss(other) && share < Thresholds.NearlyAlwaysLate)
             return false;
 
         // Even a lossy link has lucky seconds, so its average counts as well.
@@ -73,13 +73,19 @@ internal static class PeerFindings
             return true;
 
         // Otherwise, enough other links must show no sign of a loss.
-        int votersWithoutSpike = 0;
+        int votersWithoutLoss = 0;
         foreach (EchoPeer other in peers.All)
         {
-            if (other != peer && other.Member.IsVoter && other.Late.LatencySpikes <= Thresholds.OneSpike)
-                votersWithoutSpike++;
+            if (other != peer && other.Member.IsVoter && !HasAnyLoss(other))
+                votersWithoutLoss++;
         }
 
-        return votersWithoutSpike >= peers.BetterVotersNeeded;
+        return votersWithoutLoss >= peers.BetterVotersNeeded;
     }
+
+    private static bool HasAnyLoss(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.OneSpike;
+
+    private static bool HasHeavyLoss(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.SeveralSpikes;
+
+    private static bool HasSevereLoss(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.ManySpikes;
 }

@@ -5,14 +5,9 @@ namespace Raft.Storage.Limping;
 /// follows the leadership, and makes the successor slow too. This class has no clock.
 /// </summary>
 /// <remarks>
-/// The end of the probation depends on the former leader:
-/// <list type="bullet">
-/// <item>If it recovers within DrainTime, the probation has its UsualLength.</item>
-/// <item>
-/// If it stays slow, the probation lasts until it has recovered, plus LoadMoveTime. That may be shorter or longer than
-/// usual. Had its clients' load kept it slow, that load would show at the successor by then.
-/// </item>
-/// </list>
+/// A former leader that recovers at once was probably overloaded, so its successor is watched for minutes. One that
+/// stays slow is probably faulty, so a long watch would only blame the successor for an unrelated fault. The probation
+/// then ends a few seconds after the former leader has recovered, which still catches a load that moves late.
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
@@ -29,12 +24,12 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     private readonly TimeSpan _usualEnd = beganAt + UsualLength;
 
     // The latest round after _drainedAt that found the former leader slow; null if there was none.
-    private TimeSpan? _faultSeenAt;
+    private TimeSpan? _stillSlowAt;
 
     public bool HasEnded(TimeSpan now)
     {
-        if (_faultSeenAt is { } faultSeenAt)
-            return now >= faultSeenAt + LoadMoveTime;
+        if (_stillSlowAt is { } stillSlowAt)
+            return now >= stillSlowAt + LoadMoveTime;
 
         return now >= _usualEnd;
     }
@@ -55,7 +50,7 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
         return hasFormerLeaderRecovered;
     }
 
-    /// <summary>Records whether the former leader seems faulty, which decides when the probation ends.</summary>
+    /// <summary>Records whether the former leader stays slow, which decides when the probation ends.</summary>
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
         // If it leads again, the load may explain why it is slow.
@@ -63,6 +58,6 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
             return;
 
         if (now >= _drainedAt && verdict.Slow.Contains(formerLeader))
-            _faultSeenAt = now;
+            _stillSlowAt = now;
     }
 }

@@ -16,15 +16,16 @@ internal static class WaitComparison
         if (evidence.Self.Id == evidence.Leader)
             return waitsLong && evidence.IsElectionForced;
 
-        // At a follower that limps, a long wait is proof enough. The others' reports may be stuck behind its backlog.
-        if (waitsLong && evidence.IsSelfKnownToLimp)
-            return true;
+        if (!evidence.IsSelfKnownToLimp)
+            return WaitsLongerThanOthers(evidence, Thresholds.LongWait);
 
-        return WaitsLongerThanOthers(evidence);
+        // A follower that limps needs less evidence. A long wait counts without a comparison, because the others'
+        // reports may be stuck behind its backlog. With a comparison, a shorter wait counts.
+        return waitsLong || WaitsLongerThanOthers(evidence, Thresholds.LongWaitWhileLimping);
     }
 
-    /// <summary>Whether the others are much faster, and this follower's wait is long enough to matter.</summary>
-    private static bool WaitsLongerThanOthers(Evidence evidence)
+    /// <summary>Whether the others are much faster, and this follower's wait has reached the limit.</summary>
+    private static bool WaitsLongerThanOthers(Evidence evidence, TimeSpan limit)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || leader.ReportAge > Thresholds.MaxLeaderReportAge)
             return false;
@@ -32,13 +33,11 @@ internal static class WaitComparison
         if (!IsMuchFaster(leader.Report, evidence))
             return false;
 
-        // Asking for a fast majority ensures that only a minority turns unready. A voter without a current report is
-        // presumed fast, because the leader, which was just found fast, needs a majority for each commit.
+        // Clients need a fast majority to go to. The leader's short wait suggests that there is one, so only current
+        // reports can show otherwise.
         if (!evidence.Configuration.HasMajority(evidence, IsMuchFasterOrUnknown))
             return false;
 
-        // At a follower that limps, a shorter wait already matters.
-        TimeSpan limit = evidence.IsSelfKnownToLimp ? Thresholds.LongWaitWhileLimping : Thresholds.LongWait;
         TimeSpan distanceAllowance = Thresholds.WaitFactor * leader.UsualRoundTrip;
         return WaitsAtLeast(evidence, limit + distanceAllowance);
     }
