@@ -93,8 +93,8 @@ internal readonly record struct LimpVerdict
         || MajorityFinds(evidence, evidence.Leader, Finding.Slow);
 
     /// <summary>
-    /// Unlike a warning, this blames the processor when in doubt. An overload shows no clear sign at some leaders, and
-    /// it is recognized only if two leaders in a row are slow for the same cause.
+    /// The result selects a <see cref="ReplacementCooldown"/>, of which there is one for each cause. An overloaded
+    /// leader is not always starved, but must always get the processor's cooldown. So the processor is the default.
     /// </summary>
     private static LimpCause FindLeadersCause(Evidence evidence)
     {
