@@ -195,7 +195,10 @@ internal sealed class DeterminismCheck<TResult>
             machine.ActiveVersion = version;
     }
 
-    /// <summary>Like DigestOf, but without bytes that a restored state keeps in the earlier build's encoding.</summary>
+    /// <summary>
+    /// A digest that does not depend on which build wrote the restored snapshot. With a custom serializer, it leaves
+    /// out the commands of timers: restored ones keep the earlier build's bytes, which a replay may encode differently.
+    /// </summary>
     private static UInt128? DeployDigestOf(IStateMachine<TResult> machine, bool coversAllFields = false) =>
         (machine as INodeBound<TResult>)?.CaptureDeployDigest(coversAllFields) is { } write
             ? StateMachineDigests<TResult>.Hash(write) : DigestOf(machine);
@@ -315,7 +318,10 @@ internal sealed class DeterminismCheck<TResult>
         return DigestOf(restored) == DigestOf(replayed) ? null : "a restored state differs from the one that was saved";
     }
 
-    /// <summary>Whether a node's final state is known to differ from the replay.</summary>
+    /// <summary>
+    /// True if a node's final state differs from the replay. False if they match, and also if they could not be
+    /// compared. A failure to save, restore or digest another build's state is recorded as a gap.
+    /// </summary>
     private bool Differs(FinalState state, FinalState newest, IStateMachine<TResult> replayed)
     {
         bool isComparable =

@@ -57,7 +57,10 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     // False between entries: a command that bypasses the log runs on one node only, and must not be recorded.
     private bool _isInEntry;
 
-    /// <summary>Whether the key holds a value to which nothing can be appended. Thread-safe.</summary>
+    /// <summary>
+    /// Whether events are being dropped, because the key holds another type or a stream whose ids are used up. Thread-
+    /// safe.
+    /// </summary>
     public bool IsStalled { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>Whether the key holds the stream, and events are appended to it. Thread-safe.</summary>
@@ -194,6 +197,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             context.Keyspace.SignalModified(_key, EventClass.Generic, "del"u8);
         }
 
+        // Even if the stream was not deleted above, it may be missing already, or the command may remove it. So the
+        // pending events are always dropped, and the reset tells consumers of that loss.
         _pending.Clear(); // AppendIfMany would create the stream again
         Reset("stream"u8);
         return true;
@@ -327,6 +332,8 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     {
         RedisValue value = keyspace.Peek(_key);
         StreamValue? stream = value.Object as StreamValue;
+        // Intact means that the stream ends with our last event, and that no event has been dropped since. IsStalled
+        // still has its earlier value here, and is then decided anew. A missing key is no stall: it is created below.
         bool isIntact = !IsStalled && stream?.LastId == _lastEventId;
         IsStalled = !isIntact && !value.IsNone && !CanAppendTo(stream);
         if (IsStalled)

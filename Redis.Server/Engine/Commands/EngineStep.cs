@@ -5,8 +5,10 @@ namespace Redis.Server.Engine.Commands;
 
 /// <summary>One step of the engine: a log entry, with the waiters and expiries that it triggers, or a read.</summary>
 /// <remarks>
-/// A step has two times, in milliseconds: cluster time (<c>context.Now</c>), which only entries advance, and
-/// <c>LeaderClockNow</c>, which may be later in a read.
+/// Times are in milliseconds. <c>Now</c> is cluster time, which only entries advance. <c>Databases.Clock</c> is the
+/// leader's wall clock during a read, and otherwise 0. <c>LeaderClockNow</c> is the later of the two.
+/// <c>Databases.LeaderClock</c> equals Clock during a read's first run, and is otherwise 0. It serves to detect keys
+/// that have expired since Now.
 /// </remarks>
 internal sealed class EngineStep(CommandContext context)
 {
@@ -48,8 +50,8 @@ internal sealed class EngineStep(CommandContext context)
     public long LeaderClockNow => Math.Max(context.Now, _databases.Clock);
 
     /// <summary>
-    /// Whether the running read may be proposed as a log entry. True only on the leader, and only on the read's first
-    /// run (see <see cref="WillRunAgain"/>).
+    /// Whether the running read may be proposed as a log entry. True only on its first run (see <see
+    /// cref="WillRunAgain"/>), and only on the leader, because reads on a follower set SkipsWriteBack.
     /// </summary>
     public bool MayWriteBack => IsFirstRunOfRead && !context.Request.SkipsWriteBack;
 
@@ -86,10 +88,13 @@ internal sealed class EngineStep(CommandContext context)
     {
         get
         {
+            // Forking began in the same group version as the memory budget.
             if (context.Version >= GroupVersion.MemoryBudget)
                 return Random.Fork(); // advances the entry's generator once, however much the reply draws
 
-            // Older logs must keep their results.
+            // Older logs must keep their results. There, a reply to a script uses the entry's generator, since every
+            // node builds it in full. The exception is a reply that RAFT.ONCE captures and may drop midway
+            // (MayTruncate).
             bool allNodesDrawAlike = context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply);
             return allNodesDrawAlike ? Random : Random.Copy();
         }

@@ -17,8 +17,9 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 /// <remarks>
 /// A key has two sizes. The counted size is for the memory limits, and is the same in all forms. The nominal size is
-/// for MEMORY USAGE, and in a slot it changes only when the log entry ends. A long record must report the same as a
-/// slot, which such a value had up to release 0.3.0. It therefore gets a slot while a log entry changes its size.
+/// for MEMORY USAGE, and in a slot it changes only when the log entry ends. Up to release 0.3.0, the values of long
+/// records were in slots. Their nominal size must not differ between releases, because a script can read it. So while a
+/// log entry resizes such a value, the value gets a slot, which keeps the old size until the entry ends.
 /// </remarks>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
@@ -419,6 +420,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         int slackDivisor = _keepsBuffersTight ? 8 : 4; // an eighth or a quarter of a reused buffer may stay unused
         if (old.CanHold(packed, slackDivisor))
         {
+            // MarkModified is not needed: the string keeps its buffer, so there is nothing to repack and its nominal
+            // size stays the same. SetString updates the counted size.
             RedisValue value = old.Overwrite(packed);
             if (entry.IsOutOfLine)
                 _outOfLine[entry.OutOfLineIndex].Value = value;

@@ -85,7 +85,10 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// <summary>The reply of an aborted EXEC, and of a blocking command that received nothing.</summary>
     public byte[] NullReply => ProtocolVersion == 3 ? Resp3Null : Resp2Null;
 
-    /// <summary>A pop's header, which also tells other nodes the RESP version of its reply.</summary>
+    /// <summary>
+    /// The log entry prefix for a pop (such as LPOP), which also gives the client's RESP version. Other nodes build the
+    /// reply and keep it in their snapshots, because this node cannot compute it if a snapshot replaces the entry.
+    /// </summary>
     public byte[]? HeaderOfPop(byte[]? userHeader, int groupVersion)
     {
         if (ProtocolVersion == 2 || groupVersion < GroupVersion.PopReplies)
@@ -111,6 +114,8 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
         if (OriginalCommands?.ElementAtOrDefault(position) is not ({ } command, var frame))
             return null;
 
+        // Only this node runs a local command, so only such a command can have a placeholder. If it has none, returning
+        // the original does no harm.
         return command.Has(CommandFlags.Local) ? frame : null;
     }
 

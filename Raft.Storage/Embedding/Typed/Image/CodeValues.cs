@@ -6,7 +6,7 @@ namespace Raft.Storage.Typed;
 /// Handles values that are code: a comparer made from a lambda, or a <see cref="Lazy{T}"/> that has not run. The name
 /// of such a method may change with each build, so it cannot be stored. An image (a serialized value) instead records
 /// where the program creates equivalent code: in the constructor of the object that holds the value, or in the initial
-/// state.
+/// state. The catalog gives each type's shape, which describes how its values appear in an image.
 /// </summary>
 internal static class CodeValues
 {
@@ -26,7 +26,8 @@ internal static class CodeValues
     {
         Initializers initializers = ((ObjectShape)catalog.Of(holder.GetType())).Initializers;
 
-        // The constructor must not get hold of live objects that it could change.
+        // The prototype is a new object of the holder's type, which shows what the constructor creates. The constructor
+        // gets only the holder's immutable values, because it could change the others.
         object prototype = initializers.Prototype(Array.ConvertAll(initializers.ValuesOf(holder),
             value => value is not null && catalog.Of(value.GetType()).IsDeeplyImmutable ? value : null));
         object? made = slot.Field.GetValue(prototype);

@@ -7,8 +7,10 @@ using System.Reflection;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Supports a member whose collection type has changed between builds. It creates collections that are stored as fields
-/// or parts, such as LinkedList and ImmutableArray, from the elements of any other collection.
+/// Supports a member whose collection type has changed between builds. A shape describes how a type is stored, and a
+/// Place is a field, element or root with its declared type. Some collections are stored as their fields (LinkedList)
+/// or as parts, the arguments from which they can be created again (ImmutableArray). This class creates those from the
+/// elements of any other collection.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = Missing)]
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Missing)]
@@ -21,7 +23,9 @@ internal static class Sequences
     private static readonly Type[] ArraysInStructs =
         [typeof(ImmutableArray<>), typeof(Memory<>), typeof(ReadOnlyMemory<>)];
 
-    // Maps a class to the collection that its constructor takes, and an interface to the class that implements it.
+    // Holds two mappings, both to the collection into which the stored elements are read. A class maps to the
+    // collection that its constructor takes (for ContentOf). An interface maps to a class that implements it (for
+    // ClassFor).
     private static readonly Dictionary<Type, Type> Sources = new()
     {
         [typeof(LinkedList<>)] = typeof(List<>),
