@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 
 namespace Raft.Core.Tests.Planted;
@@ -45,7 +46,7 @@ internal static class ChildProcess
         {
             return process.TotalProcessorTime;
         }
-        catch (InvalidOperationException)
+        catch (Exception exception) when (exception is InvalidOperationException or Win32Exception)
         {
             return TimeSpan.Zero; // it has just ended
         }
