@@ -21,7 +21,9 @@ namespace Raft.Storage.Limping;
 /// </item>
 /// <item>It sends the next echoes, which carry this member's report (<see cref="EchoExchange"/>).</item>
 /// </list>
-/// Rounds start when the <see cref="EchoDemand"/> wants echoes, and stop when a round leaves nothing to follow up.
+/// The first round is scheduled when there is an <see cref="EchoDemand"/>, as noticed at a tick or in a peer's echo.
+/// Each round schedules the next, until it has neither echoes to judge nor a replacement to finish. The interval is
+/// shorter while any member has a suspicion.
 /// <para>
 /// If a slow leader does not hand over, the followers ignore its messages and elect another. That does not bear on
 /// safety, because to Raft it is a partition.
@@ -103,7 +105,7 @@ internal sealed class LimpDetector
     /// <summary>Whether a member has limped, and the echoes have yet to show that it is healthy again.</summary>
     public bool IsRecovering(int node) => _peers.CanBeCompared && _recovering.Contains(node);
 
-    /// <summary>Causes another round of echoes, even in an idle cluster.</summary>
+    /// <summary>Causes another round of echoes even in an idle cluster, by counting as a client's request.</summary>
     public void RequestEchoes() => _demand.OnRequests(Now);
 
     public void OnTick(RaftServer server)

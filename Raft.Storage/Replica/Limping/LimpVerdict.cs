@@ -34,7 +34,10 @@ internal readonly record struct LimpVerdict
     /// </summary>
     public bool ShouldReplaceLeader { get; init; }
 
-    /// <summary>Whether this member would go along with an election if the leader failed to hand over.</summary>
+    /// <summary>
+    /// Whether this member enters the stage of a forced election if the leader fails to hand over. In that stage, a
+    /// follower ignores the leader, and the leader may report itself as unready.
+    /// </summary>
     public bool MayForceElection { get; init; }
 
     /// <inheritdoc cref="EchoReport.WorkLimit"/>
@@ -93,8 +96,8 @@ internal readonly record struct LimpVerdict
         || MajorityFinds(evidence, evidence.Leader, Finding.Slow);
 
     /// <summary>
-    /// The result selects a <see cref="ReplacementCooldown"/>, of which there is one for each cause. An overloaded
-    /// leader is not always starved, but must always get the processor's cooldown. So the processor is the default.
+    /// Blames the network only if the leader has processor time to spare, and sees delays that its process does not
+    /// explain. Anything else may be overload, which counts as Processor.
     /// </summary>
     private static LimpCause FindLeadersCause(Evidence evidence)
     {
@@ -133,8 +136,7 @@ internal readonly record struct LimpVerdict
                 return false;
         }
 
-        // The slow leader casts no vote against itself. It assumes that the others force the election, so that it stops
-        // reporting itself as ready at that time.
+        // The slow leader casts no vote against itself. It enters the stage along with the others.
         if (evidence.Self.Id == evidence.Leader)
             return true;
 
