@@ -18,7 +18,8 @@ internal enum SnapshotUrgency
 /// <summary>Decides when a snapshot is due, and how long to pause after an attempt has failed.</summary>
 /// <remarks>
 /// The server takes a snapshot when the log exceeds a size. RaftNode sets a SnapshotInterval instead, and takes one
-/// whenever the log has grown by that many bytes.
+/// whenever the log has grown by that many bytes. A "reader" is a consumer of the log outside the cluster, such as an
+/// archiver, which loses the entries that are compacted before it has read them.
 /// </remarks>
 internal sealed class SnapshotSchedule(
     RaftReplica replica, ApplyLoop loop, ISnapshotFormat format, ReplicaOptions options)
@@ -140,6 +141,8 @@ internal sealed class SnapshotSchedule(
         if (!mayBeDue || !MayRetry())
             return SnapshotUrgency.None;
 
+        // The log can still be over its limit after a capture. Requiring growth by a quarter of the limit keeps such a
+        // log from causing one snapshot after another.
         long limit = replica.Disk.LogLimit;
         if (size > limit && growth > limit / 4)
             return SnapshotUrgency.Immediate;
@@ -154,6 +157,8 @@ internal sealed class SnapshotSchedule(
     /// </summary>
     private SnapshotUrgency UrgencyBySize(long size)
     {
+        // SpaceForLog is the log's share of the disk, and LogLimit is the configured size, capped at that share.
+        // So limit <= urgentSize <= hardLimit.
         long limit = replica.Disk.LogLimit;
         if (size <= limit || !MayRetry())
             return SnapshotUrgency.None;
@@ -186,8 +191,9 @@ internal sealed class SnapshotSchedule(
         server => server.IsSendingSnapshot || (size > replica.Disk.LogLimit / 2 && IsReaderLagging()), false);
 
     /// <summary>
-    /// Within a step: whether an outside reader of the log, such as an archiver, needs more entries than compaction is
-    /// likely to keep (<see cref="SnapshotManager.RetainAfter"/>). That is assumed to be a third of the log's entries.
+    /// Within a step: whether a reader needs more entries than compaction is likely to keep. The exact bound is in
+    /// bytes: half of the log's limit (<see cref="SnapshotManager.RetainAfter"/>). This method only counts entries, and
+    /// uses a third of those now in the log as a rough estimate of that bound.
     /// </summary>
     private bool IsReaderLagging()
     {
