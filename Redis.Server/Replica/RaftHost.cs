@@ -28,6 +28,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         ServerOptions options, CommandContext context, UserDirectory users, TransportDialer dial,
         ILoggerFactory loggers, bool isOffline = false)
     {
+        // There are three stages, because ApplyLoop, Self, Replica and Snapshots are shortcuts into Consensus.
+        // Stage 1 creates Consensus. Capacity needs the replica, which does not exist yet, so it gets a lambda.
         _options = options;
         _context = context;
         Status = new NodeStatus { IsOffline = isOffline };
@@ -42,6 +44,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         RaftTracing tracing = new(() => options.Raft.Trace, loggers.CreateLogger("Raft.Trace"));
         Mesh = new PeerMesh(this, tracing, loggers.CreateLogger<PeerMesh>());
         Consensus = new Consensus(engine, Mesh, Status, Capacity, Meter, users, Hooks, options);
+
+        // Stage 2: ApplyLoop and Self now exist. Create what the replica needs, and then the replica.
         RdbLoader loader = new(context, ApplyLoop, options, _logger);
         SnapshotFormat = new RdbSnapshots(ApplyLoop, loader, Status, Consensus.ElectionPause, Self, Consensus.Group,
             Capacity.Snapshot, context, options);
@@ -56,6 +60,8 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         RegisterReleasableMemory(context, digests);
         HoldHost holdHost = new(Consensus, Status, context.Table, RestartSoon, _logger);
         Consensus.CreateReplica(NewReplicaOptions(holdHost, digests, tracing, loggers), SnapshotFormat);
+
+        // Stage 3: Replica and Snapshots now exist too. Create the remaining components, and subscribe to events.
         DataOptionsProposer = new DataOptionsProposer(options, context, Consensus);
         GroupOptions = new GroupOptions(options, context, Consensus, DataOptionsProposer, Self, Status, _logger);
         _upgrade = new GroupUpgrade(context, Consensus, Mesh, options);
@@ -188,7 +194,11 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         return isInLog ? log.TermAt(index) : 0;
     }, 0L);
 
-    /// <summary>Visits entries that are in memory, and returns whether the log still has the first one.</summary>
+    /// <summary>Visits consecutive entries of the log, beginning at the given index.</summary>
+    /// <returns>
+    /// True if the log has the first entry, false if it does not, and null if Raft is not running. While a large first
+    /// entry is being loaded from disk, the result is true but nothing is visited, so the caller must call again.
+    /// </returns>
     public bool? ReadLog(long first, int maxCount, long maxBytes, Action<LogEntry> visit)
     {
         // Reading or copying a large entry under the consensus lock would hold up the heartbeats.

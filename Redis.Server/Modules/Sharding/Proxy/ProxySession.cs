@@ -1,6 +1,6 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>A request that is about to be relayed.</summary>
+/// <summary>A request that is about to be relayed to another shard group's leader ("the leader" below).</summary>
 /// <param name="Traits">How the leader must treat it.</param>
 /// <param name="Bytes">A command's frame, or a transaction's payload.</param>
 /// <param name="QueueNumber">Its sequence number among all requests of its client.</param>
@@ -68,7 +68,7 @@ internal sealed class ProxySession(long id, RequestQueue queue)
 
     /// <summary>
     /// Records a relayed WATCH, and returns <see cref="ProxyTraits.BeginsWatch"/> if it is the transaction's first.
-    /// Only the other group sees changes to the watched keys, so an EXEC that runs outside this session could not check
+    /// The keys are watched at the leader, not here, so an EXEC that runs outside this session could not check
     /// them. The local watch set is therefore marked dirty, which makes such an EXEC abort.
     /// </summary>
     public ProxyTraits Watch(WatchSet watches)
@@ -94,7 +94,7 @@ internal sealed class ProxySession(long id, RequestQueue queue)
 
     /// <summary>
     /// Disconnects the client, because the outcome of its requests is unknown. A client with subscriptions stays
-    /// connected, and gets an error instead.
+    /// connected, and gets the errors with which the caller, <c>ProxyLink</c>, fails all requests in flight.
     /// </summary>
     public void OnLinkBroken()
     {
@@ -104,10 +104,13 @@ internal sealed class ProxySession(long id, RequestQueue queue)
     }
 
     /// <summary>
-    /// Whether any request keeps waiting although its timeout has passed. Blocking commands do not count, because the
-    /// other group ends them itself. As long as the remote node replies to any client, it enforces
-    /// <see cref="OutageRules"/> itself, so only the time since the link's last reply counts.
+    /// Whether <see cref="OutageRules"/> lets any request, such as a pop, wait beyond its timeout. If so, the link does
+    /// not time this session out, and stays open for the reply even if another link has replaced it.
     /// </summary>
+    /// <remarks>
+    /// Blocking commands do not count, because the leader ends them. As long as the leader replies to any client, it
+    /// enforces the rules itself, so only the time since the link's last reply counts.
+    /// </remarks>
     public bool WaitsPastTimeout(TimeSpan timeout, long lastReplyAt) => !Queue.Lifecycle.IsGone && Calls.Any(call =>
         !call.MayBlock && OutageRules.Waits(
             OutageRules.EventAfter(Platform.TickCount - Math.Max(call.SentAt, lastReplyAt), timeout), call.Policy));
