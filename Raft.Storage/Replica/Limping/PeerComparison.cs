@@ -8,8 +8,14 @@ namespace Raft.Storage.Limping;
 /// <remarks>
 /// Four delays are allowed for, because another leader would not cure them or the operator has chosen them: the peer's
 /// usual distance, the load on its processor, a member that it helps to catch up, and the data that it has delivered
-/// ahead of its answer. To learn how long the other voters would need for that data, an occasional echo asks them for a
-/// padded reply.
+/// ahead of its answer (its backlog). The allowance for a backlog is the time that another voter would need to send it.
+/// That time is learned over several echoes:
+/// <list type="number">
+/// <item>RecordLateAnswers sees an answer that seems late behind a backlog, and sets _shouldPadNextEcho.</item>
+/// <item>Begin makes the next echo ask for replies with extra bytes (padding), at most once per PaddingInterval.</item>
+/// <item>The extra time that such a reply takes becomes its sender's PaddingTime, which is zero until then.</item>
+/// <item>For later echoes, TimeToSendAsLeader scales that time to the size of the backlog.</item>
+/// </list>
 /// </remarks>
 internal sealed class PeerComparison(EchoPeers peers)
 {
@@ -23,7 +29,7 @@ internal sealed class PeerComparison(EchoPeers peers)
     private long _sentCount;
     private long _judgedCount;
     private TimeSpan _nextPaddingAt = TimeSpan.MinValue;
-    private bool _needsPadding;
+    private bool _shouldPadNextEcho;
 
     public bool HasEchoesInFlight => _judgedCount < _sentCount;
 
@@ -35,8 +41,8 @@ internal sealed class PeerComparison(EchoPeers peers)
     public int Begin(TimeSpan now, out bool isPadded)
     {
         Invariant.Check(HasFreeSlot, "the oldest echo is judged before its slot is reused");
-        isPadded = _needsPadding && now >= _nextPaddingAt;
-        _needsPadding = false;
+        isPadded = _shouldPadNextEcho && now >= _nextPaddingAt;
+        _shouldPadNextEcho = false;
         if (isPadded)
             _nextPaddingAt = now + PaddingInterval;
 
@@ -48,7 +54,7 @@ internal sealed class PeerComparison(EchoPeers peers)
 
     public void OnReply(EchoPeer peer, Echo echo, TimeSpan now)
     {
-        // A time in the future is from an earlier run of this node, which had another clock.
+        // A reply repeats its echo's SentAt. One in the future is from an earlier run of this node, with another clock.
         if (echo.SentAt <= now)
             peer.OnReply(FindSlot(echo), echo, now);
     }
@@ -118,13 +124,14 @@ internal sealed class PeerComparison(EchoPeers peers)
                 continue;
             }
 
-            // An answer that seems late may only have queued behind the peer's other data. It is then judged again
-            // with an allowance for that backlog, which padded replies keep up to date.
+            // First judge without the backlog. If the answer then seems late, the allowance matters, so the other
+            // voters' PaddingTime is to be measured again.
             long backlogBytes = peer.BytesDuring(slot);
             bool seemsLate = IsLate(peer, slot, backlogBytes: 0, now);
             if (seemsLate && backlogBytes >= MinBacklogBytes)
-                _needsPadding = true;
+                _shouldPadNextEcho = true;
 
+            // Then decide with the allowance for the backlog, from the times measured so far.
             bool isLate = seemsLate && IsLate(peer, slot, backlogBytes, now);
             peer.Late.Add(isLate, sentAt, RoundTripSoFar(peer, slot, now));
         }
@@ -143,7 +150,7 @@ internal sealed class PeerComparison(EchoPeers peers)
             if (other == peer || !other.Member.IsVoter)
                 continue;
 
-            TimeSpan othersTime = RoundTripSoFar(other, slot, now) + TimeToDeliver(other, backlogBytes);
+            TimeSpan othersTime = RoundTripSoFar(other, slot, now) + TimeToSendAsLeader(other, backlogBytes);
             TimeSpan allowance = Thresholds.Margin + LoadAllowance(peer) + DistanceAllowance(peer, other);
             if (roundTrip > (Thresholds.RoundTripFactor * othersTime) + allowance)
                 fasterVoters++;
@@ -156,12 +163,14 @@ internal sealed class PeerComparison(EchoPeers peers)
         peer.RoundTrip(slot) ?? now - _echoes[slot].SentAt;
 
     /// <summary>How long a voter would need as the leader to send so many bytes to every member.</summary>
-    private TimeSpan TimeToDeliver(EchoPeer voter, long bytes)
+    private TimeSpan TimeToSendAsLeader(EchoPeer voter, long bytes)
     {
-        // The voter's last padded reply shows how long it needs for one padding, so count the bytes in that unit.
+        // This member sees only the bytes sent to itself, but a leader sends its entries to every peer, so multiply by
+        // their number. Count in paddings, because PaddingTime is the time for one.
         double paddings = (double)bytes * peers.All.Count / EchoCodec.PaddingBytes;
 
-        // A reply to an earlier run of this node can yield any time, which must not overflow.
+        // OnReply drops a reply to an earlier run of this node only if its SentAt is in the future. One far in the past
+        // gets through and yields a huge PaddingTime, so cap the product to prevent an overflow.
         double ticks = Math.Min(paddings * voter.PaddingTime.Ticks, TimeSpan.TicksPerDay);
         return new TimeSpan((long)ticks);
     }

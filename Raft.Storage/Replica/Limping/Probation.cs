@@ -1,24 +1,32 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// The period after a slow leader's replacement. It shows whether that leader had a fault of its own, or whether a load
-/// follows the leadership, and makes the successor slow too. This class has no clock.
+/// The period in which the successor of a slow leader is watched. Either the former leader had a fault of its own, or
+/// it was overloaded by clients that always go to the leader. Such clients make the successor slow too, so replacing
+/// leaders does not help. This class has no clock.
 /// </summary>
 /// <remarks>
 /// A former leader that recovers at once was probably overloaded, so its successor is watched for minutes. One that
 /// stays slow is probably faulty, so a long watch would only blame the successor for an unrelated fault. The probation
-/// then ends a few seconds after the former leader has recovered, which still catches a load that moves late.
+/// then ends ten seconds after its recovery, in case it only recovered because its clients went to the successor at
+/// last. That can be before or after the usual end. For a change of leader at 0:00 (minutes and seconds):
+/// <code>
+/// former leader is slow until   probation ends at
+/// 0:05 (within DrainTime)       5:00 (UsualLength)
+/// 0:30                          0:40
+/// 8:00                          8:10
+/// </code>
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
-    // A load near the limit may need minutes to get the successor found slow.
+    // If the clients overload the successor only slightly, it may take minutes until it is found slow.
     private static readonly TimeSpan UsualLength = TimeSpan.FromMinutes(5);
 
     // After this time, a former leader's backlog no longer explains why it is slow.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    // When a heavy load leaves one member for another, the second is found slow within this time.
-    private static readonly TimeSpan LoadMoveTime = TimeSpan.FromSeconds(10);
+    // When clients move to the successor and overload it heavily, it is found slow within this time.
+    private static readonly TimeSpan OverloadDetectionTime = TimeSpan.FromSeconds(10);
 
     private readonly TimeSpan _drainedAt = beganAt + DrainTime;
     private readonly TimeSpan _usualEnd = beganAt + UsualLength;
@@ -29,7 +37,7 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     public bool HasEnded(TimeSpan now)
     {
         if (_stillSlowAt is { } stillSlowAt)
-            return now >= stillSlowAt + LoadMoveTime;
+            return now >= stillSlowAt + OverloadDetectionTime;
 
         return now >= _usualEnd;
     }
@@ -41,11 +49,11 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
         if (slowLeader == formerLeader)
             return false;
 
-        // A successor that is slow this soon is assumed to have inherited the load.
+        // A successor that is slow this soon is assumed to be overloaded by the same clients.
         if (now < _drainedAt)
             return true;
 
-        // If the former leader has recovered, the slowness has followed the leadership.
+        // If only the successor is slow now, the clients are assumed to overload whichever member leads.
         bool hasFormerLeaderRecovered = !verdict.Slow.Contains(formerLeader);
         return hasFormerLeaderRecovered;
     }
@@ -53,7 +61,7 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     /// <summary>Records whether the former leader stays slow, which decides when the probation ends.</summary>
     public void Update(LimpVerdict verdict, int leader, TimeSpan now)
     {
-        // If it leads again, the load may explain why it is slow.
+        // If it leads again, the clients may explain why it is slow.
         if (leader == formerLeader)
             return;
 

@@ -4,7 +4,8 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// Stops the replacement of leaders that are slow for one cause, once a change of leader has not cured that cause.
-/// A load that follows the leader would otherwise depose one after another. This class has no clock.
+/// Clients that always go to the leader and overload it would otherwise get one leader after another deposed. This
+/// class has no clock.
 /// </summary>
 /// <remarks>
 /// The successor of a slow leader is on <see cref="Probation"/>. If it fails that, the cooldown begins. Every member

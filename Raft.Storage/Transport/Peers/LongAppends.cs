@@ -26,23 +26,24 @@ namespace Raft.Storage.Links;
 /// <param name="minLargeBytes">The size from which an entry is large, and with it the append that carries it.</param>
 internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : IDisposable
 {
-    // The unanswered frames that end with a large entry, oldest first: the index that precedes each frame, and the id
-    // of its large entry.
-    private readonly Queue<(long Previous, EntryId Last)> _unanswered = new(0);
+    // The frames that end with a large entry and are not yet acknowledged, oldest first. OnReply matches replies
+    // against them. They do not decide IsInFlight: after a rejection they stay until Route starts anew.
+    private readonly Queue<(long IndexBefore, EntryId Last)> _unanswered = new(0);
     private IFrameLane? _lane;
     private bool _wasLastLaneRefused;
 
-    // Only Term and Previous are used: the term of those frames, and the entry that heartbeats on the main connection
-    // name as their previous one. Previous advances to each large entry that the follower acknowledges.
-    private AppendRequest _heartbeatBase;
+    // The template of the main connection's heartbeats while IsInFlight. Only Term and Previous are used. As in any
+    // append, Previous is the entry that the follower must already have. Here it starts as the entry before the first
+    // large append, and advances to each large entry that the follower acknowledges.
+    private AppendRequest _mainHeartbeat;
 
-    // The last large entry that was sent, or None if all are answered.
+    // The last large entry that was sent. None once it is acknowledged or rejected, or the lane is replaced.
     private EntryId _largeAppendEnd;
 
     // The term in which the peer was told to campaign after the large appends; 0 if it never was.
     private long _handedOverIn;
 
-    /// <summary>Whether a large append is in flight.</summary>
+    /// <summary>Whether a large append is in flight: sent, not yet answered, and its lane still open.</summary>
     private bool IsInFlight => _largeAppendEnd != EntryId.None && _lane is { HasEnded: false };
 
     /// <summary>
@@ -54,14 +55,14 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </param>
     public AppendRequest Route(in AppendRequest message, long snapshotPermit)
     {
-        if (IsInFlight && message.Term == _heartbeatBase.Term
-            && message.Previous.Index >= _heartbeatBase.Previous.Index)
+        if (IsInFlight && message.Term == _mainHeartbeat.Term
+            && message.Previous.Index >= _mainHeartbeat.Previous.Index)
         {
             // The large append must not be sent twice. So the lane carries this message only if all its entries come
             // after the large append. Otherwise the lane carries a heartbeat.
             bool hasLaterEntries = message.Previous.Index >= _largeAppendEnd.Index && !message.Entries.IsEmpty;
             Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _largeAppendEnd), snapshotPermit);
-            return HeartbeatFor(message, _heartbeatBase.Previous);
+            return HeartbeatFor(message, _mainHeartbeat.Previous);
         }
 
         if (IndexOfLarge(message.Entries.Span) < 0)
@@ -82,24 +83,24 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))
             return message;
 
-        _heartbeatBase = message with { Entries = default };
+        _mainHeartbeat = message with { Entries = default };
         _unanswered.Clear();
         Send(_lane, message, snapshotPermit);
-        return HeartbeatFor(message, _heartbeatBase.Previous);
+        return HeartbeatFor(message, _mainHeartbeat.Previous);
     }
 
     /// <summary>Returns to the main connection once a reply shows that the large append has been processed.</summary>
     public void OnReply(in AppendReply reply)
     {
-        if (_largeAppendEnd == EntryId.None || reply.Term < _heartbeatBase.Term)
+        if (_largeAppendEnd == EntryId.None || reply.Term < _mainHeartbeat.Term)
             return;
 
         while (reply.Success && _unanswered.TryPeek(out (long, EntryId Last) next) && next.Last.Index <= reply.Match)
-            _heartbeatBase = _heartbeatBase with { Previous = _unanswered.Dequeue().Last };
+            _mainHeartbeat = _mainHeartbeat with { Previous = _unanswered.Dequeue().Last };
 
         // The follower has either stored the last large append, or rejected one, and with it all that follow. In a
-        // rejection, Match is the previous index of the rejected frame.
-        if (reply.Match >= _largeAppendEnd.Index || (!reply.Success && IsPreviousOfUnanswered(reply.Match)))
+        // rejection, Match is the index right before the rejected frame.
+        if (reply.Match >= _largeAppendEnd.Index || (!reply.Success && HasUnansweredFrameRightAfter(reply.Match)))
             _largeAppendEnd = EntryId.None;
     }
 
@@ -109,7 +110,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </summary>
     public bool TryFollow(in TimeoutNow message)
     {
-        if (!IsInFlight || message.Term != _heartbeatBase.Term)
+        if (!IsInFlight || message.Term != _mainHeartbeat.Term)
             return false;
 
         byte[] frame = new byte[PeerCodec.TimeoutNowSize];
@@ -122,7 +123,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// <summary>This member no longer leads: stops the large appends in flight, except to its successor.</summary>
     public void Abandon()
     {
-        if (IsInFlight && _handedOverIn != _heartbeatBase.Term)
+        if (IsInFlight && _handedOverIn != _mainHeartbeat.Term)
         {
             _lane!.Dispose();
             _lane = null;
@@ -170,7 +171,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         return -1;
     }
 
-    private bool IsPreviousOfUnanswered(long index) => _unanswered.Any(frame => frame.Previous == index);
+    private bool HasUnansweredFrameRightAfter(long index) => _unanswered.Any(frame => frame.IndexBefore == index);
 
     private static AppendRequest HeartbeatFor(in AppendRequest message, EntryId previous) => message with
     {

@@ -20,7 +20,8 @@ namespace Raft.Storage.Node;
 /// <param name="logger">Reports the upgrade.</param>
 internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger logger)
 {
-    // The first version that a cluster can require, and the last one that changed the form of commands.
+    // In order: HeadersVersion (2) added entry headers, EscapesVersion (3) is the first version that a cluster can
+    // require, and ContentVersion (6) is the last that changed the form of commands.
     private const int FirstRequirableVersion = NodeCodec.EscapesVersion;
     private const int NewestCommandsVersion = NodeCodec.ContentVersion;
     private const int NotConnected = 0; // in place of a member's version
@@ -38,8 +39,9 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     private volatile int _required; // 0 until the cluster's first upgrade
 
     /// <summary>
-    /// The version that this node speaks, and the oldest that it accepts from a peer. Neither is below the cluster's
-    /// required version. Even before the first upgrade, a node that speaks entry headers requires them of its peers.
+    /// The version that this node speaks, and the oldest that it accepts from a peer (Range.Required). The latter
+    /// equals the cluster's required version only after the first upgrade. Before that, the cluster requires none, but
+    /// a node that speaks entry headers already refuses peers that do not.
     /// </summary>
     public ProtocolRange Range => new(
         Announced: Math.Max(_required, offered),
@@ -73,7 +75,8 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
 
     /// <summary>
     /// Whether the cluster may be about to adopt the newest form of commands, so that a proposal should wait for it.
-    /// Once the cluster accepts proposals, that is so for at most a second in the life of a node.
+    /// This is not a pure query: it records the members' versions, and the first call that gets to the last step starts
+    /// a wait of UpgradeDelay. That wait happens only once in the life of a node.
     /// </summary>
     /// <param name="server">This node's server.</param>
     /// <param name="isBootstrapping">Whether this node waits for the cluster's initial members.</param>

@@ -10,6 +10,15 @@ namespace Raft.Storage.Typed;
 /// types what is data, and old snapshots and logs must be read with the same inferences. What it writes during an
 /// upgrade is used only after <see cref="ImageFormat.FindDifference"/> has found it complete.
 /// </summary>
+/// <remarks>
+/// There are three ways to serialize, each of which extends the one before:
+/// <list type="number">
+/// <item>The program's own options ("plain"), as release 0.3.0 used them.</item>
+/// <item>Shapes.Options adds public fields, NaN and the infinities.</item>
+/// <item>_contract.Options also restores private fields, get-only properties, comparers and stack order.</item>
+/// </list>
+/// A loss is a text that says how a value differs after being written and read back, or why it cannot be read.
+/// </remarks>
 internal sealed class LegacyFormat : IRaftSerializer
 {
     private readonly Type _type;
@@ -33,6 +42,7 @@ internal sealed class LegacyFormat : IRaftSerializer
             options = Extend(json, json.IncludeFields);
         }
 
+        // hadFields: whether the program's options included public fields before they were extended.
         // PublishAot also clears IsDynamicCodeSupported during development, so both builds store the same fields.
         Shapes = new TypeShapes(
             type, options, hadFields: json.IncludeFields, usesPrivateFields: RuntimeFeature.IsDynamicCodeSupported);
@@ -61,7 +71,7 @@ internal sealed class LegacyFormat : IRaftSerializer
 
     /// <summary>Serializes a timer's command; if possible as release 0.3.0 does, since digests include it.</summary>
     /// <param name="command">The command.</param>
-    /// <param name="plain">The program's own options.</param>
+    /// <param name="plain">Serializes with the program's own options.</param>
     /// <param name="loss">The loss for which release 0.4.0 would refuse the command; null if there is none.</param>
     public byte[] WriteTimer<T>(T command, IRaftSerializer plain, out string? loss)
     {
@@ -87,6 +97,8 @@ internal sealed class LegacyFormat : IRaftSerializer
     {
         try
         {
+            // toleratesForms: it is no loss if a member of type object comes back as raw JSON, or a set that has lost
+            // its comparer comes back in another order.
             return new ValueComparison(Shapes, toleratesForms: true, _contract)
                 .FindDifference(value, reader.FromBytes<T>(bytes), _type);
         }
