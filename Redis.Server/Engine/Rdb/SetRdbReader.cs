@@ -50,6 +50,9 @@ internal sealed class SetRdbReader(DataOptions options)
         SetValue set = SetValue.FromIntegers(integers);
         if (origin == RdbOrigin.Snapshot || set.Count <= options.SetMaxIntsetEntries)
             return set;
+
+        // The set exceeds the limit for an intset, and a hash table needs more memory, so charge the command's memory
+        // budget first. TableEntry excludes the member itself; the estimate for each member is twice that size.
         input.Charge?.Invoke(2L * set.Count * CountedSize.TableEntry);
         SetValue table = SetValue.CreateTable();
         for (int i = 0; i < set.Count; i++)
@@ -57,6 +60,8 @@ internal sealed class SetRdbReader(DataOptions options)
         return table;
     }
 
+    // The origin matters only for this server's own snapshots, and they never hold this RDB type: SetSerializer writes
+    // a listpack as RdbType.Set.
     private SetValue? ReadPackedSet(RdbInput input)
     {
         _listPack.Reset(input.ReadString());
