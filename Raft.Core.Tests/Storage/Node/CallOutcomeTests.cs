@@ -144,6 +144,21 @@ public sealed class CallOutcomeTests
     }
 
     [Test]
+    public void AQueuedProposal_IsEitherWithdrawnOrForwarded([Values] bool isWithdrawn)
+    {
+        using SimulatedNodes<byte[]> cluster = Start(1);
+        IProposalAdmission<Request> admission = cluster[1].Node.Member;
+        Request request = new Request<byte[]>();
+        if (isWithdrawn)
+            Assert.That(request.TryWithdraw());
+
+        bool isForwarded = admission.TryGetCondition(request, wasSent: false, out _);
+
+        Assert.That(isForwarded, Is.Not.EqualTo(isWithdrawn));
+        Assert.That(request.TryWithdraw(), Is.EqualTo(isWithdrawn));
+    }
+
+    [Test]
     public void ALostReadWithoutACaller_StopsNoNode()
     {
         using SimulatedNodes<byte[]> cluster = Start(1);
