@@ -36,7 +36,7 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Whether this member enters the stage of a forced election if the leader fails to hand over. In that stage, a
-    /// follower ignores the leader, and the leader may report itself as unready.
+    /// follower ignores the leader, and the leader may report itself as unready. See LeaderReplacement.
     /// </summary>
     public bool MayForceElection { get; init; }
 

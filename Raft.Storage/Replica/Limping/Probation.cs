@@ -7,9 +7,9 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// A former leader that recovers at once was probably overloaded, so its successor is watched for minutes. One that
-/// stays slow is probably faulty, so a long watch would only blame the successor for an unrelated fault. The probation
-/// then ends ten seconds after its recovery, in case it only recovered because its clients went to the successor at
-/// last. That can be before or after the usual end. For a change of leader at 0:00 (minutes and seconds):
+/// stays slow is probably faulty, and meanwhile the successor cannot fail the probation. The successor is then watched
+/// for only ten seconds after the former leader has recovered, in case the clients have moved that late.
+/// For a change of leader at 0:00 (minutes and seconds):
 /// <code>
 /// former leader is slow until   probation ends at
 /// 0:05 (within DrainTime)       5:00 (UsualLength)

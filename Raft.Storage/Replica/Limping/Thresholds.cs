@@ -45,13 +45,15 @@ internal static class Thresholds
     /// <summary>Such a jump in latency suggests a lost packet, which TCP repeats after 200 ms or more.</summary>
     public static readonly TimeSpan MinLatencySpike = TimeSpan.FromMilliseconds(150);
 
-    /// <summary>The count of spikes decays, and stays above this for about ten seconds after a single one.</summary>
+    // A link's count of such spikes grades its packet loss. The count decays, so each limit is below a whole number.
+
+    /// <summary>The count stays above this for about ten seconds after a single spike.</summary>
     public const double OneSpike = 0.7;
 
     /// <summary>Two recent spikes are unlikely to be an accident.</summary>
     public const double SeveralSpikes = 1.5;
 
-    /// <summary>A link with five recent spikes is too bad to serve as a standard.</summary>
+    /// <summary>A link with five recent spikes is too bad to compare another member with.</summary>
     public const double ManySpikes = 4.5;
 
     /// <summary>A light loss of packets does not make this share of the answers late.</summary>
@@ -96,6 +98,6 @@ internal static class Thresholds
     /// <summary>A pause is remembered for longer than any delay that it has caused.</summary>
     public static readonly TimeSpan PauseMemory = 2 * DelayMemory;
 
-    /// <summary>Leader work that has ended still counts until the findings that it has caused are gone.</summary>
+    /// <summary>A program's leader-only job counts as running until the findings that it caused are gone.</summary>
     public static readonly TimeSpan WorkMemory = MaxStreakGap + MaxReportAge;
 }
