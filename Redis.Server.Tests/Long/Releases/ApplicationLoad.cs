@@ -32,10 +32,17 @@ internal sealed class ApplicationLoad : IAsyncDisposable
         });
     }
 
-    public async ValueTask DisposeAsync()
+    /// <summary>Ends the load, and throws what a client has found.</summary>
+    public async Task StopAsync()
     {
         await _stop.CancelAsync();
         await Task.WhenAll(_clients);
+    }
+
+    /// <summary>Throws nothing, because that would hide the failure that has ended the test.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await StopAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _stop.Dispose();
     }
 

@@ -60,6 +60,7 @@ internal sealed class RollingUpgradeTests(string release, int version) : Rolling
         Assert.That(await nodes[2].AskAsync("RAFT.ONCE", "token 1", "INCR", "once 1"), Is.EqualTo(":1"),
             "an answer that was stored before the upgrade");
         await application.ProgressAsync();
+        await application.StopAsync();
         Assert.That(await nodes[0].AskAsync("EXISTS", "count"), Is.EqualTo(":0"), "no script ran in database 0");
     }
 
