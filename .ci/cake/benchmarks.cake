@@ -23,10 +23,10 @@ BenchmarkTask("Allocations", "allocations", ["record"],
     + "--record rewrites that file.");
 BenchmarkTask("ClusterBenchmark", "cluster",
     ["rounds", "quick", "wide", "tls", "replicated", "open-loop", "baseline", "etcd", "redisraft", "redisraft-server",
-        "recorded", "only", "output", "draw"],
+        "recorded", "only", "output", "draw", "server"],
     "Measures three nodes against one fsyncing redis-server; --rounds=N, --quick, --wide, --tls, --replicated, "
     + "--open-loop, --baseline=SERVER, --etcd=PROGRAM, --redisraft=MODULE, --redisraft-server=PROGRAM, "
-    + "--recorded=FILE, --output=FILE; --draw=FILE draws the chart of earlier figures.");
+    + "--recorded=FILE, --server=SERVER, --output=FILE; --draw=FILE draws the chart of earlier figures.");
 BenchmarkTask("RoundTrips", "round-trips", ["link", "nodes", "only", "quick", "etcd", "server"],
     "Measures latency in round trips between nodes, beside etcd if it is installed; --link=MILLISECONDS, --nodes=5, "
     + "--only=NAME, --quick, --etcd=PROGRAM, --server=SERVER.");
