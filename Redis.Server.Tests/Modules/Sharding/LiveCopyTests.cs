@@ -147,6 +147,21 @@ internal sealed class LiveCopyTests
             new ImportNumber(source.Last, ++part), Encoding.ASCII.GetBytes(Key), piece));
     }
 
+    [TestCase("RPUSH")]
+    [TestCase("SADD")]
+    public void AKeyNameThatFillsAChunk_DoesNotStallTheCopy(string command)
+    {
+        int slot = KeySlot.Of("slot"u8);
+        using SimulatedGroup source = new(new string('a', 32), new SlotRange(slot, slot, SlotRole.Stable, 0));
+        string key = Key.PadRight(ValueCommands.PieceBytes, 'k');
+        source.Run(isAsking: false, [command, key, .. Enumerable.Range(0, 600).Select(i => $"{Value} {i}")]);
+        using LiveCopy copy = source.State.BeginCopy(Encoding.ASCII.GetBytes(key))!;
+
+        Assert.That(Encoding.ASCII.GetString(copy.Next()), Does.Contain(Value));
+        copy.Next();
+        Assert.That(copy.HasReturnedAllChunks);
+    }
+
     /// <summary>An incomplete copy that expired in the target would be recreated by the next change.</summary>
     [TestCase("APPEND k x", false, true)]
     [TestCase("PEXPIRE k 5000", false, false)]

@@ -6,7 +6,7 @@ namespace Redis.Server.Engine.Values;
 /// </summary>
 internal static class ValueCommands
 {
-    /// <summary>The target size of a piece, which the last member may exceed.</summary>
+    /// <summary>The target size of a piece, which the key and the last member may exceed.</summary>
     public const int PieceBytes = 64 * 1024;
 
     /// <summary>
@@ -51,7 +51,8 @@ internal static class ValueCommands
             output.BulkString(command);
             output.BulkString(key);
             int first = next;
-            for (; next < count && output.Length < PieceBytes; next++)
+            int membersOffset = output.Length; // the key does not count, because it alone may fill a piece
+            for (; next < count && output.Length - membersOffset < PieceBytes; next++)
                 write(next);
 
             output.EndDeferred(headerOffset, '*', 2 + ((next - first) * argumentsPerMember));

@@ -65,7 +65,8 @@ internal sealed class ListSerializer : ValueSerializer<QuickList>
             output.BulkString("RPUSH"u8);
             output.BulkString(key);
             int words = 2;
-            for (; cursor.IsValid && output.Length < ValueCommands.PieceBytes; cursor = cursor.Next(), words++)
+            int limit = output.Length + ValueCommands.PieceBytes; // the key alone may fill a piece
+            for (; cursor.IsValid && output.Length < limit; cursor = cursor.Next(), words++)
                 output.BulkString(cursor.Element);
 
             output.EndDeferred(headerOffset, '*', words);
