@@ -31,9 +31,11 @@ internal sealed class IncomingDataTests() : FreshCluster(0, [.. TestCluster.Prod
         Assert.That(cluster[1].Call("RAFT.RESTORE PIECE 1 0 bytes"), Does.StartWith("-MISCONF"));
     }
 
-    [Test]
+    [TestCase("SETRANGE exceeds 100000000 x")]
+    [TestCase("BITFIELD exceeds SET u8 800000000 1")]
+    [TestCase("BITFIELD exceeds GET u8 0 INCRBY u16 #50000000 1")]
     [Category("Long")]
-    public async Task AnUpstreamRedis_IsFollowedOnlyWhileItsDataFitsInTheSmallestNode()
+    public async Task AnUpstreamRedis_IsFollowedOnlyWhileItsDataFitsInTheSmallestNode(string excessiveWrite)
     {
         TestNode leader = await Cluster.AddAsync();
         TestNode small = await StartAsync(Cluster.Place("small", LoopbackPorts.Next()));
@@ -49,7 +51,7 @@ internal sealed class IncomingDataTests() : FreshCluster(0, [.. TestCluster.Prod
         await leader.PrintedAsync("finished: 30 keys");
         await fitting.SayAsync($"SETRANGE fits {Megabyte} x");
         await Eventually.TrueAsync("the write", async () => await small.AskAsync("DBSIZE") == ":31");
-        await fitting.SayAsync($"SETRANGE exceeds {100 * Megabyte} x");
+        await fitting.SayAsync(excessiveWrite);
         await leader.PrintedAsync("its writes do not fit");
 
         // The data fits once, but not twice.
