@@ -49,6 +49,10 @@ internal sealed class ClusterReportTests
     };
 
     [Test]
+    public void WithoutACurrentReport_TheRequestRateIsZero() =>
+        Assert.That(Report(Member(1, null, "is busy")).Now.Requests, Is.Zero);
+
+    [Test]
     public void TheLeader_IsTheClaimantOfTheLatestTerm_OrAsKnownToOthersWhileItIsBusy()
     {
         MemberReport old = Member(1, Healthy with { Leads = true, Term = 4 });

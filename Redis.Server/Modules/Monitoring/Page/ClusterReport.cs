@@ -124,6 +124,9 @@ internal sealed record ClusterReport(int Asked, string Cluster, int Leader, doub
     /// <summary>Sums the request rates. Percentiles cannot be summed, so the busiest node's are used.</summary>
     private static Activity Sum(List<Activity> nodes)
     {
+        if (nodes.Count == 0)
+            return default;
+
         Activity busiest = nodes.MaxBy(node => node.Requests);
         return busiest with { Requests = nodes.Sum(node => node.Requests) };
     }
