@@ -42,6 +42,22 @@ internal sealed class MetadataFileTests
     }
 
     [Test]
+    public void ARepairAtOpen_WritesTheDamagedCopyFirst([Values(0, 4096)] int damagedAt)
+    {
+        FaultyDisk disk = new();
+        using DataDirectory directory = DataDirectory.Open("/data", disk);
+        MetadataFile.Open(directory).Dispose();
+        disk["/data/raft.meta"].Corrupt(damagedAt + 25);
+        int intactAt = 4096 - damagedAt;
+        byte[] intact = disk["/data/raft.meta"].Content().AsSpan(intactAt, 4096).ToArray();
+
+        disk.FailAt = disk.Steps + 3; // after one copy is written and synced
+        Assert.Throws<StorageException>(() => MetadataFile.Open(directory));
+
+        Assert.That(disk["/data/raft.meta"].Content().AsSpan(intactAt, 4096).ToArray(), Is.EqualTo(intact));
+    }
+
+    [Test]
     public void ADamagedFile_IsNotLeftOpen()
     {
         FaultyDisk disk = new();

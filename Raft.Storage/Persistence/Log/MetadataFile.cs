@@ -226,7 +226,7 @@ public sealed class MetadataFile : IDisposable
         bool IsCurrent(int offset) => file.Read(found, offset) == CopySize && found.AsSpan().SequenceEqual(expected);
     });
 
-    private void Overwrite(Metadata metadata)
+    private void Overwrite(Metadata metadata, bool startsWithSecondCopy = false)
     {
         if (_failure is not null)
             throw _failure;
@@ -235,7 +235,8 @@ public sealed class MetadataFile : IDisposable
         {
             _directory.EnsurePresent();
             Encode(_buffer, metadata, ++_generation);
-            foreach (int offset in (ReadOnlySpan<int>)[0, SecondCopyOffset])
+            (int earlier, int later) = startsWithSecondCopy ? (SecondCopyOffset, 0) : (0, SecondCopyOffset);
+            foreach (int offset in (ReadOnlySpan<int>)[earlier, later])
             {
                 _file.Write(_buffer, offset);
                 _file.Sync();
@@ -313,8 +314,13 @@ public sealed class MetadataFile : IDisposable
 
     private void RestoreRedundancy()
     {
-        if (!_wereCopiesEqualAtOpen)
-            Save(Current);
+        if (_wereCopiesEqualAtOpen)
+            return;
+
+        // An unreadable copy is written first, so that a crash cannot tear the only intact one.
+        bool hasSecond = TryLoad(_file, SecondCopyOffset, out _, out _);
+        lock (_writing)
+            Overwrite(Current, startsWithSecondCopy: !hasSecond);
     }
 
     private static bool TryLoad(IDiskFile file, int offset, out ulong generation, out Metadata? metadata)
