@@ -222,6 +222,17 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
     }
 
     [Test]
+    public void ARefusedReload_IsRefusedAgain()
+    {
+        Start();
+        _authority.IssueFaulty("other key").Write(_directory["node"]);
+        for (int i = 0; i < 2; i++)
+            Assert.That(_options.Table.Set([("tls-cert-file", _directory["node.crt"])]), Is.Not.Null);
+
+        Assert.That(ServerSubject, Is.EqualTo("CN=old"));
+    }
+
+    [Test]
     public void OnlyACommandThatNamesARefusedPair_LoadsIt()
     {
         Start("--tls-cluster", "yes");

@@ -27,6 +27,9 @@ internal sealed class OptionTable
     /// </summary>
     public bool IsMember { get; set; }
 
+    /// <summary>Whether the running callback of <see cref="OnApply"/> is applying restored values.</summary>
+    public bool IsRollingBack { get; private set; }
+
     public Option? Find(string name) => _byName.GetValueOrDefault(name);
 
     /// <summary>Starts a section. Options added after this call belong to it.</summary>
@@ -202,7 +205,15 @@ internal sealed class OptionTable
         for (int i = 0; i < targets.Count; i++)
             targets[i].Restore(oldValues[i]);
 
-        RunAppliers(changed);
+        IsRollingBack = true;
+        try
+        {
+            RunAppliers(changed);
+        }
+        finally
+        {
+            IsRollingBack = false;
+        }
     }
 
     private string? CheckConstraints(List<Option> targets)

@@ -19,7 +19,7 @@ internal sealed class TlsEndpoint : IDisposable
     private volatile TlsSettings? _settings;
     private ITimer? _polling;
 
-    // Whether the last CONFIG SET was refused. The next call of Reconfigure is then its rollback to the old values.
+    // Whether the last call of Reconfigure failed. A rollback follows only if the command changed a value.
     private bool _hasRefused;
 
     /// <exception cref="ConfigurationException">TLS is enabled, but its options or files are invalid.</exception>
@@ -126,7 +126,7 @@ internal sealed class TlsEndpoint : IDisposable
     /// </summary>
     private string? Reconfigure(IReadOnlyList<Option> changed)
     {
-        bool isRollback = _hasRefused;
+        bool isRollback = _hasRefused && _options.Table.IsRollingBack;
         _hasRefused = false;
         if (!IsEnabled)
             return null;
