@@ -51,13 +51,9 @@ internal sealed class ClientPause : IDisposable
     /// <summary>Ends the pause, if there is one.</summary>
     public void End()
     {
-        TaskCompletionSource ended;
+        Completion ended;
         lock (_lock)
-        {
-            _kind = PauseKind.None;
-            ended = _ended;
-            _ended = new Completion();
-        }
+            ended = Clear();
 
         ended.TrySetResult();
     }
@@ -76,16 +72,31 @@ internal sealed class ClientPause : IDisposable
 
     private void EndIfDue()
     {
-        bool isDue;
+        Completion ended;
         lock (_lock)
         {
+            if (_kind == PauseKind.None)
+                return;
+
             long left = _until - Platform.TickCount;
-            isDue = _kind != PauseKind.None && left <= 0;
-            if (_kind != PauseKind.None && !isDue)
+            if (left > 0)
+            {
                 _timer.Change(TimeSpan.FromMilliseconds(left), Timeout.InfiniteTimeSpan);
+                return;
+            }
+
+            ended = Clear();
         }
 
-        if (isDue)
-            End();
+        ended.TrySetResult();
+    }
+
+    /// <summary>Clears the pause. The caller holds the lock, and completes the result after releasing it.</summary>
+    private Completion Clear()
+    {
+        Completion ended = _ended;
+        _kind = PauseKind.None;
+        _ended = new Completion();
+        return ended;
     }
 }
