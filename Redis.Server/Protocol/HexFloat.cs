@@ -6,7 +6,6 @@ namespace Redis.Server.Protocol;
 internal static class HexFloat
 {
     private const int BitsPerDigit = 4;
-    private const int CaseBit = 0x20;
 
     // Up to this width, another digit and the sticky bit still fit into 64 bits.
     private const int OpenMantissaBits = 58;
@@ -64,7 +63,7 @@ internal static class HexFloat
     /// <summary>Parses a suffix such as "p-3", and adds its value to the exponent.</summary>
     private static bool TryParseExponent(ReadOnlySpan<byte> text, ref long exponent)
     {
-        if ((text[0] | CaseBit) != 'p' || text.Length < 2)
+        if ((text[0] | Numbers.CaseBit) != 'p' || text.Length < 2)
             return false;
         bool negative = text[1] == '-';
         int i = negative || text[1] == '+' ? 2 : 1;

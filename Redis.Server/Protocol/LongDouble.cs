@@ -23,9 +23,6 @@ internal readonly struct LongDouble
     private const int MaxPower = 60_000;
     private const int MaxParsedExponent = 1_000_000;
 
-    // Setting this bit turns an ASCII letter into lower case.
-    private const int CaseBit = 0x20;
-
     // A finite value is _mantissa * 2^_exponent. _infinitySign is 1 or -1 for an infinity, and otherwise 0.
     private readonly BigInteger _mantissa;
     private readonly int _exponent;
@@ -70,7 +67,7 @@ internal readonly struct LongDouble
             return true;
         }
 
-        bool isHex = digits.Length > 2 && digits[0] == '0' && (digits[1] | CaseBit) == 'x';
+        bool isHex = digits.Length > 2 && digits[0] == '0' && (digits[1] | Numbers.CaseBit) == 'x';
         bool isNumber = isHex
             ? Scan(digits[2..], radix: 16, 'p', out BigInteger whole, out long power)
             : Scan(digits, radix: 10, 'e', out whole, out power);
@@ -180,7 +177,7 @@ internal readonly struct LongDouble
     /// <summary>Parses a suffix such as "e-3", and adds its value to the power.</summary>
     private static bool TryScanExponent(ReadOnlySpan<byte> text, char mark, ref long power)
     {
-        if ((text[0] | CaseBit) != mark || text.Length < 2)
+        if ((text[0] | Numbers.CaseBit) != mark || text.Length < 2)
             return false;
         bool negative = text[1] == '-';
         int i = negative || text[1] == '+' ? 2 : 1;

@@ -15,8 +15,8 @@ internal static class Numbers
     /// <summary>Enough for any double printed by <see cref="FormatDouble"/>.</summary>
     public const int MaxDoubleLength = 32;
 
-    // Setting this bit turns an ASCII letter into lower case.
-    private const int CaseBit = 0x20;
+    /// <summary>Setting this bit turns an ASCII letter into lower case.</summary>
+    public const int CaseBit = 0x20;
 
     /// <summary>10^0 to 10^18, each of which is also exact as a double.</summary>
     public static ReadOnlySpan<long> PowersOfTen =>

@@ -11,7 +11,6 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
     private const int UnusualNumberCost = 50;
     private const int ControlCharacterCost = 12;
     private const int EscapeCost = 2;
-    private const int CopiedBytesPerInstruction = 32;
 
     private static readonly SearchValues<byte> Escaped =
         SearchValues.Create([.. Enumerable.Range(0, 32).Select(control => (byte)control), .. "\"\\/\x7f"u8]);
@@ -211,7 +210,7 @@ internal sealed class JsonEncoder(LuaMachine machine, JsonOptions options)
 
     private void AppendString(ReadOnlySpan<byte> text)
     {
-        machine.Spend(text.Length / CopiedBytesPerInstruction);
+        machine.Spend(text.Length / InstructionCost.CopiedBytesPerInstruction);
         _output.Write("\""u8);
         while (text.IndexOfAny(Escaped) is >= 0 and int plain)
         {

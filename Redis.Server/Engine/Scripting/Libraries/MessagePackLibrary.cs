@@ -13,7 +13,6 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
     private const int MaxPackDepth = 16;
     private const int MaxUnpackDepth = 1000;
     private const int ResultBytesPerInstruction = 16;
-    private const int CopiedBytesPerInstruction = 32;
 
     private readonly ResultBuffer _output = new(machine);
 
@@ -80,7 +79,7 @@ internal sealed class MessagePackLibrary(LuaMachine machine, MathLibrary math)
 
     private void AppendText(ReadOnlySpan<byte> text)
     {
-        machine.Spend(text.Length / CopiedBytesPerInstruction);
+        machine.Spend(text.Length / InstructionCost.CopiedBytesPerInstruction);
         if (text.Length < 32)
             WriteByte(0xA0 | text.Length);
         else if (text.Length <= 0xFF)

@@ -15,9 +15,6 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
     private const int MaxIntegerSize = 32;
     private const int DefaultMaxAlign = 8;
 
-    // machine.Spend counts work against the script's instruction limit.
-    private const int CopiedBytesPerInstruction = 32;
-
     private readonly ResultBuffer _output = new(machine);
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
@@ -153,7 +150,7 @@ internal sealed class StructLibrary(LuaMachine machine, MathLibrary math)
                     // As in the C library, the error gives the number of the argument after the string.
                     if (text.Length < size)
                         throw LuaErrorException.Argument(argument, "pack", "string too short");
-                    machine.Spend(size / CopiedBytesPerInstruction);
+                    machine.Spend(size / InstructionCost.CopiedBytesPerInstruction);
                     _output.Write(text[..size]);
                     if (format.Option == 's')
                         WriteZero();

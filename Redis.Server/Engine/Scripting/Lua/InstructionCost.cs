@@ -12,6 +12,9 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// </remarks>
 internal sealed unsafe class InstructionCost(LuaInternals internals, Func<LuaSlot, bool> isOwnString)
 {
+    /// <summary>A script is charged one instruction for this many bytes that a library copies.</summary>
+    public const int CopiedBytesPerInstruction = 32;
+
     private const int MaxChain = 2000; // MAXTAGLOOP
 
     // An instruction has the opcode (7 bits), the operand A (8), the flag k (1), and the operands B and C (8 each).
