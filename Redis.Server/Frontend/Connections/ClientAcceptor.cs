@@ -68,7 +68,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
             // connected.
             bool hasMemory = memory?.MayShakeHands(pending) != false;
             const int tolerated = OverflowConnections.MaxPending;
-            bool exceedsMaxClients = node.Clients.Count + pending > node.Options.MaxClients + tolerated;
+            bool exceedsMaxClients = node.Clients.Count + pending > (long)node.Options.MaxClients + tolerated;
             bool exceedsMemory = !hasMemory && pending > tolerated;
             if (exceedsMaxClients || exceedsMemory)
             {
@@ -107,7 +107,7 @@ internal sealed class ClientAcceptor(PipelineContext node, TlsEndpoint tls, TlsM
     /// <summary>Admits or rejects an open connection.</summary>
     public void Accept(Transport transport, bool isTcp)
     {
-        long maxClients = node.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
+        long maxClients = (long)node.Options.MaxClients + (isTcp ? 0 : OverflowConnections.UnixSocketReserve);
         bool isBarredByProtectedMode = _protectedMode.Rejects(transport.Remote);
         bool isFull = node.Clients.Count >= maxClients || (transport.IsEncrypted && memory is { IsExhausted: true });
         if (isFull && isBarredByProtectedMode)
