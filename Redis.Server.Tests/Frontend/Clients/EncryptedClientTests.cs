@@ -138,6 +138,19 @@ internal sealed class EncryptedClientTests : FreshSimulation
         Assert.That(mayGrow);
     }
 
+    [Test]
+    public void MalformedInputOfAReplica_IsDiscarded()
+    {
+        SimulatedSocket replica = Cluster.Network.TryConnect(null, 1)!;
+        _ = replica.SendAsync("PSYNC ? -1\r\n"u8.ToArray()).AsTask();
+        Cluster.RunFor(2000);
+
+        _ = replica.SendAsync("*x\r\n"u8.ToArray()).AsTask();
+        Cluster.RunFor(100);
+
+        Assert.That((replica.Peer.Reader.Length, replica.Peer.IsClosed), Is.EqualTo((0, false)));
+    }
+
     private static T PartOf<T>(object owner) => (T)FieldOf<T>(owner).GetValue(owner)!;
 
     private static FieldInfo FieldOf<T>(object owner) => owner.GetType()

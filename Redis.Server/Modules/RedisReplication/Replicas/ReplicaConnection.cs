@@ -327,10 +327,19 @@ internal sealed class ReplicaConnection(ClientConnection client, Replicas replic
             RequestParser parser = new();
             while (true)
             {
-                while (parser.Parse(input.Unread.Span, out int length) == ParseStatus.Complete)
+                ParseStatus status = parser.Parse(input.Unread.Span, out int length);
+                if (status == ParseStatus.Complete)
                 {
                     OnMessage(parser.Args(parser.Frame(input.Unread.Span, length)));
                     input.Take(length);
+                    continue;
+                }
+
+                // Malformed input would otherwise stay buffered, with all that follows it.
+                if (status == ParseStatus.Error)
+                {
+                    input.Take(input.Unread.Length);
+                    parser.Reset();
                 }
 
                 await input.ReceiveAsync().ConfigureAwait(false);
