@@ -235,8 +235,8 @@ public sealed class MetadataFile : IDisposable
         {
             _directory.EnsurePresent();
             Encode(_buffer, metadata, ++_generation);
-            (int earlier, int later) = startsWithSecondCopy ? (SecondCopyOffset, 0) : (0, SecondCopyOffset);
-            foreach (int offset in (ReadOnlySpan<int>)[earlier, later])
+            ReadOnlySpan<int> offsets = startsWithSecondCopy ? [SecondCopyOffset, 0] : [0, SecondCopyOffset];
+            foreach (int offset in offsets)
             {
                 _file.Write(_buffer, offset);
                 _file.Sync();
