@@ -53,7 +53,8 @@ internal sealed class Node : INode
             Context, _host.Group, Proposer: _host.Consensus, ReadBarrier: _host.Consensus, Submitter: _host.Consensus,
             _host.ApplyLoop, _host.Status, _host.Capacity, _host.Membership, _host, _host.NodeClient, tls, engine.Users,
             _clients, _host.Meter, _host.Hooks, loggers);
-        Parts.Health.Provide(Conditions.UpgradeDeferred, () => new Reading(_host.Upgrade.IsDeferred ? 1 : 0));
+        Parts.Health.RegisterMeasurement(
+            Conditions.UpgradeDeferred, () => new Reading(_host.Upgrade.IsDeferred ? 1 : 0));
         _frontend = new NodeFrontend(Parts, ModuleList.All, engine.UserEntries, RequestShutdown);
         _host.Ticked += _frontend.OnTick;
         _host.Ticked += () => Volatile.Write(ref _ticks, _ticks + 1);

@@ -70,7 +70,7 @@ internal sealed class AclCommands(CommandTable commands, UserDirectory users)
         }
         else
         {
-            users.SetLocal(name, rights, isCommand: true);
+            users.SetLocal(name, rights, isFromSetUser: true);
             reply.Ok();
         }
     }

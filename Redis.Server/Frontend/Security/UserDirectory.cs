@@ -8,20 +8,25 @@ namespace Redis.Server.Frontend.Security;
 /// node's configuration. Replicated users come from the Raft log, and override local users of the same name. With an
 /// aclfile all users are local. Modified at startup and on the apply thread; readable from any thread.
 /// </summary>
+/// <remarks>
+/// The log cannot change a node's configuration. So deleting a local user through the log leaves a tombstone: a
+/// replicated record without rights, which hides the local user.
+/// </remarks>
 internal sealed class UserDirectory
 {
     public const string DefaultName = AclUser.DefaultName;
 
-    /// <summary>The rights of the default user without further configuration.</summary>
+    /// <summary>The default user's initial ACL rules: enabled, no password, all keys, channels and commands.</summary>
     public static readonly IReadOnlyList<string> DefaultRules = ["on", "nopass", "~*", "&*", "+@all"];
 
     private readonly Lock _lock = new();
     private readonly SecuritySection _options;
     private readonly SortedDictionary<string, AclRights> _local = new(StringComparer.Ordinal);
-    private readonly SortedDictionary<string, AclUser> _users = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, AclUser> _effective = new(StringComparer.Ordinal);
 
-    // The local users that only ACL SETUSER has created, before this node became a member.
-    private readonly HashSet<string> _unconfigured = new(StringComparer.Ordinal);
+    // Until this node is a member of a group it has no log, so ACL SETUSER creates local users. These are called
+    // provisional: they are in _local, but do not come from the configuration.
+    private readonly HashSet<string> _provisional = new(StringComparer.Ordinal);
 
     public UserDirectory(CommandTable table, SecuritySection options)
     {
@@ -30,9 +35,9 @@ internal sealed class UserDirectory
         _options = options;
         Replicated = new ReplicatedUsers(table, Refresh);
         AclRights rights = Rules.NewUser();
-        _ = Rules.Apply(rights, DefaultRules, out rights);
+        _ = Rules.Apply(rights, DefaultRules, out rights); // these rules are valid, so there is no error
         _local[DefaultName] = rights;
-        Default = _users[DefaultName] = new AclUser(DefaultName, rights);
+        Default = _effective[DefaultName] = new AclUser(DefaultName, rights);
     }
 
     /// <summary>The command table, ignoring rename-command.</summary>
@@ -47,7 +52,7 @@ internal sealed class UserDirectory
     public AclUser Default { get; }
 
     /// <summary>The login of a connection that has not authenticated.</summary>
-    public ClientLogin Anonymous => new(Default, "", Table);
+    public ClientLogin Anonymous => new(Default, Password: "", Table);
 
     /// <summary>A rule interpreter that uses the current acl-pubsub-default.</summary>
     public AclRules Rules => new(Table, _options.NewUsersSeeAllChannels);
@@ -72,7 +77,7 @@ internal sealed class UserDirectory
         get
         {
             lock (_lock)
-                return [.. _users.Values];
+                return [.. _effective.Values];
         }
     }
 
@@ -86,13 +91,13 @@ internal sealed class UserDirectory
         }
     }
 
-    /// <summary>Whether changes to users are replicated.</summary>
+    /// <summary>Whether changes to users go through the log, as they do on a member without an aclfile.</summary>
     public bool AreReplicated(NodeStatus status) => !UsesFile && status.State != NodeState.Uninitialized;
 
     public AclUser? Find(string name)
     {
         lock (_lock)
-            return _users.GetValueOrDefault(name);
+            return _effective.GetValueOrDefault(name);
     }
 
     public AclUser? Find(ReadOnlySpan<byte> name) => Find(AclText.Decode(name));
@@ -117,15 +122,13 @@ internal sealed class UserDirectory
         Table.FindSubcommand(Table.Find("config"u8)!, "set"u8) is { } set
             && user.Rights.Selectors.Exists(selector => selector.Commands.Has(set));
 
-    /// <summary>
-    /// Creates or updates a local user. isCommand means ACL SETUSER, as opposed to the configuration.
-    /// </summary>
-    public void SetLocal(string name, AclRights rights, bool isCommand = false)
+    /// <summary>Creates or updates a local user, from the configuration or from ACL SETUSER.</summary>
+    public void SetLocal(string name, AclRights rights, bool isFromSetUser = false)
     {
         lock (_lock)
         {
-            if (isCommand && !UsesFile && !_local.ContainsKey(name))
-                _unconfigured.Add(name);
+            if (isFromSetUser && !UsesFile && !_local.ContainsKey(name))
+                _provisional.Add(name);
 
             _local[name] = rights;
         }
@@ -140,7 +143,7 @@ internal sealed class UserDirectory
         lock (_lock)
         {
             existed = name != DefaultName && _local.Remove(name);
-            _unconfigured.Remove(name);
+            _provisional.Remove(name);
         }
 
         Refresh(name);
@@ -160,6 +163,7 @@ internal sealed class UserDirectory
     /// <summary>Makes requirepass the default user's only password. An empty password means nopass.</summary>
     public void SetDefaultPassword(string password)
     {
+        // The ACL rule "resetpass" removes all passwords, and ">secret" adds one.
         string[] rules = password.Length > 0 ? ["resetpass", ">" + AclText.FromOption(password)] : ["nopass"];
         AclRights before;
         lock (_lock)
@@ -169,7 +173,7 @@ internal sealed class UserDirectory
         SetLocal(DefaultName, rights);
     }
 
-    /// <summary>Recomputes a user's effective rights: the replicated ones if present, or else the local ones.</summary>
+    /// <summary>Updates the effective user after a local or replicated change, then raises its event.</summary>
     private void Refresh(string name)
     {
         AclUser? deleted = null;
@@ -177,25 +181,18 @@ internal sealed class UserDirectory
         AclRights? before = null;
         lock (_lock)
         {
-            // Drop an unconfigured local user once a replicated user has its name. The group does not know of the local
-            // user, so deleting the replicated one would leave no tombstone, and the local user would reappear.
-            // HidesNoLocalUser is the view of the group: it has this user, and knows of no local one.
-            if (Replicated.HidesNoLocalUser(name) && _unconfigured.Remove(name))
-                _local.Remove(name);
-
-            // A tombstone is found too, with null rights, and so hides the local user.
-            AclRights? rights = !UsesFile && Replicated.TryFind(name, out AclRights? replicated)
-                ? replicated : _local.GetValueOrDefault(name);
-            AclUser? user = _users.GetValueOrDefault(name);
+            DropSupersededProvisionalUser(name);
+            AclRights? rights = EffectiveRightsOf(name);
+            AclUser? user = _effective.GetValueOrDefault(name);
             if (rights is null)
             {
                 deleted = user;
                 user?.IsDeleted = true;
-                _users.Remove(name);
+                _effective.Remove(name);
             }
             else if (user is null)
             {
-                _users.Add(name, new AclUser(name, rights));
+                _effective.Add(name, new AclUser(name, rights));
             }
             else if (user.Rights != rights)
             {
@@ -210,5 +207,25 @@ internal sealed class UserDirectory
 
         if (changed is not null)
             Changed?.Invoke(changed, before!);
+    }
+
+    /// <summary>
+    /// Removes a provisional user that a replicated user has replaced. Otherwise it would reappear when that user is
+    /// deleted, because the group leaves a tombstone only for local users that it knows of. Requires the lock.
+    /// </summary>
+    private void DropSupersededProvisionalUser(string name)
+    {
+        bool wouldLeaveNoTombstone = Replicated.HidesNoLocalUser(name);
+        if (wouldLeaveNoTombstone && _provisional.Remove(name))
+            _local.Remove(name);
+    }
+
+    /// <summary>The replicated rights, or else the local ones; null if there is no user. Requires the lock.</summary>
+    private AclRights? EffectiveRightsOf(string name)
+    {
+        if (!UsesFile && Replicated.TryFind(name, out AclRights? replicated))
+            return replicated; // null for a tombstone
+
+        return _local.GetValueOrDefault(name);
     }
 }

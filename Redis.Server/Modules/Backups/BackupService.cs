@@ -20,12 +20,12 @@ internal sealed class BackupService : IModuleService
         _restoreLog = new RestoreLog(
             node.Engine, () => node.Group.Time, node.Loggers.CreateLogger<RestoreLog>()).Attach();
         RestoreAdmission.Attach(node);
-        node.Health.Provide(Conditions.BackupOld, _backups.MeasureAge);
-        node.Health.Provide(Conditions.ArchiveLate, _archiver.MeasureDelay);
-        node.Health.Provide(Conditions.ArchiveGap, () => Reading.Count(_archiver.RecentGap));
-        node.Health.Provide(Conditions.BackupsMissing, () => Reading.Count(_archiver.DestinationWarning));
+        node.Health.RegisterMeasurement(Conditions.BackupOld, _backups.MeasureAge);
+        node.Health.RegisterMeasurement(Conditions.ArchiveLate, _archiver.MeasureDelay);
+        node.Health.RegisterMeasurement(Conditions.ArchiveGap, () => Reading.Count(_archiver.RecentGap));
+        node.Health.RegisterMeasurement(Conditions.BackupsMissing, () => Reading.Count(_archiver.DestinationWarning));
         RestoreState restoring = RestoreState.Of(node.Engine);
-        node.Health.Provide(
+        node.Health.RegisterMeasurement(
             Conditions.RestoreUnfinished, () => Reading.Count(restoring.Progress?.Warning(node.Group.Time)));
         node.Hooks.Metrics.Unexported("raft.backup.last.age.seconds", () => _backups.SecondsSinceLast);
         node.Hooks.InfoRows.Add("raft_stats", _archiver.WriteInfo);

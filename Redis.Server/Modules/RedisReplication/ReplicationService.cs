@@ -35,7 +35,7 @@ internal sealed class ReplicationService : IModuleService, IExternalReplication
         node.Hooks.ExternalReplication = this;
         node.Hooks.NodeSubcommands["replicas"] = RenewFeed;
         node.Hooks.InfoRows.Add("raft_warnings", WriteSourceStatus);
-        node.Health.Provide(Conditions.SourceLost, MeasureSource);
+        node.Health.RegisterMeasurement(Conditions.SourceLost, MeasureSource);
         node.Hooks.InfoRows.Add("stats.sync", text => InfoText.Fields(text,
             ("sync_full", _replicas.FullSyncCount),
             ("sync_partial_ok", _replicas.PartialSyncCount),

@@ -9,6 +9,11 @@ namespace Raft.Storage.Node;
 /// </summary>
 /// <remarks>
 /// <para>
+/// Life cycle: a request is queued, submitted to Raft, and answered. To answer is only to set its verdict: Refuse means
+/// "had no effect", and Lose "outcome unknown". Later, on the thread pool, the request calls Remove, RemoveAndRecycle
+/// or RetryOrRemove, and completes the caller's task unless it is retried. Successful requests are pooled for reuse.
+/// </para>
+/// <para>
 /// Batching: a lone caller submits its request to Raft itself. With concurrent callers, submission is queued to the
 /// thread pool instead. The continuations of callers that were just answered are already in the pool's queue, so those
 /// callers add their next requests before the submission runs. All these requests then share one append, or one round
@@ -18,9 +23,6 @@ namespace Raft.Storage.Node;
 /// Order: a proposal that the node cannot accept yet (it has no cluster, or too much is uncommitted) stays at the head
 /// of the queue, so that later proposals cannot overtake it. Reads do not wait for it. An accepted proposal keeps its
 /// place in the <see cref="Driver.ProposalForwarder{TWaiter}"/> through outages and elections, until its deadline.
-/// </para>
-/// <para>
-/// Refusals: NotLeader is the general reason for an attempt that had no effect, even if the node is just stopping.
 /// </para>
 /// <para>
 /// Deadlines: all requests have the same timeout, so they expire in the order of arrival, and one timer serves them
@@ -35,6 +37,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
 
     private const int MaxPooled = 4096;
 
+    // NotLeader also serves as the general reason for a refusal, for example while the node starts or stops.
+    private const ProposeResult Unavailable = ProposeResult.NotLeader;
+
     // Measured in real time, so that requests are retried even while a test does not advance its fake clock.
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
 
@@ -47,17 +52,17 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private readonly ITimer _deadlineTimer;
     private readonly ITimer _retryTimer;
     private readonly Lock _lock = new();
-    private readonly LinkedList<Request> _byDeadline = [];
+    private readonly LinkedList<Request> _byDeadline = []; // all outstanding requests, submitted or not
     private readonly Queue<Request> _proposals = new();
     private readonly Queue<Request> _reads = new();
     private readonly Queue<Request> _awaitingRetry = new();
-    private readonly Stack<Request> _idleProposals = new();
-    private readonly Dictionary<Type, Stack<Request>> _idleReads = [];
+    private readonly Stack<Request> _proposalPool = new();
+    private readonly Dictionary<Type, Stack<Request>> _readPools = []; // one for each type of ReadRequest
 
     // Why the head of _proposals was not accepted; null if nothing is blocked.
     private ProposeResult? _blockedBy;
     private int _batchLength; // the requests added since the last submission
-    private int _idleCount; // in all pools together
+    private int _pooledCount; // in all pools together
     private bool _wasConcurrent; // whether the previous batch had more than one request
     private bool _isSubmitScheduled;
     private bool _isDeadlineTimerSet;
@@ -115,15 +120,17 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         bool submitsNow;
         lock (_lock)
         {
-            Request<TResult> request = TakeIdle<Request<TResult>>(_idleProposals) ?? new() { Pool = _idleProposals };
+            Request<TResult> request = TakePooled<Request<TResult>>(_proposalPool) ?? new() { Pool = _proposalPool };
             request.Entry = entry;
             request.Buffer = buffer;
             request.MayBeApplied = false;
-            // NoToken is a placeholder, for a payload that gets a header only because it begins like one.
+
+            // A payload that happens to begin like a header is escaped with a real header, whose token is NoToken.
             request.HasToken = token is { } given && given != TokenEntry.NoToken;
             task = request.Task;
 
-            // Reset comes last, because a stopping apply loop may still hold this object, and can answer it at once.
+            // Reset lets the request be answered again, so it must follow the setup. The apply loop may still refer to
+            // a pooled request from its previous call, and when that loop stops, it answers all that it refers to.
             request.Reset();
             submitsNow = Add(request, cancellation);
         }
@@ -143,10 +150,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         bool submitsNow;
         lock (_lock)
         {
-            ref Stack<Request>? pool =
-                ref CollectionsMarshal.GetValueRefOrAddDefault(_idleReads, typeof(ReadRequest<TArgument, T>), out _);
-            pool ??= new();
-            request = TakeIdle<ReadRequest<TArgument, T>>(pool) ?? new() { Pool = pool };
+            Stack<Request> pool = ReadPoolOf(typeof(ReadRequest<TArgument, T>));
+            request = TakePooled<ReadRequest<TArgument, T>>(pool) ?? new() { Pool = pool };
             request.IsLocal = isLocal;
             task = request.Prepare(read, argument);
             request.Reset(); // last, as for a proposal
@@ -189,7 +194,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             request.Entry = default;
             request.Buffer = null;
             if (Unlink(request))
-                AddIdle(request);
+                ReturnToPool(request);
         }
 
         if (buffer is not null)
@@ -200,7 +205,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     public void Recycle(Request request)
     {
         lock (_lock)
-            AddIdle(request);
+            ReturnToPool(request);
     }
 
     /// <summary>Handles an attempt that was refused, or whose outcome is unknown.</summary>
@@ -264,24 +269,30 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         Submit();
     }
 
-    private TRequest? TakeIdle<TRequest>(Stack<Request> pool)
-        where TRequest : Request
+    private Stack<Request> ReadPoolOf(Type requestType)
     {
-        if (pool.TryPop(out Request? idle))
-            _idleCount--;
-
-        return (TRequest?)idle;
+        ref Stack<Request>? pool = ref CollectionsMarshal.GetValueRefOrAddDefault(_readPools, requestType, out _);
+        return pool ??= new();
     }
 
-    private void AddIdle(Request request)
+    private TRequest? TakePooled<TRequest>(Stack<Request> pool)
+        where TRequest : Request
+    {
+        if (pool.TryPop(out Request? pooled))
+            _pooledCount--;
+
+        return (TRequest?)pooled;
+    }
+
+    private void ReturnToPool(Request request)
     {
         Invariant.Check(request.Verdict == Verdict.Done, "Raft may still refer to a request that has not succeeded");
-        if (_idleCount < MaxPooled)
+        if (_pooledCount < MaxPooled)
         {
             request.Cancellation = default;
             request.Registration = default;
             request.Pool!.Push(request);
-            _idleCount++;
+            _pooledCount++;
         }
     }
 
@@ -292,7 +303,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         request.Cancellation = cancellation;
         if (_isClosed)
         {
-            request.Refuse(ProposeResult.NotLeader);
+            request.Refuse(Unavailable);
             return false;
         }
 
@@ -316,6 +327,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     /// <summary>Returns true if the batch is due at once. Otherwise leaves its submission to the thread pool.</summary>
     private bool JoinBatch()
     {
+        // After a concurrent batch, more callers are likely to follow, even if this request is the only one so far.
         bool isAlone = _byDeadline.Count == 1 && !_wasConcurrent;
         _batchLength++;
         if (_batchLength >= BatchSize || isAlone)
@@ -336,7 +348,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
     private void ReadLocally(Request request)
     {
         if (request.Verdict == Verdict.Pending && !_tryReadLocally(request))
-            request.Refuse(ProposeResult.NotLeader);
+            request.Refuse(Unavailable);
     }
 
     /// <summary>Runs under the consensus lock.</summary>
@@ -424,8 +436,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             while (_byDeadline.First?.Value is { } request && request.Deadline <= now)
             {
                 _byDeadline.RemoveFirst();
-                if (request.TryWithdraw())
-                    request.Refuse(_blockedBy ?? ProposeResult.NotLeader);
+                if (request.TryWithdraw()) // succeeds if it has not begun, and ensures that it never will
+                    request.Refuse(_blockedBy ?? Unavailable);
                 else
                     request.Lose(); // it has begun, so its outcome is unknown
             }
@@ -469,7 +481,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         foreach (Queue<Request> queue in (ReadOnlySpan<Queue<Request>>)[_proposals, _reads, _awaitingRetry])
         {
             while (queue.TryDequeue(out Request? request))
-                request.Refuse(ProposeResult.NotLeader);
+                request.Refuse(Unavailable);
         }
     }
 

@@ -153,7 +153,7 @@ internal sealed class ClusterReportTests
     {
         PageWarning[] WarningsOf(int id) =>
         [
-            Conditions.ArchiveLate.Fire(new Reading(40 + id), ""),
+            Conditions.ArchiveLate.ToPageWarning(new Reading(40 + id), ""),
             new("OfALaterRelease", Conditions.Critical, $"Node {id} is unwell", "Wait."),
         ];
         ClusterReport report = Report(

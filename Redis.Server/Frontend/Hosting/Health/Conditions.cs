@@ -3,9 +3,12 @@ namespace Redis.Server.Frontend.Hosting;
 /// <summary>
 /// Everything that can be wrong with a node or its group. A row yields the field of INFO, the gauge, the alert rule,
 /// the warnings of the cluster page and of status, and the log line. Add new rows last, because their order is that of
-/// the output. <see cref="HealthCondition"/> explains the properties. A row without Measure is measured elsewhere: by
-/// code that calls NodeHealth.Provide, or by whoever sees all nodes, such as Prometheus.
+/// the output. <see cref="HealthCondition"/> explains the properties. A row without Measure says who measures it.
 /// </summary>
+/// <remarks>
+/// In the PromQL, a "job" is one cluster. The gauge raft_role is 3 on a leader, and lower on all other nodes.
+/// Prometheus itself records "up" for each target that it scrapes: 1 if the scrape succeeded, and 0 if it failed.
+/// </remarks>
 internal static class Conditions
 {
     public const string Critical = "critical";
@@ -16,8 +19,12 @@ internal static class Conditions
 
     public static IReadOnlyList<HealthCondition> All => Rows;
 
-    // raft_role is 3 on a leader, and lower on all other nodes. The "or last_over_time(...) * 0" term counts a node
-    // that has stopped reporting as a non-leader, so that the alert also fires when all nodes are down.
+    // Measured by Prometheus and the cluster page, which see all nodes. The expression has three parts:
+    // - "max by (job) (...) < 3" holds if no node of the cluster is a leader.
+    // - "or last_over_time(...) * 0" gives role 0 to a node that has stopped reporting within the last day, so that
+    //   the alert also fires when all nodes are down.
+    // - "and on (job) up" ends the alert once the cluster is removed from Prometheus. It requires only that "up"
+    //   exists, whatever its value.
     public static HealthCondition NoLeader { get; } = Add(new()
     {
         Name = "RedisRaftNoLeader",
@@ -31,6 +38,7 @@ internal static class Conditions
         AlertAfter = "30s",
     });
 
+    // Measured by Prometheus, which counts the leaders among all nodes.
     public static HealthCondition SeveralLeaders { get; } = Add(new()
     {
         Name = "RedisRaftSeveralLeaders",
@@ -63,6 +71,8 @@ internal static class Conditions
         IsLoggedElsewhere = true,
     });
 
+    // Measured by Prometheus. It may scrape other programs too, so "and on (job) ..." limits the alert to our
+    // clusters: the jobs that have reported raft_role within the last day.
     public static HealthCondition NodeDown { get; } = Add(new()
     {
         Name = "RedisRaftNodeDown",
@@ -222,6 +232,7 @@ internal static class Conditions
         LogAfter = TimeSpan.Zero,
     });
 
+    // Measured by BackupService, through NodeHealth.RegisterMeasurement.
     public static HealthCondition BackupOld { get; } = Add(new()
     {
         Name = "RedisRaftBackupOld",
@@ -237,6 +248,7 @@ internal static class Conditions
         Threshold = Threshold.AboveLimitTimes(2),
     });
 
+    // Measured by BackupService, through NodeHealth.RegisterMeasurement.
     public static HealthCondition ArchiveLate { get; } = Add(new()
     {
         Name = "RedisRaftArchiveLate",
@@ -253,6 +265,7 @@ internal static class Conditions
         LogAfter = TimeSpan.Zero,
     });
 
+    // Measured by BackupService, through NodeHealth.RegisterMeasurement.
     public static HealthCondition ArchiveGap { get; } = Add(new()
     {
         Name = "RedisRaftArchiveGap",
@@ -267,6 +280,7 @@ internal static class Conditions
         Gauge = new("raft.archive.recent.gap", "1 for a day after a gap in the log archive"),
     });
 
+    // Measured by BackupService, through NodeHealth.RegisterMeasurement.
     public static HealthCondition RestoreUnfinished { get; } = Add(new()
     {
         Name = "RedisRaftRestoreUnfinished",
@@ -359,6 +373,7 @@ internal static class Conditions
         AlertAfter = "1h",
     });
 
+    // Measured by ReplicationService, through NodeHealth.RegisterMeasurement.
     public static HealthCondition SourceLost { get; } = Add(new()
     {
         Name = "RedisRaftSourceLost",
@@ -374,6 +389,7 @@ internal static class Conditions
         AlertAfter = "5m",
     });
 
+    // Measured by BackupService, through NodeHealth.RegisterMeasurement.
     public static HealthCondition BackupsMissing { get; } = Add(new()
     {
         Name = "RedisRaftBackupsMissing",
@@ -488,6 +504,7 @@ internal static class Conditions
         Gauge = new("raft.requests.waiting.long", "1 while this node's requests wait much longer than the others'"),
     });
 
+    // Measured by the class Node, through NodeHealth.RegisterMeasurement.
     public static HealthCondition UpgradeDeferred { get; } = Add(new()
     {
         Name = "RedisRaftUpgradeDeferred",

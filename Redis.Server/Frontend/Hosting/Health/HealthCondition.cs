@@ -38,7 +38,8 @@ internal sealed class HealthCondition
     // How it is measured
 
     /// <summary>
-    /// Takes the readings, on any thread. A module supplies its own with <see cref="NodeHealth.Provide"/> instead.
+    /// Takes the readings, on any thread. The default takes none, which suits a condition that no single node can
+    /// measure, or whose measurement is supplied through <see cref="NodeHealth.RegisterMeasurement"/>.
     /// </summary>
     public Func<ModuleContext, IEnumerable<Reading>> Measure { get; init; } = _ => [];
 
@@ -75,7 +76,7 @@ internal sealed class HealthCondition
     public bool Holds(Reading reading) => Threshold.IsCrossedBy(reading);
 
     /// <summary>The warning of the cluster page.</summary>
-    public PageWarning Fire(Reading reading, string node) =>
+    public PageWarning ToPageWarning(Reading reading, string node) =>
         new(Name, Severity, Summary(new ReadingTerms(reading, node)), ActionFor(reading));
 
     /// <summary>The warning of INFO, status and the log, on one line.</summary>

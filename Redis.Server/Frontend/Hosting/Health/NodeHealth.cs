@@ -15,7 +15,8 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
     private string NodeName => node.Group.Self.NodeId > 0 ? $"node {node.Group.Self.NodeId}" : "this node";
 
     /// <summary>Lets a module measure a condition. Call it before the node starts.</summary>
-    public void Provide(HealthCondition condition, Func<Reading> measure) => _measuredByModules.Add(condition, measure);
+    public void RegisterMeasurement(HealthCondition condition, Func<Reading> measure) =>
+        _measuredByModules.Add(condition, measure);
 
     public IEnumerable<Reading> Measure(HealthCondition condition)
     {
@@ -32,8 +33,7 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
         OrderedDictionary<string, string> warnings = [];
         foreach (HealthCondition condition in Conditions.All)
         {
-            IEnumerable<Reading> readings =
-                condition == Conditions.DiskFull ? [Measurements.DiskSpace(node, diskFreeBytes)] : Measure(condition);
+            IEnumerable<Reading> readings = MeasureWithKnownDiskSpace(condition, diskFreeBytes);
             if (condition.Field is not { } field)
                 continue;
             if (WarningOf(condition, readings) is not { } text)
@@ -57,6 +57,14 @@ internal sealed class NodeHealth(ModuleContext node) : IDisposable
     }
 
     public void Dispose() => _thread?.Dispose();
+
+    private IEnumerable<Reading> MeasureWithKnownDiskSpace(HealthCondition condition, long? diskFreeBytes)
+    {
+        if (condition == Conditions.DiskFull)
+            return [Measurements.DiskSpace(node, diskFreeBytes)];
+
+        return Measure(condition);
+    }
 
     /// <summary>Null if the condition holds for none of the readings.</summary>
     private string? WarningOf(HealthCondition condition, IEnumerable<Reading> readings)

@@ -14,7 +14,7 @@ internal static class AlertEvaluator
         MemberReport[] fresh = [.. members.Where(member => member is { Trouble: "", Latest: not null })];
         IEnumerable<PageWarning> wrongClocks = ClockComparison
             .WrongClocks([.. fresh.Select(member => (member.Address, member.ClockAhead))])
-            .Select(clock => ClockOff.Fire(clock.Offset, clock.Node));
+            .Select(clock => ClockOff.ToPageWarning(clock.Offset, clock.Node));
 
         // The leader comes first, so that its wording of a duplicate is kept.
         IEnumerable<PageWarning> firing = fresh.OrderBy(member => member.Id != leader)
@@ -22,14 +22,15 @@ internal static class AlertEvaluator
             .Concat(wrongClocks)
             .DistinctBy(one => ConcernsWholeGroup(one) ? one.Alert : one.Summary);
         if (leader == 0 && members.Count > 0)
-            firing = firing.Prepend(NoLeader.Fire(new Reading(0), node: ""));
+            firing = firing.Prepend(NoLeader.ToPageWarning(new Reading(0), node: ""));
 
         return [.. firing.OrderBy(warning => warning.Severity != Critical)];
     }
 
     // An older release sends no warnings, so they are derived from its figures.
     private static IEnumerable<PageWarning> WarningsOf(NodeReport node, string address) => node.Warnings
-        ?? ReadingsOf(node).Where(one => one.Row.Holds(one.Reading)).Select(one => one.Row.Fire(one.Reading, address));
+        ?? ReadingsOf(node).Where(one => one.Row.Holds(one.Reading))
+            .Select(one => one.Row.ToPageWarning(one.Reading, address));
 
     private static bool ConcernsWholeGroup(PageWarning warning) =>
         All.Any(row => row.IsOfGroup && row.Name == warning.Alert);

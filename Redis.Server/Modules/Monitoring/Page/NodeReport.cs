@@ -164,7 +164,8 @@ internal sealed record NodeReport
             BackupEvery = backup?.Limit is > 0 and double every ? every : 0,
             LastBackupAge = node.Hooks.Metrics.Read("raft.backup.last.age.seconds"),
             Warnings = [.. Conditions.All.SelectMany(
-                row => node.Health.Measure(row).Where(row.Holds).Select(reading => row.Fire(reading, address)))],
+                row => node.Health.Measure(row).Where(row.Holds)
+                    .Select(reading => row.ToPageWarning(reading, address)))],
             ForeignClusters = (int)ValueOf(Conditions.ForeignClusters),
             AccessDiffers = ValueOf(Conditions.AccessDiffers) > 0,
             SmallMembers = (int)ValueOf(Conditions.MemberTooSmall),
