@@ -150,15 +150,15 @@ internal sealed class LeaderReplacementTests
                 Slow = [isSlow ? _replacement.Leader : slowFollower],
                 IsLeaderSuspected = isSlow,
                 ShouldReplaceLeader = isSlow,
-                LeadersCause = fault ?? LimpCause.Processor,
-                MayForceElection = true,
+                CooldownCause = fault ?? LimpCause.Processor,
+                AcceptsForcedElection = true,
             };
-            bool wasUnderWay = _replacement.IsUnderWay;
+            bool wasAttemptRunning = _replacement.IsAttemptRunning;
             _replacement.Update(verdict, _term, TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(_now));
-            if (_replacement.IsUnderWay && !wasUnderWay)
+            if (_replacement.IsAttemptRunning && !wasAttemptRunning)
                 _attempts.Add(_now);
 
-            if (_replacement.IsUnderWay && _handsOver)
+            if (_replacement.IsAttemptRunning && _handsOver)
                 Elect((_replacement.Leader % 3) + 1);
         }
     }

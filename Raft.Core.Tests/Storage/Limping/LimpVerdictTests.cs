@@ -55,13 +55,13 @@ internal sealed class LimpVerdictTests
     [TestCase("delayed         | slow:1 | slow:1", LimpCause.Network)]
     [TestCase("delayed starved | slow:1 | slow:1", LimpCause.Processor)]
     public void TheLeadersCause_IsTheNetwork_OnlyOnClearSigns(string reports, LimpCause expected) =>
-        Assert.That(LimpVerdict.Of(EvidenceOf(reports)).LeadersCause, Is.EqualTo(expected));
+        Assert.That(LimpVerdict.Of(EvidenceOf(reports)).CooldownCause, Is.EqualTo(expected));
 
     [TestCase("ok | slow:1 | slow:1", true)]
     [TestCase("ok | slow:1 | slow:1 witness", false)]
     [TestCase("ok | ok     | slow:1 | slow:1 | slow:1", false)]
     public void AFollower_ForcesAnElection_OnlyOnItsOwnFinding_AndWithoutAWitness(string reports, bool expected) =>
-        Assert.That(LimpVerdict.Of(EvidenceOf(reports)).MayForceElection, Is.EqualTo(expected));
+        Assert.That(LimpVerdict.Of(EvidenceOf(reports)).AcceptsForcedElection, Is.EqualTo(expected));
 
     [TestCase("ok           | wait:999  | ok", false, false)]
     [TestCase("ok           | wait:1000 | ok", false, true)]
@@ -86,7 +86,7 @@ internal sealed class LimpVerdictTests
     [Test]
     public void TheLeader_WaitsTooLong_OnlyOnceAnElectionIsForced([Values] bool isForced)
     {
-        Evidence evidence = EvidenceOf("ok | wait:5000 | ok") with { Leader = 2, IsElectionForced = isForced };
+        Evidence evidence = EvidenceOf("ok | wait:5000 | ok") with { Leader = 2, WasElectionForcedRecently = isForced };
 
         Assert.That(LimpVerdict.Of(evidence).WaitsTooLong, Is.EqualTo(isForced));
     }
@@ -108,7 +108,7 @@ internal sealed class LimpVerdictTests
     {
         string[] words = text.Split(' ');
         EchoReport report = new() { Term = Has("earlier-term") ? Term - 1 : Term, Wait = Time("wait") };
-        report.Set(EchoFlags.ReplacesLeader, !Has("off"));
+        report.Set(EchoFlags.AgreesToReplacement, !Has("off"));
         report.Set(EchoFlags.CanLead, !Has("cannot-lead"));
         report.Set(EchoFlags.IsStarved, Has("starved"));
         report.Set(EchoFlags.IsUnready, Has("unready"));

@@ -104,7 +104,7 @@ internal sealed class PeerComparisonTests
     [Test]
     public void AReply_KeepsItsFields_AndATruncatedOneIsRefused()
     {
-        EchoReport sent = new() { Term = 2, Committed = 3, Wait = _now, WorkLimit = 2 * _now, Load = 4 };
+        EchoReport sent = new() { Term = 2, Committed = 3, Wait = _now, TimeToEndLeaderWork = 2 * _now, Load = 4 };
         (sent.Flags, sent.Findings[7]) = (EchoFlags.CanLead, Finding.Slow);
         Frame frame = new();
         EchoCodec.Write(frame, PeerFrame.EchoReply, new Echo(_now, IsPadded: true, 3 * _now), sent);
@@ -133,7 +133,7 @@ internal sealed class PeerComparisonTests
     public void ASecondReply_DoesNotChangeTheRoundTrip()
     {
         int slot = _comparison.Begin(_now, out _);
-        Second.OnEcho(slot, isSent: true, isRunning: true);
+        Second.OnEchoBegun(slot, isSent: true, isRunning: true);
         _comparison.OnReply(Second, new Echo(_now, IsPadded: false), _now + TimeSpan.FromMilliseconds(1));
         _comparison.OnReply(Second, new Echo(_now, IsPadded: false), _now + TimeSpan.FromMilliseconds(90));
         Assert.That(Second.RoundTrip(slot), Is.EqualTo(TimeSpan.FromMilliseconds(1)));
@@ -143,7 +143,7 @@ internal sealed class PeerComparisonTests
     public void AFullRingOfUnansweredEchoes_FreesItsOldestSlot()
     {
         for (int i = 0; i < EchoPeer.Slots; i++)
-            Second.OnEcho(_comparison.Begin(_now, out _), isSent: true, isRunning: true);
+            Second.OnEchoBegun(_comparison.Begin(_now, out _), isSent: true, isRunning: true);
 
         _comparison.Judge(_now);
         Assert.That(() => _comparison.Begin(_now, out _), Throws.Nothing);
@@ -155,7 +155,7 @@ internal sealed class PeerComparisonTests
         Exchange(echoes: 60, second: 90, third: 1);
         Assert.That(Second.Finding, Is.EqualTo(Finding.Slow));
         for (int slot = 0; slot < EchoPeer.Slots; slot++)
-            _peers.Find(3)!.OnEcho(slot, isSent: true, isRunning: true);
+            _peers.Find(3)!.OnEchoBegun(slot, isSent: true, isRunning: true);
 
         Assert.That(PeerFindings.Of(Second, _peers), Is.EqualTo(Finding.Answers));
     }
@@ -175,7 +175,7 @@ internal sealed class PeerComparisonTests
                 bool pads = isPadded && peer != Second;
                 int took = peer == Second ? second : third + (pads ? paddingTime : 0);
                 TimeSpan at = _now + TimeSpan.FromMilliseconds(took);
-                peer.OnEcho(slot, isSent: true, isRunning: true);
+                peer.OnEchoBegun(slot, isSent: true, isRunning: true);
                 peer.OnFrame(peer == Second ? bytes : 0, at);
                 _comparison.OnReply(peer, new Echo(_now, pads), at);
             }

@@ -21,7 +21,7 @@ internal static class EchoCodec
     private const int FindingSize = sizeof(int) + sizeof(byte);
 
     // A follower of release 0.8.0 reads from this byte how long to back off before it replaces a slow leader. This
-    // release always sends 0, and restrains such a follower by clearing EchoFlags.ReplacesLeader.
+    // release always sends 0, and restrains such a follower by clearing EchoFlags.AgreesToReplacement.
     private const byte NoBackOff = 0;
 
     // This keeps sums of received times from overflowing.
@@ -46,7 +46,7 @@ internal static class EchoCodec
         report.Term = reader.Long();
         report.Committed = reader.Long();
         report.Wait = ReadTime(ref reader);
-        report.WorkLimit = ReadTime(ref reader);
+        report.TimeToEndLeaderWork = ReadTime(ref reader);
         report.Load = reader.Byte();
         _ = reader.Byte(); // see NoBackOff
         report.Flags = (EchoFlags)reader.Byte();
@@ -70,7 +70,7 @@ internal static class EchoCodec
             .Put(report.Term)
             .Put(report.Committed)
             .Put(report.Wait.Ticks)
-            .Put(report.WorkLimit.Ticks)
+            .Put(report.TimeToEndLeaderWork.Ticks)
             .Put(report.Load)
             .Put(NoBackOff)
             .Put((byte)report.Flags)

@@ -28,7 +28,9 @@ internal sealed class EchoDemand(
         if (now - _lastRequestAt >= SuspicionTime)
             return false;
 
-        return waits.HasRecentWaits || replacement.IsPending || peers.All.Exists(static peer => peer.IsSuspect);
+        return waits.HasRecentWaits
+            || replacement.IsWaitingOrAttempting
+            || peers.All.Exists(static peer => peer.IsSuspect);
     }
 
     public void OnRequests(TimeSpan now)

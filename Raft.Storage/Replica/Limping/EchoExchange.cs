@@ -27,20 +27,21 @@ internal sealed class EchoExchange(IPeerLinks links, EchoPeers peers, PeerCompar
     /// <param name="now">The time.</param>
     public void Send(EchoReport ownReport, int leader, bool selfLimps, TimeSpan now)
     {
-        int slot = comparison.Begin(now, out bool wantsPadding);
+        int slot = comparison.Begin(now, out bool isPadded);
         foreach (EchoPeer peer in peers.All)
         {
             IFrameQueue? queue = QueueTo(peer.Id);
             bool isRunning = peer.IsUp(now) || peers.AnyGetsAnswersFrom(peer.Id, now);
-            peer.OnEcho(slot, isSent: queue is not null, isRunning);
+            peer.OnEchoBegun(slot, isSent: queue is not null, isRunning);
             if (queue is null)
                 continue;
 
             // A padded reply measures the bandwidth of a possible next leader. The padding must not add to a backlog.
             bool couldBecomeLeader = peer.Member.IsVoter && peer.Id != leader;
             bool mayHaveBacklog = selfLimps || peer.Late.WasLastAnswerLate;
-            bool isPadded = wantsPadding && couldBecomeLeader && !mayHaveBacklog;
-            EchoCodec.Write(queue, PeerFrame.Echo, new Echo(now, isPadded, peer.Distance.OwnMinimum), ownReport);
+            bool isPaddedForPeer = isPadded && couldBecomeLeader && !mayHaveBacklog;
+            Echo echo = new(now, isPaddedForPeer, peer.Distance.OwnMinimum);
+            EchoCodec.Write(queue, PeerFrame.Echo, echo, ownReport);
         }
     }
 

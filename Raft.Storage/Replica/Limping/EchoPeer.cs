@@ -56,7 +56,10 @@ internal sealed class EchoPeer(Member member)
     /// <summary>The echoes in a row that it has not answered, although it was known to run.</summary>
     public long UnansweredWhileRunning { get; private set; }
 
-    /// <summary>Whether its answers have lately been late or missing.</summary>
+    /// <summary>
+    /// Whether its answers have lately been late or missing. One unanswered echo is normal, because an echo counts as
+    /// unanswered from the moment that it is sent.
+    /// </summary>
     public bool IsSuspect => Late.IsInStreak || Finding >= Finding.OftenLate || UnansweredWhileRunning > 1;
 
     private long ReceivedBytes => _wholeFrameBytes + _partialFrameBytes;
@@ -85,10 +88,11 @@ internal sealed class EchoPeer(Member member)
         _partialFrameBytes = length;
     }
 
+    /// <summary>Records that this member has begun an echo, even if it cannot be sent to this peer.</summary>
     /// <param name="slot">The echo's slot.</param>
     /// <param name="isSent">False if there is no connection.</param>
     /// <param name="isRunning">Whether this or another member is in contact with the peer.</param>
-    public void OnEcho(int slot, bool isSent, bool isRunning)
+    public void OnEchoBegun(int slot, bool isSent, bool isRunning)
     {
         _samples[slot] = new Sample(isSent, BytesAtEcho: ReceivedBytes);
         _unansweredEchoes++;

@@ -32,7 +32,7 @@ internal enum EchoFlags : byte
     Suspects = 2,
 
     /// <summary>It agrees to replacing the present leader if that is slow. The leader itself must agree too.</summary>
-    ReplacesLeader = 4,
+    AgreesToReplacement = 4,
 
     /// <summary>It has a vote, sound data, and a disk that is neither full nor stalled.</summary>
     CanLead = 8,
@@ -66,7 +66,7 @@ internal sealed class EchoReport
     /// <summary>
     /// How long a leader may need to end the work that its program does only on the leader; zero if no such work runs.
     /// </summary>
-    public TimeSpan WorkLimit { get; set; }
+    public TimeSpan TimeToEndLeaderWork { get; set; }
 
     /// <summary>The use of the processor by its process, in percent of one core, and at most 100.</summary>
     public byte Load { get; set; }
@@ -88,7 +88,7 @@ internal sealed class EchoReport
 
     /// <summary>Whether the sender finds the leader of this term slow, and takes part in replacing it.</summary>
     public bool WantsToReplace(int leader, long term) =>
-        Term == term && About(leader) == Finding.Slow && Has(EchoFlags.ReplacesLeader);
+        Term == term && About(leader) == Finding.Slow && Has(EchoFlags.AgreesToReplacement);
 
     public Finding? About(int node) => Findings.TryGetValue(node, out Finding finding) ? finding : null;
 }

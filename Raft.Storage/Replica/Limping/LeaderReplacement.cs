@@ -26,12 +26,12 @@ internal sealed class LeaderReplacement(ILogger logger)
     private const int ElectionTimeoutsPerAttempt = 3;
 
     // The delay before an attempt doubles with each one that the same leader survives, up to about 85 minutes.
-    private const int MaxDoublings = 10;
+    private const int MaxCountedAttempts = 10;
 
     // How long the followers wait for the hand-over, once the leader's work may have ended.
     private static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
 
-    // IsElectionForced is cleared this long after the last verdict against the leader.
+    // WasElectionForcedRecently is cleared this long after the last verdict against the leader.
     private static readonly TimeSpan ForcedElectionMemory = TimeSpan.FromSeconds(10);
 
     // The delay returns to its minimum this long after the last verdict against the leader.
@@ -44,22 +44,21 @@ internal sealed class LeaderReplacement(ILogger logger)
     private TimeSpan? _slowSince; // the first of the verdicts that lead to the next or the running attempt
     private TimeSpan _lastSlowAt;
     private Attempt? _attempt;
-    private int _doublings;
+    private int _cappedAttemptCount; // the attempts against this leader, up to MaxCountedAttempts
 
     /// <summary>The latest known leader. It is kept during an election.</summary>
     public int Leader { get; private set; }
 
-    /// <summary>Whether an attempt is running.</summary>
-    public bool IsUnderWay => _attempt is not null;
+    public bool IsAttemptRunning => _attempt is not null;
 
     /// <summary>Whether an attempt is running or awaited, so that the measuring must go on.</summary>
-    public bool IsPending => IsUnderWay || _slowSince is not null;
+    public bool IsWaitingOrAttempting => IsAttemptRunning || _slowSince is not null;
 
     /// <summary>
     /// Whether the followers have begun to elect a successor. This outlasts the attempt, because a slow leader may
     /// learn of the outcome only much later.
     /// </summary>
-    public bool IsElectionForced { get; private set; }
+    public bool WasElectionForcedRecently { get; private set; }
 
     /// <summary>Whether the leader stays even if it is slow (<see cref="ReplacementCooldown"/>).</summary>
     public bool IsInCooldown { get; private set; }
@@ -79,12 +78,12 @@ internal sealed class LeaderReplacement(ILogger logger)
             return;
 
         if (leader != Leader)
-            _doublings = 0;
+            _cappedAttemptCount = 0;
 
         Leader = leader;
         _leadersTerm = term;
         _leadsSince = now;
-        IsElectionForced = false;
+        WasElectionForcedRecently = false;
     }
 
     /// <summary>Advances with the latest verdict, which this member has reached in the given term.</summary>
@@ -100,51 +99,51 @@ internal sealed class LeaderReplacement(ILogger logger)
         }
 
         if (_attempt is { } attempt)
-            ContinueAttempt(attempt, mayForceElection: shouldReplace && verdict.MayForceElection, now);
+            ContinueAttempt(attempt, acceptsForcedElection: shouldReplace && verdict.AcceptsForcedElection, now);
         else if (!shouldReplace)
             ForgetPastSlowness(now);
         else if (IsAttemptDue(now))
-            BeginAttempt(verdict.LeadersWorkLimit, electionTimeout, now);
+            BeginAttempt(verdict.TimeToEndLeaderWork, electionTimeout, now);
     }
 
     private void UpdateCooldowns(LimpVerdict verdict, TimeSpan now)
     {
         _processorCooldown.Update(verdict, Leader, now);
         _networkCooldown.Update(verdict, Leader, now);
-        bool isNetwork = verdict.LeadersCause == LimpCause.Network;
+        bool isNetwork = verdict.CooldownCause == LimpCause.Network;
         IsInCooldown = isNetwork ? _networkCooldown.IsActive : _processorCooldown.IsActive;
     }
 
     private bool IsAttemptDue(TimeSpan now)
     {
         // A new leader first gets the whole delay to prove itself.
-        TimeSpan delay = Thresholds.MinStreak * (1 << _doublings);
+        TimeSpan delay = Thresholds.MinStreak * (1 << _cappedAttemptCount);
         if (now - _leadsSince < delay)
             return false;
 
         // It must also have been slow for that long. A verdict already proves MinStreak of slowness, so the first
         // attempt needs no further wait.
         TimeSpan waitAfterVerdict = delay - Thresholds.MinStreak;
-        return now - _slowSince >= waitAfterVerdict;
+        return _slowSince is { } slowSince && now - slowSince >= waitAfterVerdict;
     }
 
-    private void BeginAttempt(TimeSpan workLimit, TimeSpan electionTimeout, TimeSpan now)
+    private void BeginAttempt(TimeSpan timeToEndLeaderWork, TimeSpan electionTimeout, TimeSpan now)
     {
-        TimeSpan electionAt = now + workLimit + HandOverTime;
+        TimeSpan electionAt = now + timeToEndLeaderWork + HandOverTime;
         _attempt = new Attempt(electionAt, EndsAt: electionAt + (ElectionTimeoutsPerAttempt * electionTimeout));
-        _doublings = Math.Min(_doublings + 1, MaxDoublings);
+        _cappedAttemptCount = Math.Min(_cappedAttemptCount + 1, MaxCountedAttempts);
     }
 
-    private void ContinueAttempt(Attempt attempt, bool mayForceElection, TimeSpan now)
+    private void ContinueAttempt(Attempt attempt, bool acceptsForcedElection, TimeSpan now)
     {
         if (now >= attempt.EndsAt)
         {
             EndAttempt();
         }
-        else if (now >= attempt.ElectionAt && mayForceElection)
+        else if (now >= attempt.ElectionAt && acceptsForcedElection)
         {
             _attempt = attempt with { IgnoresLeader = true };
-            IsElectionForced = true;
+            WasElectionForcedRecently = true;
         }
     }
 
@@ -158,10 +157,10 @@ internal sealed class LeaderReplacement(ILogger logger)
     {
         _slowSince = null;
         if (now - _lastSlowAt >= ForcedElectionMemory)
-            IsElectionForced = false;
+            WasElectionForcedRecently = false;
 
         if (now - _lastSlowAt >= AttemptMemory)
-            _doublings = 0;
+            _cappedAttemptCount = 0;
     }
 
     private readonly record struct Attempt(TimeSpan ElectionAt, TimeSpan EndsAt, bool IgnoresLeader = false);

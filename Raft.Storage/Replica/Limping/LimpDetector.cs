@@ -1,4 +1,3 @@
-using Microsoft.Extensions.Logging;
 using Raft.Core;
 using Raft.Storage.Driver;
 using Raft.Storage.Links;
@@ -7,56 +6,35 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// Finds members that limp, which means that they run but are slow. Members measure each other with pings, called
-/// echoes. This class connects the parts of this folder to the node. Used under the consensus lock, unless documented
-/// otherwise.
+/// echoes. This class runs the rounds of measuring (<see cref="RunRound"/>), and <see cref="VerdictHandler"/> acts on
+/// their results. Used under the consensus lock, unless documented otherwise.
 /// </summary>
 /// <remarks>
-/// Whenever the <see cref="EchoSchedule"/> says so, <see cref="RunRound"/> takes four steps.
-/// <list type="number">
-/// <item>It measures the peers (<see cref="PeerComparison"/>) and this member (<see cref="SelfMonitor"/>).</item>
-/// <item>It turns the reports of all members into a <see cref="LimpVerdict"/>.</item>
-/// <item>
-/// It acts on the verdict: operators are warned, a follower whose requests wait stops being ready, and a slow leader is
-/// replaced (<see cref="LeaderReplacement"/>).
-/// </item>
-/// <item>It sends the next echoes, which carry this member's report (<see cref="EchoExchange"/>).</item>
-/// </list>
+/// A finding is what one member concludes about one peer (<see cref="Finding"/>). A report holds a member's findings
+/// and its own state, and travels in its echoes and replies (<see cref="EchoReport"/>). A verdict is what a member
+/// concludes from the reports of all members (<see cref="LimpVerdict"/>).
+/// <para>
 /// The first round is scheduled when there is an <see cref="EchoDemand"/>, as noticed at a tick or in a peer's echo.
 /// Each round schedules the next, until it has neither echoes to judge nor a replacement to finish. The interval is
 /// shorter while any member has a suspicion.
-/// <para>
-/// If a slow leader does not hand over, the followers ignore its messages and elect another. That does not bear on
-/// safety, because to Raft it is a partition.
 /// </para>
 /// </remarks>
 internal sealed class LimpDetector
 {
-    private readonly RaftReplica _replica;
     private readonly ReplicaOptions _options;
-
-    // Measuring
     private readonly EchoPeers _peers = new();
     private readonly EchoDemand _demand;
     private readonly EchoSchedule _schedule;
     private readonly EchoExchange _exchange;
     private readonly PeerComparison _comparison;
     private readonly SelfMonitor _self;
+    private readonly VerdictHandler _handler;
     private readonly List<MemberEvidence> _evidenceBuffer = [];
     private ClusterConfiguration? _configuration;
-
-    // Acting
-    private readonly LimpingMembers _limping = new();
-    private readonly RecoveringPeers _recovering = new();
-    private readonly LeaderReplacement _replacement;
-
-    // Shared with other threads
-    private volatile bool _isUnready;
-    private volatile bool _isHandOverDue;
-    private volatile bool _replacesLeader = true;
+    private volatile bool _isReplacementEnabled = true;
 
     public LimpDetector(RaftReplica replica, IPeerLinks links, IRequestQueues queues, ReplicaOptions options)
     {
-        _replica = replica;
         _options = options;
         Action<RaftServer> runRound = RunRound;
         ProcessorUse processor = new(hasRealTime: options.TimeProvider is BootClock);
@@ -64,46 +42,45 @@ internal sealed class LimpDetector
         _comparison = new PeerComparison(_peers);
         _exchange = new EchoExchange(links, _peers, _comparison);
         _self = new SelfMonitor(replica, queues, _peers, processor);
-        _replacement = new LeaderReplacement(options.Logger);
-        _demand = new EchoDemand(_peers, _exchange, _self.Waits, _replacement);
-        replica.StateChanged += OnStateChanged;
+        _handler = new VerdictHandler(replica, options, _peers, _self.Waits.History);
+        _demand = new EchoDemand(_peers, _exchange, _self.Waits, Replacement);
+        replica.StateChanged += _handler.OnStateChanged;
     }
 
     /// <summary>Whether this member takes part in replacing a slow leader. Thread-safe.</summary>
-    public bool ReplacesLeader
+    public bool IsReplacementEnabled
     {
-        get => _replacesLeader;
-        set => _replacesLeader = value;
+        get => _isReplacementEnabled;
+        set => _isReplacementEnabled = value;
     }
 
-    /// <inheritdoc cref="EchoReport.WorkLimit"/>
-    public Func<TimeSpan> WorkLimit { get; set; } = static () => TimeSpan.Zero;
+    /// <inheritdoc cref="EchoReport.TimeToEndLeaderWork"/>
+    public Func<TimeSpan> TimeToEndLeaderWork { get; set; } = static () => TimeSpan.Zero;
 
     /// <summary>The members that limp, which may include this one. Thread-safe.</summary>
-    public IReadOnlyList<LimpingMember> Members => _limping.Current;
+    public IReadOnlyList<LimpingMember> Members => _handler.Limping.Current;
 
-    /// <summary>
-    /// Whether this member reports itself as unready, so that load balancers send its clients to faster members.
-    /// UpdateReadiness decides this. Thread-safe.
-    /// </summary>
-    public bool IsUnready => _isUnready;
+    /// <inheritdoc cref="VerdictHandler.IsUnready"/>
+    public bool IsUnready => _handler.IsUnready;
 
-    /// <summary>Whether this member leads, and is to hand over. Thread-safe.</summary>
-    public bool IsHandOverDue => _isHandOverDue;
+    /// <inheritdoc cref="VerdictHandler.IsHandOverDue"/>
+    public bool IsHandOverDue => _handler.IsHandOverDue;
+
+    private LeaderReplacement Replacement => _handler.Replacement;
 
     private TimeSpan Now => _options.TimeProvider.Elapsed();
 
     /// <summary>Whether a member belongs to the majority that finds the leader slow, and could lead itself.</summary>
     public bool IsSuccessor(int node)
     {
-        if (_peers.Find(node) is not { } peer || _limping.Contains(node))
+        if (_peers.Find(node) is not { } peer || _handler.Limping.Contains(node))
             return false;
 
-        return peer.Report.Has(EchoFlags.CanLead) && peer.Report.WantsToReplace(_replacement.Leader, _self.Report.Term);
+        return peer.Report.Has(EchoFlags.CanLead) && peer.Report.WantsToReplace(Replacement.Leader, _self.Report.Term);
     }
 
     /// <summary>Whether a member has limped, and the echoes have yet to show that it is healthy again.</summary>
-    public bool IsRecovering(int node) => _peers.CanBeCompared && _recovering.Contains(node);
+    public bool IsRecovering(int node) => _peers.CanBeCompared && _handler.Recovering.Contains(node);
 
     /// <summary>Causes another round of echoes even in an idle cluster, by counting as a client's request.</summary>
     public void RequestEchoes() => _demand.OnRequests(Now);
@@ -112,7 +89,7 @@ internal sealed class LimpDetector
     {
         Affinity.Require(ThreadRole.Consensus);
         TimeSpan now = Now;
-        _limping.Expire(now);
+        _handler.Limping.Expire(now);
         FollowConfiguration(server, now);
         if (!_peers.CanBeCompared)
             return;
@@ -131,7 +108,7 @@ internal sealed class LimpDetector
         if (kind == PeerFrame.SnapshotReply)
             peer?.CatchUp.OnSnapshotReply();
 
-        if (!_replacement.Ignores(from))
+        if (!Replacement.Ignores(from))
             return true;
 
         // These frames would keep the ignored leader in its role.
@@ -143,7 +120,7 @@ internal sealed class LimpDetector
     public bool AdmitPart(int from, int length)
     {
         _peers.Find(from)?.OnPartialFrame(length, Now);
-        return !_replacement.Ignores(from);
+        return !Replacement.Ignores(from);
     }
 
     /// <summary>Handles an echo, or the reply to one.</summary>
@@ -173,8 +150,7 @@ internal sealed class LimpDetector
     public void Stop()
     {
         _schedule.Stop();
-        _isUnready = false;
-        _isHandOverDue = false;
+        _handler.Stop();
     }
 
     private void RunRound(RaftServer server)
@@ -184,24 +160,26 @@ internal sealed class LimpDetector
         FollowConfiguration(server, now);
 
         // A replacement that has begun must reach its end, because the leader may be ignored until then.
-        if (!_peers.CanBeCompared && !_replacement.IsUnderWay)
+        if (!_peers.CanBeCompared && !Replacement.IsAttemptRunning)
             return;
 
+        // 1. Measure the peers and this member.
         _comparison.Judge(now);
-        _self.Measure(server, wasUnready: _isUnready, now);
+        _self.Measure(server, wasUnready: IsUnready, now);
 
+        // 2. Reach a verdict from the reports of all members, including this one.
         UpdateOwnReport(server, now);
         LimpVerdict verdict = LimpVerdict.Of(CollectEvidence(server, now));
 
-        RecordLimpingMembers(verdict, now);
-        AdvanceReplacement(server, verdict, now);
-        UpdateReadiness(server, verdict, now);
+        // 3. Act on the verdict.
+        _handler.Handle(server, verdict, now);
 
+        // 4. Send the next echoes, whose replies a later round judges.
         RecordNewRequests(server, now);
         if (_demand.WantsEchoes(now))
             SendEchoes(server, now);
 
-        bool needsFollowUp = _comparison.HasEchoesInFlight || _replacement.IsUnderWay;
+        bool needsFollowUp = _comparison.HasEchoesInFlight || Replacement.IsAttemptRunning;
         if (needsFollowUp)
             ScheduleRound(now);
     }
@@ -214,7 +192,7 @@ internal sealed class LimpDetector
 
     /// <summary>Does nothing if a round is scheduled already. Urgency only chooses the shorter interval.</summary>
     private void ScheduleRound(TimeSpan now) =>
-        _schedule.StartTimer(isUrgent: _demand.HasSuspicion(now) || !_recovering.IsEmpty, now);
+        _schedule.StartTimer(isUrgent: _demand.HasSuspicion(now) || !_handler.Recovering.IsEmpty, now);
 
     private Evidence CollectEvidence(RaftServer server, TimeSpan now)
     {
@@ -228,84 +206,29 @@ internal sealed class LimpDetector
         {
             Members = _evidenceBuffer,
             Configuration = server.Configuration,
-            Leader = _replacement.Leader,
-            IsElectionForced = _replacement.IsElectionForced,
-            IsSelfKnownToLimp = _limping.Contains(self),
+            Leader = Replacement.Leader,
+            WasElectionForcedRecently = Replacement.WasElectionForcedRecently,
+            IsSelfKnownToLimp = _handler.Limping.Contains(self),
             OldestProposalBytes = _self.OldestProposalBytes,
         };
     }
 
-    private void RecordLimpingMembers(LimpVerdict verdict, TimeSpan now)
-    {
-        foreach (LimpingMember member in verdict.Limping)
-            _limping.Add(member, now);
-
-        _recovering.Update(verdict, _peers);
-    }
-
-    private void AdvanceReplacement(RaftServer server, LimpVerdict verdict, TimeSpan now)
-    {
-        int leader = _replacement.Leader;
-        bool wasIgnored = _replacement.Ignores(leader);
-        _replacement.Update(verdict, server.Term, server.Options.ElectionTimeout, now);
-
-        // The slow leader tracks the stages of its own replacement too, but only the others force the election.
-        bool isNewlyIgnored = !wasIgnored && _replacement.Ignores(leader);
-        if (isNewlyIgnored && leader != server.NodeId)
-            ForceElection(server, leader);
-
-        _isHandOverDue = server.Role == RaftRole.Leader && _replacement.IsUnderWay;
-    }
-
-    /// <summary>Makes Raft act as if the connection to the leader had broken.</summary>
-    private void ForceElection(RaftServer server, int leader)
-    {
-        _options.Logger.LogWarning(
-            "Node {NodeId} is slow and has not handed over, so another leader is elected", leader);
-        _replica.Steps.AdvanceTime(server); // timeouts that begin here must count from now
-        server.PeerDisconnected(leader);
-    }
-
-    /// <summary>
-    /// A verdict covers the waits of one round. The member turns unready only when they have been too long for seconds.
-    /// </summary>
-    private void UpdateReadiness(RaftServer server, LimpVerdict verdict, TimeSpan now)
-    {
-        if (SelfMonitor.ServesRequests(server))
-            _self.Waits.OnVerdict(verdict.WaitsTooLong, now);
-
-        // A load balancer may know only the leader, so a slow leader stays ready until an election is forced.
-        bool mustStayReady = server.Role == RaftRole.Leader && !_replacement.IsElectionForced;
-        bool hasLastingWaits = _self.Waits.IsTooSlow;
-        _isUnready = hasLastingWaits && !mustStayReady;
-    }
-
     private void SendEchoes(RaftServer server, TimeSpan now)
     {
+        // Update the report again, because acting on the verdict may have changed the readiness or the cooldown.
         UpdateOwnReport(server, now);
         _self.AskPeersToMeasure(_demand.HasNewRequests, _demand.HasSuspicion(now));
         _demand.OnEchoSent();
         _schedule.OnEchoSent(now);
-        _exchange.Send(_self.Report, _replacement.Leader, selfLimps: _limping.Contains(server.NodeId), now);
+        _exchange.Send(_self.Report, Replacement.Leader, selfLimps: _handler.Limping.Contains(server.NodeId), now);
     }
 
     /// <summary>Brings this member's report up to date. Every verdict, echo and reply begins with this.</summary>
     private void UpdateOwnReport(RaftServer server, TimeSpan now)
     {
-        TimeSpan workLimit = server.Role == RaftRole.Leader ? WorkLimit() : TimeSpan.Zero;
-        bool mayReplaceLeader = _replacesLeader && !_replacement.IsInCooldown;
-        _self.UpdateReport(server, workLimit, _isUnready, mayReplaceLeader, now);
-    }
-
-    private void OnStateChanged(RaftChange change)
-    {
-        _replacement.OnStateChanged(change.Term, change.Leader, Now);
-
-        // A new leader is ready at once, and a former leader has nothing left to hand over.
-        if (change.Role == RaftRole.Leader)
-            _isUnready = false;
-        else
-            _isHandOverDue = false;
+        TimeSpan timeToEndLeaderWork = server.Role == RaftRole.Leader ? TimeToEndLeaderWork() : TimeSpan.Zero;
+        bool mayReplaceLeader = _isReplacementEnabled && !Replacement.IsInCooldown;
+        _self.UpdateReport(server, timeToEndLeaderWork, IsUnready, mayReplaceLeader, now);
     }
 
     private void FollowConfiguration(RaftServer server, TimeSpan now)
@@ -320,7 +243,7 @@ internal sealed class LimpDetector
 
         _configuration = server.Configuration;
         _peers.Configure(_configuration, server.NodeId);
-        _recovering.ForgetRemoved(_configuration);
+        _handler.Recovering.ForgetRemoved(_configuration);
         _schedule.UseShortInterval(now);
         WithdrawFindings();
     }
@@ -338,6 +261,6 @@ internal sealed class LimpDetector
     private void WithdrawFindings()
     {
         _self.ForgetFindings();
-        _isUnready = false;
+        _handler.ResetReadiness();
     }
 }

@@ -27,7 +27,7 @@ internal readonly record struct LimpVerdict
     /// Why the leader is slow, if it is. This only selects the cooldown that applies to its replacement, and may differ
     /// from the cause in Limping, which is for operators.
     /// </summary>
-    public LimpCause LeadersCause { get; init; }
+    public LimpCause CooldownCause { get; init; }
 
     /// <summary>
     /// Whether a majority wants another leader, a member of that majority could lead, and the leader agrees.
@@ -35,13 +35,13 @@ internal readonly record struct LimpVerdict
     public bool ShouldReplaceLeader { get; init; }
 
     /// <summary>
-    /// Whether this member enters the stage of a forced election if the leader fails to hand over. In that stage, a
-    /// follower ignores the leader, and the leader may report itself as unready. See LeaderReplacement.
+    /// Whether this member accepts that the followers force an election if the leader fails to hand over. A follower
+    /// then ignores the leader. The leader accepts it too, but forces nothing: it may then report itself as unready.
     /// </summary>
-    public bool MayForceElection { get; init; }
+    public bool AcceptsForcedElection { get; init; }
 
-    /// <inheritdoc cref="EchoReport.WorkLimit"/>
-    public TimeSpan LeadersWorkLimit { get; init; }
+    /// <inheritdoc cref="EchoReport.TimeToEndLeaderWork"/>
+    public TimeSpan TimeToEndLeaderWork { get; init; }
 
     /// <summary>Whether this member's requests wait much longer than those of the others.</summary>
     public bool WaitsTooLong { get; init; }
@@ -51,10 +51,10 @@ internal readonly record struct LimpVerdict
         Limping = FindLimping(evidence),
         Slow = FindSlow(evidence),
         IsLeaderSuspected = SuspectsLeader(evidence),
-        LeadersCause = FindLeadersCause(evidence),
+        CooldownCause = FindCooldownCause(evidence),
         ShouldReplaceLeader = IsReplacementAgreed(evidence),
-        MayForceElection = AcceptsForcedElection(evidence),
-        LeadersWorkLimit = evidence.Find(evidence.Leader)?.Report.WorkLimit ?? TimeSpan.Zero,
+        AcceptsForcedElection = IsForcedElectionAcceptable(evidence),
+        TimeToEndLeaderWork = evidence.Find(evidence.Leader)?.Report.TimeToEndLeaderWork ?? TimeSpan.Zero,
         WaitsTooLong = WaitComparison.WaitsTooLong(evidence),
     };
 
@@ -99,7 +99,7 @@ internal readonly record struct LimpVerdict
     /// Blames the network only if the leader has processor time to spare, and sees delays that its process does not
     /// explain. Anything else may be overload, which counts as Processor.
     /// </summary>
-    private static LimpCause FindLeadersCause(Evidence evidence)
+    private static LimpCause FindCooldownCause(Evidence evidence)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || leader.Report.Has(EchoFlags.IsStarved))
             return LimpCause.Processor;
@@ -109,7 +109,7 @@ internal readonly record struct LimpVerdict
 
     private static bool IsReplacementAgreed(Evidence evidence)
     {
-        if (evidence.Find(evidence.Leader) is not { } leader || !leader.Report.Has(EchoFlags.ReplacesLeader))
+        if (evidence.Find(evidence.Leader) is not { } leader || !leader.Report.Has(EchoFlags.AgreesToReplacement))
             return false;
 
         return evidence.Configuration.HasMajority(evidence, static (voter, known) => VotesToReplace(known, voter.Id))
@@ -127,7 +127,7 @@ internal readonly record struct LimpVerdict
         return false;
     }
 
-    private static bool AcceptsForcedElection(Evidence evidence)
+    private static bool IsForcedElectionAcceptable(Evidence evidence)
     {
         // A witness may have acknowledged entries that only the leader has. No other member can then win.
         foreach (MemberEvidence member in evidence.Members)
@@ -136,7 +136,7 @@ internal readonly record struct LimpVerdict
                 return false;
         }
 
-        // The slow leader casts no vote against itself. It enters the stage along with the others.
+        // The slow leader casts no vote against itself. It accepts the followers' decision.
         if (evidence.Self.Id == evidence.Leader)
             return true;
 

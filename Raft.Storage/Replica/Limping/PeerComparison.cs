@@ -9,43 +9,29 @@ namespace Raft.Storage.Limping;
 /// Four delays are allowed for, because another leader would not cure them or the operator has chosen them: the peer's
 /// usual distance, the load on its processor, a member that it helps to catch up, and the data that it has delivered
 /// ahead of its answer (its backlog). The allowance for a backlog is the time that another voter would need to send it.
-/// That time is learned over several echoes:
-/// <list type="number">
-/// <item>RecordLateAnswers sees an answer that seems late behind a backlog, and sets _shouldPadNextEcho.</item>
-/// <item>Begin makes the next echo ask for replies with extra bytes (padding), at most once per PaddingInterval.</item>
-/// <item>The extra time that such a reply takes becomes its sender's PaddingTime, which is zero until then.</item>
-/// <item>For later echoes, TimeToSendAsLeader scales that time to the size of the backlog.</item>
-/// </list>
+/// <see cref="BandwidthProbe"/> estimates that time.
 /// </remarks>
 internal sealed class PeerComparison(EchoPeers peers)
 {
-    // Less data ahead of an answer cannot explain its delay, and so is no reason to ask for padding.
-    private const int MinBacklogBytes = EchoCodec.PaddingBytes / 4;
-
     private static readonly TimeSpan MinEchoTimeout = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan PaddingInterval = TimeSpan.FromSeconds(2);
 
+    private readonly EchoPeers _peers = peers;
     private readonly Echo[] _echoes = new Echo[EchoPeer.Slots];
+    private readonly BandwidthProbe _bandwidth = new(peers);
     private long _sentCount;
     private long _judgedCount;
-    private TimeSpan _nextPaddingAt = TimeSpan.MinValue;
-    private bool _shouldPadNextEcho;
 
     public bool HasEchoesInFlight => _judgedCount < _sentCount;
 
     private bool HasFreeSlot => _sentCount - _judgedCount < EchoPeer.Slots;
 
-    /// <summary>Begins an echo, and returns its slot for <see cref="EchoPeer.OnEcho"/>.</summary>
+    /// <summary>Begins an echo, and returns its slot for <see cref="EchoPeer.OnEchoBegun"/>.</summary>
     /// <param name="now">The time.</param>
     /// <param name="isPadded">Whether the peers that are not late are to pad their replies.</param>
     public int Begin(TimeSpan now, out bool isPadded)
     {
         Invariant.Check(HasFreeSlot, "the oldest echo is judged before its slot is reused");
-        isPadded = _shouldPadNextEcho && now >= _nextPaddingAt;
-        _shouldPadNextEcho = false;
-        if (isPadded)
-            _nextPaddingAt = now + PaddingInterval;
-
+        isPadded = _bandwidth.TryBegin(now);
         int slot = SlotOf(_sentCount);
         _echoes[slot] = new Echo(now, isPadded);
         _sentCount++;
@@ -76,9 +62,9 @@ internal sealed class PeerComparison(EchoPeers peers)
             _judgedCount++;
         }
 
-        foreach (EchoPeer peer in peers.All)
+        foreach (EchoPeer peer in _peers.All)
         {
-            peer.Finding = PeerFindings.Of(peer, peers);
+            peer.Finding = PeerFindings.Of(peer, _peers);
             if (peer.Finding == Finding.Slow)
                 peer.Late.OnFoundSlow();
         }
@@ -101,7 +87,7 @@ internal sealed class PeerComparison(EchoPeers peers)
     {
         bool lacksReply = false;
         TimeSpan longestRoundTrip = TimeSpan.Zero;
-        foreach (EchoPeer peer in peers.All)
+        foreach (EchoPeer peer in _peers.All)
         {
             lacksReply |= peer.OwesReply(slot);
             if (peer.Distance.UsualRoundTrip > longestRoundTrip)
@@ -115,7 +101,7 @@ internal sealed class PeerComparison(EchoPeers peers)
     private void RecordLateAnswers(int slot, TimeSpan now)
     {
         TimeSpan sentAt = _echoes[slot].SentAt;
-        foreach (EchoPeer peer in peers.All)
+        foreach (EchoPeer peer in _peers.All)
         {
             // A peer that is down is not late. Elections deal with it.
             if (!peer.WasSent(slot) || !peer.IsUp(now))
@@ -125,14 +111,14 @@ internal sealed class PeerComparison(EchoPeers peers)
             }
 
             // First judge without the backlog. If the answer then seems late, the allowance matters, so the other
-            // voters' PaddingTime is to be measured again.
+            // voters' bandwidth is to be measured again.
             long backlogBytes = peer.BytesDuring(slot);
-            bool seemsLate = IsLate(peer, slot, backlogBytes: 0, now);
-            if (seemsLate && backlogBytes >= MinBacklogBytes)
-                _shouldPadNextEcho = true;
+            bool isLateIgnoringBacklog = IsLate(peer, slot, backlogBytes: 0, now);
+            if (isLateIgnoringBacklog)
+                _bandwidth.OnLateAnswer(backlogBytes);
 
             // Then decide with the allowance for the backlog, from the times measured so far.
-            bool isLate = seemsLate && IsLate(peer, slot, backlogBytes, now);
+            bool isLate = isLateIgnoringBacklog && IsLate(peer, slot, backlogBytes, now);
             peer.Late.Add(isLate, sentAt, RoundTripSoFar(peer, slot, now));
         }
     }
@@ -145,35 +131,22 @@ internal sealed class PeerComparison(EchoPeers peers)
 
         TimeSpan roundTrip = RoundTripSoFar(peer, slot, now);
         int fasterVoters = 0;
-        foreach (EchoPeer other in peers.All)
+        foreach (EchoPeer other in _peers.All)
         {
             if (other == peer || !other.Member.IsVoter)
                 continue;
 
-            TimeSpan othersTime = RoundTripSoFar(other, slot, now) + TimeToSendAsLeader(other, backlogBytes);
+            TimeSpan othersTime = RoundTripSoFar(other, slot, now) + _bandwidth.TimeToSendAsLeader(other, backlogBytes);
             TimeSpan allowance = Thresholds.Margin + LoadAllowance(peer) + DistanceAllowance(peer, other);
             if (roundTrip > (Thresholds.RoundTripFactor * othersTime) + allowance)
                 fasterVoters++;
         }
 
-        return fasterVoters >= peers.BetterVotersNeeded;
+        return fasterVoters >= _peers.BetterVotersNeeded;
     }
 
     private TimeSpan RoundTripSoFar(EchoPeer peer, int slot, TimeSpan now) =>
         peer.RoundTrip(slot) ?? now - _echoes[slot].SentAt;
-
-    /// <summary>How long a voter would need as the leader to send so many bytes to every member.</summary>
-    private TimeSpan TimeToSendAsLeader(EchoPeer voter, long bytes)
-    {
-        // This member sees only the bytes sent to itself, but a leader sends its entries to every peer, so multiply by
-        // their number. Count in paddings, because PaddingTime is the time for one.
-        double paddings = (double)bytes * peers.All.Count / EchoCodec.PaddingBytes;
-
-        // OnReply drops a reply to an earlier run of this node only if its SentAt is in the future. One far in the past
-        // gets through and yields a huge PaddingTime, so cap the product to prevent an overflow.
-        double ticks = Math.Min(paddings * voter.PaddingTime.Ticks, TimeSpan.TicksPerDay);
-        return new TimeSpan((long)ticks);
-    }
 
     /// <summary>Queues grow faster than the load, so the allowance goes by its square.</summary>
     private static TimeSpan LoadAllowance(EchoPeer peer)

@@ -47,13 +47,13 @@ internal static class PeerFindings
     /// <summary>Compares the shares of late answers among the given number of the newest echoes.</summary>
     private static bool IsWorseThan(EchoPeer peer, EchoPeer other, int echoes)
     {
-        // A very bad link is no standard.
-        if (other.HasStoppedAnswering || HasSevereLoss(other))
+        // A very bad link cannot serve as the baseline.
+        if (other.HasStoppedAnswering || HasManySpikes(other))
             return false;
 
         // If the other link loses packets too, the peer must be late more often than any loss explains.
         double share = peer.Late.ShareOf(echoes);
-        if (HasHeavyLoss(other) && share < Thresholds.NearlyAlwaysLate)
+        if (HasSeveralSpikes(other) && share < Thresholds.NearlyAlwaysLate)
             return false;
 
         // Even a lossy link has lucky seconds, so its average counts as well.
@@ -76,16 +76,17 @@ internal static class PeerFindings
         int votersWithoutLoss = 0;
         foreach (EchoPeer other in peers.All)
         {
-            if (other != peer && other.Member.IsVoter && !HasAnyLoss(other))
+            if (other != peer && other.Member.IsVoter && !HasAnySpike(other))
                 votersWithoutLoss++;
         }
 
         return votersWithoutLoss >= peers.BetterVotersNeeded;
     }
 
-    private static bool HasAnyLoss(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.OneSpike;
+    // The number of recent latency spikes grades a link's packet loss.
+    private static bool HasAnySpike(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.OneSpike;
 
-    private static bool HasHeavyLoss(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.SeveralSpikes;
+    private static bool HasSeveralSpikes(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.SeveralSpikes;
 
-    private static bool HasSevereLoss(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.ManySpikes;
+    private static bool HasManySpikes(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.ManySpikes;
 }

@@ -1,14 +1,20 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// The period in which the successor of a slow leader is watched. Either the former leader had a fault of its own, or
-/// it was overloaded by clients that always go to the leader. Such clients make the successor slow too, so replacing
-/// leaders does not help. This class has no clock.
+/// Answers one question after a slow leader was replaced: does the slowness move with the leadership? If it does,
+/// clients overload whichever member leads, and replacing leaders does not help. So the successor is watched for a
+/// period, its probation, which it fails by becoming slow in place of the former leader. This class has no clock.
 /// </summary>
 /// <remarks>
-/// A former leader that recovers at once was probably overloaded, so its successor is watched for minutes. One that
-/// stays slow is probably faulty, and meanwhile the successor cannot fail the probation. The successor is then watched
-/// for only ten seconds after the former leader has recovered, in case the clients have moved that late.
+/// <para>
+/// If the former leader recovers at once, it was probably overloaded. The same load may take minutes to slow the
+/// successor, so the probation lasts for UsualLength.
+/// </para>
+/// <para>
+/// If the former leader stays slow although it no longer leads, it probably has a fault of its own. That nearly answers
+/// the question, which is why a longer fault can shorten the probation. It then ends ten seconds after the former
+/// leader has recovered, in case that recovery only means that the clients have moved late.
+/// </para>
 /// For a change of leader at 0:00 (minutes and seconds):
 /// <code>
 /// former leader is slow until   probation ends at
@@ -32,12 +38,12 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     private readonly TimeSpan _usualEnd = beganAt + UsualLength;
 
     // The latest round after _drainedAt that found the former leader slow; null if there was none.
-    private TimeSpan? _stillSlowAt;
+    private TimeSpan? _formerLeaderLastSlowAt;
 
     public bool HasEnded(TimeSpan now)
     {
-        if (_stillSlowAt is { } stillSlowAt)
-            return now >= stillSlowAt + OverloadDetectionTime;
+        if (_formerLeaderLastSlowAt is { } lastSlowAt)
+            return now >= lastSlowAt + OverloadDetectionTime;
 
         return now >= _usualEnd;
     }
@@ -66,6 +72,6 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
             return;
 
         if (now >= _drainedAt && verdict.Slow.Contains(formerLeader))
-            _stillSlowAt = now;
+            _formerLeaderLastSlowAt = now;
     }
 }

@@ -38,7 +38,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
         // A suspicion is enough to begin a probation later, because the leader may hand over before this member has the
         // reports of a majority.
-        bool hasThisCause = verdict.LeadersCause == cause;
+        bool hasThisCause = verdict.CooldownCause == cause;
         if (hasThisCause && verdict.IsLeaderSuspected)
             _lastSuspicion = (leader, now);
 

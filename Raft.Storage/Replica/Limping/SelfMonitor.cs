@@ -46,12 +46,13 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
     }
 
     /// <summary>Rewrites the figures and all flags of <see cref="Report"/>, and keeps its findings.</summary>
-    public void UpdateReport(RaftServer server, TimeSpan workLimit, bool isUnready, bool mayReplaceLeader, TimeSpan now)
+    public void UpdateReport(
+        RaftServer server, TimeSpan timeToEndLeaderWork, bool isUnready, bool mayReplaceLeader, TimeSpan now)
     {
-        if (workLimit > TimeSpan.Zero)
+        if (timeToEndLeaderWork > TimeSpan.Zero)
             _workSeenAt = now;
 
-        Report.WorkLimit = workLimit;
+        Report.TimeToEndLeaderWork = timeToEndLeaderWork;
         Report.Term = server.Term;
         Report.Committed = server.Cursors.Committed;
         Report.Wait = Waits.Current;
@@ -64,7 +65,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         bool mayBeSlowedByWork = hasWorkedRecently && !seesNetworkDelay;
 
         Report.Flags = EchoFlags.None;
-        Report.Set(EchoFlags.ReplacesLeader, mayReplaceLeader && !mayBeSlowedByWork);
+        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !mayBeSlowedByWork);
         Report.Set(EchoFlags.IsUnready, isUnready);
         Report.Set(EchoFlags.CanLead, CanLead(server));
         Report.Set(EchoFlags.IsStarved, processor.IsStarved);

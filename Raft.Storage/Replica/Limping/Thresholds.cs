@@ -70,7 +70,7 @@ internal static class Thresholds
     /// <summary>A link is broken after this many unanswered echoes, which leaves time to reconnect.</summary>
     public const int EchoesUntilLinkIsBroken = 50;
 
-    // 5. When do a member's own requests wait too long? See WaitComparison and RequestWaits.
+    // 5. When do a member's own requests wait too long? See WaitComparison and WaitHistory.
 
     /// <summary>Its requests must wait this many times as long as the others', or clients gain little there.</summary>
     public const int WaitFactor = 4;

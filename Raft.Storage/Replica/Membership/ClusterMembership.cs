@@ -227,7 +227,7 @@ public sealed class ClusterMembership : IDisposable
     internal void PauseBeforeSteppingDown(LeaderWork work)
     {
         _context.LeaderWork = work;
-        _context.Replica.Limping.WorkLimit = () => work.IsRunning ? work.Limit : TimeSpan.Zero;
+        _context.Replica.Limping.TimeToEndLeaderWork = () => work.IsRunning ? work.Limit : TimeSpan.Zero;
     }
 
     /// <summary>Creates a sender that repeats a request until it succeeds or is refused for good.</summary>

@@ -18,7 +18,7 @@ internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer t
     /// <summary>Call at each tick.</summary>
     public void Check()
     {
-        Detector.ReplacesLeader = context.Options.ReplacesSlowLeader;
+        Detector.IsReplacementEnabled = context.Options.ReplacesSlowLeader;
         if (Detector.IsHandOverDue && _handingOver.IsCompleted)
             _handingOver = HandOverAsync();
     }

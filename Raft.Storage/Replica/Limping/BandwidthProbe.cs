@@ -1,0 +1,56 @@
+namespace Raft.Storage.Limping;
+
+/// <summary>
+/// Estimates how long another voter would need to send a peer's backlog, which is the data that the peer has delivered
+/// ahead of its answer to an echo (ping). The peer is not blamed for that much delay. This class has no clock and sends
+/// nothing.
+/// </summary>
+/// <remarks>
+/// The estimate is learned over several echoes:
+/// <list type="number">
+/// <item>An answer is late behind a backlog (<see cref="OnLateAnswer"/>).</item>
+/// <item>The next echo asks for replies with extra bytes, called padding (<see cref="TryBegin"/>).</item>
+/// <item>The extra time that such a reply takes becomes its sender's <see cref="EchoPeer.PaddingTime"/>.</item>
+/// <item>For later echoes, <see cref="TimeToSendAsLeader"/> scales that time to the size of the backlog.</item>
+/// </list>
+/// </remarks>
+internal sealed class BandwidthProbe(EchoPeers peers)
+{
+    // Less data ahead of an answer cannot explain its delay, and so is no reason to ask for padding.
+    private const int MinBacklogBytes = EchoCodec.PaddingBytes / 4;
+
+    private static readonly TimeSpan PaddingInterval = TimeSpan.FromSeconds(2);
+
+    private TimeSpan _nextPaddingAt = TimeSpan.MinValue;
+    private bool _shouldPadNextEcho;
+
+    public void OnLateAnswer(long backlogBytes)
+    {
+        if (backlogBytes >= MinBacklogBytes)
+            _shouldPadNextEcho = true;
+    }
+
+    /// <summary>Call once for each echo. Returns whether it is to ask for padded replies.</summary>
+    public bool TryBegin(TimeSpan now)
+    {
+        bool isPadded = _shouldPadNextEcho && now >= _nextPaddingAt;
+        _shouldPadNextEcho = false;
+        if (isPadded)
+            _nextPaddingAt = now + PaddingInterval;
+
+        return isPadded;
+    }
+
+    /// <summary>How long a voter would need as the leader to send so many bytes to every member.</summary>
+    public TimeSpan TimeToSendAsLeader(EchoPeer voter, long bytes)
+    {
+        // This member sees only the bytes sent to itself, but a leader sends its entries to every peer, so multiply by
+        // their number. Count in paddings, because PaddingTime is the time for one.
+        double paddings = (double)bytes * peers.All.Count / EchoCodec.PaddingBytes;
+
+        // A reply to an echo from before this node restarted carries the time of another clock, and can yield a huge
+        // PaddingTime. Cap the product to prevent an overflow.
+        double ticks = Math.Min(paddings * voter.PaddingTime.Ticks, TimeSpan.TicksPerDay);
+        return new TimeSpan((long)ticks);
+    }
+}
