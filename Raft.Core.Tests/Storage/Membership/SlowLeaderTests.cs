@@ -222,9 +222,9 @@ internal sealed class SlowLeaderTests : IDisposable
             [PeerFrame.AppendRequest, PeerFrame.SnapshotRequest, PeerFrame.ReadIndexReply, PeerFrame.VoteRequest];
         Assert.That(dropped.Where(IsAdmitted), Is.Empty);
         Assert.That(IsAdmitted(PeerFrame.VoteReply));
-        Assert.That(follower.Read(_ => follower.Limping.AdmitPart(1, length: 100), true), Is.False);
+        Assert.That(follower.Read(_ => follower.Limping.Ignores(1), false), Is.True);
 
-        bool IsAdmitted(PeerFrame kind) => follower.Read(_ => follower.Limping.Admit(1, kind, length: 100), false);
+        bool IsAdmitted(PeerFrame kind) => follower.Read(_ => follower.Limping.Admits(1, kind), false);
     }
 
     [Test]

@@ -25,7 +25,8 @@ internal sealed class FrameDispatcher<TWaiter>(
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame.Span);
         parts.Tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
-        if (driver.Limping?.Admit(from, kind, frame.Length) == false)
+        driver.Limping?.OnFrame(from, kind, frame.Length);
+        if (driver.Limping?.Admits(from, kind) == false)
             return;
 
         bool isFromLeader = kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest;

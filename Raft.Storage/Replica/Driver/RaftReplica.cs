@@ -268,7 +268,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Steps.Step(
             static (server, part) =>
             {
-                if (part.Limping.AdmitPart(part.from, part.Length))
+                part.Limping.OnPartialFrame(part.from, part.Length);
+                if (!part.Limping.Ignores(part.from))
                     server.Receiving(part.from, part.term);
             },
             (Limping, from, term, start.Length));

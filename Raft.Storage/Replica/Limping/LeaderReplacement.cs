@@ -7,19 +7,8 @@ namespace Raft.Storage.Limping;
 /// about the same time. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// A replacement has three stages.
-/// <list type="number">
-/// <item>Waiting (_slowSince): verdicts are against the leader, but no attempt is due yet.</item>
-/// <item>
-/// Hand-over (_attempt): the leader gets time to hand over, which costs clients the least and lets its leader-only work
-/// end.
-/// </item>
-/// <item>
-/// Forced election (Attempt.IgnoresLeader): the followers ignore the leader, as if it had died, because its message to
-/// the successor can be stuck behind a backlog for many seconds.
-/// </item>
-/// </list>
-/// An attempt ends only with a new term or at its deadline, so that a wavering verdict does not restart it.
+/// The stages HandOver and ForcedElection together are an attempt. It ends only with a new term or at its deadline, so
+/// that a wavering verdict does not restart it.
 /// </remarks>
 internal sealed class LeaderReplacement(ILogger logger)
 {
@@ -27,6 +16,9 @@ internal sealed class LeaderReplacement(ILogger logger)
 
     // The delay before an attempt doubles with each one that the same leader survives, up to about 85 minutes.
     private const int MaxCountedAttempts = 10;
+
+    // A verdict takes this long anyway, so the first attempt follows it at once.
+    private static readonly TimeSpan FirstDelay = Thresholds.MinStreak;
 
     // How long the followers wait for the hand-over, once the leader's work may have ended.
     private static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
@@ -41,22 +33,48 @@ internal sealed class LeaderReplacement(ILogger logger)
     private readonly ReplacementCooldown _networkCooldown = new(LimpCause.Network, logger);
     private long _leadersTerm;
     private TimeSpan _leadsSince;
-    private TimeSpan? _slowSince; // the first of the verdicts that lead to the next or the running attempt
-    private TimeSpan _lastSlowAt;
-    private Attempt? _attempt;
+    private Stage _stage;
+
+    // Set when the stage Waiting begins.
+    private TimeSpan _slowSince;
+
+    // Set when an attempt begins.
+    private TimeSpan _handOverDeadline;
+    private TimeSpan _attemptDeadline;
+
+    // Kept from one attempt to the next.
+    private TimeSpan _lastVerdictToReplaceAt;
     private int _cappedAttemptCount; // the attempts against this leader, up to MaxCountedAttempts
+
+    private enum Stage
+    {
+        /// <summary>The leader is not to be replaced.</summary>
+        Idle,
+
+        /// <summary>The leader is to be replaced, but no attempt is due yet.</summary>
+        Waiting,
+
+        /// <summary>The leader gets time to end its leader-only work and hand over. Clients hardly notice.</summary>
+        HandOver,
+
+        /// <summary>
+        /// The followers ignore the leader as if it had died, because its message to the successor can be stuck behind
+        /// a backlog for many seconds.
+        /// </summary>
+        ForcedElection,
+    }
 
     /// <summary>The latest known leader. It is kept during an election.</summary>
     public int Leader { get; private set; }
 
-    public bool IsAttemptRunning => _attempt is not null;
+    public bool IsAttemptRunning => _stage is Stage.HandOver or Stage.ForcedElection;
 
     /// <summary>Whether an attempt is running or awaited, so that the measuring must go on.</summary>
-    public bool IsWaitingOrAttempting => IsAttemptRunning || _slowSince is not null;
+    public bool IsWaitingOrAttempting => _stage != Stage.Idle;
 
     /// <summary>
-    /// Whether the followers have begun to elect a successor. This outlasts the attempt, because a slow leader may
-    /// learn of the outcome only much later.
+    /// Whether the followers have begun to elect a successor, and this member knows of no winner yet. A slow leader may
+    /// learn the outcome long after the attempt's deadline.
     /// </summary>
     public bool WasElectionForcedRecently { get; private set; }
 
@@ -64,7 +82,7 @@ internal sealed class LeaderReplacement(ILogger logger)
     public bool IsInCooldown { get; private set; }
 
     /// <summary>Whether a node is the leader, and is being treated as dead.</summary>
-    public bool Ignores(int node) => node == Leader && _attempt is { IgnoresLeader: true };
+    public bool Ignores(int node) => node == Leader && _stage == Stage.ForcedElection;
 
     /// <summary>Records Raft's term and its leader, which is 0 during an election.</summary>
     public void OnStateChanged(long term, int leader, TimeSpan now)
@@ -73,7 +91,7 @@ internal sealed class LeaderReplacement(ILogger logger)
             return;
 
         // A new term ends the attempt at once, but is recorded only when its leader is known.
-        EndAttempt();
+        _stage = Stage.Idle;
         if (leader == 0)
             return;
 
@@ -93,15 +111,12 @@ internal sealed class LeaderReplacement(ILogger logger)
         bool isLeaderCurrent = term == _leadersTerm; // false during an election
         bool shouldReplace = verdict.ShouldReplaceLeader && isLeaderCurrent && !IsInCooldown;
         if (shouldReplace)
-        {
-            _slowSince ??= now;
-            _lastSlowAt = now;
-        }
+            OnVerdictToReplace(now);
 
-        if (_attempt is { } attempt)
-            ContinueAttempt(attempt, acceptsForcedElection: shouldReplace && verdict.AcceptsForcedElection, now);
+        if (IsAttemptRunning)
+            ContinueAttempt(acceptsForcedElection: shouldReplace && verdict.AcceptsForcedElection, now);
         else if (!shouldReplace)
-            ForgetPastSlowness(now);
+            OnVerdictToKeep(now);
         else if (IsAttemptDue(now))
             BeginAttempt(verdict.TimeToEndLeaderWork, electionTimeout, now);
     }
@@ -114,54 +129,52 @@ internal sealed class LeaderReplacement(ILogger logger)
         IsInCooldown = isNetwork ? _networkCooldown.IsActive : _processorCooldown.IsActive;
     }
 
+    private void OnVerdictToReplace(TimeSpan now)
+    {
+        _lastVerdictToReplaceAt = now;
+        if (_stage != Stage.Idle)
+            return;
+
+        _stage = Stage.Waiting;
+        _slowSince = now - Thresholds.MinStreak; // such a verdict requires late answers for this long
+    }
+
+    private void OnVerdictToKeep(TimeSpan now)
+    {
+        _stage = Stage.Idle;
+        TimeSpan unchallengedFor = now - _lastVerdictToReplaceAt;
+        if (unchallengedFor >= ForcedElectionMemory)
+            WasElectionForcedRecently = false;
+
+        if (unchallengedFor >= AttemptMemory)
+            _cappedAttemptCount = 0;
+    }
+
+    /// <summary>Whether the leader has both led and been slow for the whole delay.</summary>
     private bool IsAttemptDue(TimeSpan now)
     {
-        // A new leader first gets the whole delay to prove itself.
-        TimeSpan delay = Thresholds.MinStreak * (1 << _cappedAttemptCount);
-        if (now - _leadsSince < delay)
-            return false;
-
-        // It must also have been slow for that long. A verdict already proves MinStreak of slowness, so the first
-        // attempt needs no further wait.
-        TimeSpan waitAfterVerdict = delay - Thresholds.MinStreak;
-        return _slowSince is { } slowSince && now - slowSince >= waitAfterVerdict;
+        TimeSpan delay = FirstDelay * (1 << _cappedAttemptCount);
+        return now - _leadsSince >= delay && now - _slowSince >= delay;
     }
 
     private void BeginAttempt(TimeSpan timeToEndLeaderWork, TimeSpan electionTimeout, TimeSpan now)
     {
-        TimeSpan electionAt = now + timeToEndLeaderWork + HandOverTime;
-        _attempt = new Attempt(electionAt, EndsAt: electionAt + (ElectionTimeoutsPerAttempt * electionTimeout));
+        _stage = Stage.HandOver;
+        _handOverDeadline = now + timeToEndLeaderWork + HandOverTime;
+        _attemptDeadline = _handOverDeadline + (ElectionTimeoutsPerAttempt * electionTimeout);
         _cappedAttemptCount = Math.Min(_cappedAttemptCount + 1, MaxCountedAttempts);
     }
 
-    private void ContinueAttempt(Attempt attempt, bool acceptsForcedElection, TimeSpan now)
+    private void ContinueAttempt(bool acceptsForcedElection, TimeSpan now)
     {
-        if (now >= attempt.EndsAt)
+        if (now >= _attemptDeadline)
         {
-            EndAttempt();
+            _stage = Stage.Idle;
         }
-        else if (now >= attempt.ElectionAt && acceptsForcedElection)
+        else if (now >= _handOverDeadline && acceptsForcedElection)
         {
-            _attempt = attempt with { IgnoresLeader = true };
+            _stage = Stage.ForcedElection;
             WasElectionForcedRecently = true;
         }
     }
-
-    private void EndAttempt()
-    {
-        _attempt = null;
-        _slowSince = null;
-    }
-
-    private void ForgetPastSlowness(TimeSpan now)
-    {
-        _slowSince = null;
-        if (now - _lastSlowAt >= ForcedElectionMemory)
-            WasElectionForcedRecently = false;
-
-        if (now - _lastSlowAt >= AttemptMemory)
-            _cappedAttemptCount = 0;
-    }
-
-    private readonly record struct Attempt(TimeSpan ElectionAt, TimeSpan EndsAt, bool IgnoresLeader = false);
 }

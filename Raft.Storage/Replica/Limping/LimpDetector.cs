@@ -94,33 +94,36 @@ internal sealed class LimpDetector
         if (!_peers.CanBeCompared)
             return;
 
-        WithdrawFindingsIfIdle(now);
+        ResetIfIdle(now);
         RecordNewRequests(server, now);
         if (_demand.WantsEchoes(now))
             ScheduleRound(now);
     }
 
-    /// <summary>Records a frame of any kind. Returns false if it is to be dropped.</summary>
-    public bool Admit(int from, PeerFrame kind, int length)
+    /// <summary>Records that a frame of any kind has arrived.</summary>
+    public void OnFrame(int from, PeerFrame kind, int length)
     {
         EchoPeer? peer = _peers.Find(from);
         peer?.OnFrame(length, Now);
         if (kind == PeerFrame.SnapshotReply)
             peer?.CatchUp.OnSnapshotReply();
+    }
 
-        if (!Replacement.Ignores(from))
+    /// <summary>Records that the beginning of a frame has arrived.</summary>
+    public void OnPartialFrame(int from, int length) => _peers.Find(from)?.OnPartialFrame(length, Now);
+
+    /// <summary>Whether a member is a slow leader that is treated as dead, so that another is elected.</summary>
+    public bool Ignores(int node) => Replacement.Ignores(node);
+
+    /// <summary>Whether a frame may reach Raft.</summary>
+    public bool Admits(int from, PeerFrame kind)
+    {
+        if (!Ignores(from))
             return true;
 
         // These frames would keep the ignored leader in its role.
         return kind is not (PeerFrame.AppendRequest or PeerFrame.SnapshotRequest or PeerFrame.ReadIndexReply
             or PeerFrame.VoteRequest);
-    }
-
-    /// <summary>Records the beginning of a frame. Returns false if it is not to count as contact.</summary>
-    public bool AdmitPart(int from, int length)
-    {
-        _peers.Find(from)?.OnPartialFrame(length, Now);
-        return !Replacement.Ignores(from);
     }
 
     /// <summary>Handles an echo, or the reply to one.</summary>
@@ -245,22 +248,23 @@ internal sealed class LimpDetector
         _peers.Configure(_configuration, server.NodeId);
         _handler.Recovering.ForgetRemoved(_configuration);
         _schedule.UseShortInterval(now);
-        WithdrawFindings();
+        ResetOwnState();
     }
 
     /// <summary>Findings go stale once the echoes have stopped.</summary>
-    private void WithdrawFindingsIfIdle(TimeSpan now)
+    private void ResetIfIdle(TimeSpan now)
     {
         if (_schedule.IsIdle(now) && _self.Report.Findings.Count > 0)
         {
             _peers.All.ForEach(static peer => peer.Late.OnIdle());
-            WithdrawFindings();
+            ResetOwnState();
         }
     }
 
-    private void WithdrawFindings()
+    /// <summary>Until the next round, this member reports no findings, has no waits, and is ready.</summary>
+    private void ResetOwnState()
     {
-        _self.ForgetFindings();
+        _self.ForgetFindingsAndWaits();
         _handler.ResetReadiness();
     }
 }

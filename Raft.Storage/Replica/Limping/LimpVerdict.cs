@@ -18,26 +18,24 @@ internal readonly record struct LimpVerdict
     public ImmutableArray<int> Slow { get; init; }
 
     /// <summary>
-    /// Whether a majority or this member finds the leader slow. A leader may hand over before this member has all the
-    /// reports of that majority.
+    /// Whether a majority or this member finds the leader slow. If the leader changes soon afterwards, this member
+    /// concludes that it was replaced for being slow, even if the majority's reports had not all arrived.
     /// </summary>
     public bool IsLeaderSuspected { get; init; }
 
     /// <summary>
-    /// Why the leader is slow, if it is. This only selects the cooldown that applies to its replacement, and may differ
-    /// from the cause in Limping, which is for operators.
+    /// Why the leader is slow, if it is. Once a new leader has turned out to be slow for the same cause as the old one,
+    /// replacements for that cause pause (<see cref="ReplacementCooldown"/>).
     /// </summary>
     public LimpCause CooldownCause { get; init; }
 
     /// <summary>
-    /// Whether a majority wants another leader, a member of that majority could lead, and the leader agrees.
+    /// Whether a majority wants another leader, a member of that majority could lead, and the leader does not veto. It
+    /// vetoes if replacing is turned off or paused, or if it may be slowed by work that would move to its successor.
     /// </summary>
     public bool ShouldReplaceLeader { get; init; }
 
-    /// <summary>
-    /// Whether this member accepts that the followers force an election if the leader fails to hand over. A follower
-    /// then ignores the leader. The leader accepts it too, but forces nothing: it may then report itself as unready.
-    /// </summary>
+    /// <summary>Whether this member accepts an election without the leader, should that fail to hand over.</summary>
     public bool AcceptsForcedElection { get; init; }
 
     /// <inheritdoc cref="EchoReport.TimeToEndLeaderWork"/>

@@ -6,8 +6,15 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// If all links lose packets, the busiest member is late most often, although it is no worse than the others. Such a
-/// shared loss shows as latency spikes on the links to the other voters. Where those have spikes, stronger evidence
-/// is needed against the peer.
+/// shared loss shows as latency spikes on the links to the other voters. The more spikes those have, the more
+/// evidence is needed against the peer:
+/// <code>
+/// spikes on the other link   what is needed besides a clearly higher share of late answers
+/// none                       nothing
+/// one or more                for Slow only: the peer is mostly late, or its process is starved
+/// several                    the peer is nearly always late
+/// many                       nothing suffices
+/// </code>
 /// </remarks>
 internal static class PeerFindings
 {
@@ -16,6 +23,7 @@ internal static class PeerFindings
         if (IsSlow(peer, peers))
             return Finding.Slow;
 
+        // A silent peer may simply be down, so its earlier late answers must not raise a warning.
         if (peer.HasStoppedAnswering)
             return Finding.Unanswered;
 
@@ -25,7 +33,7 @@ internal static class PeerFindings
         return Finding.Answers;
     }
 
-    /// <summary>This finding may depose a leader, so even a hint of a shared loss prevents it.</summary>
+    /// <summary>This finding may depose a leader, so it must rule out even a light loss on all links.</summary>
     private static bool IsSlow(EchoPeer peer, EchoPeers peers) =>
         peer.Late.IsPersistent
         && IsWorseThanOthers(peer, peers, peer.Late.StreakLength)

@@ -84,7 +84,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
     }
 
     /// <summary>Forgets what this member has found about its peers, and about its own waits.</summary>
-    public void ForgetFindings()
+    public void ForgetFindingsAndWaits()
     {
         Report.Findings.Clear();
         Waits.Reset();
