@@ -134,7 +134,7 @@ public sealed class EmptyNodeStartTests
 
         public void Dispose() => _reception.Dispose();
 
-        NodeAnswer INodeHost.Admit(in Greeting greeting) => new(NodeReply.Refused, "a test");
+        NodeAnswer INodeHost.AdmitPeer(in Greeting greeting) => new(NodeReply.Refused, "a test");
 
         Task<NodeAnswer> INodeHost.HandleRequestAsync(MembershipFrame request)
         {
@@ -142,9 +142,9 @@ public sealed class EmptyNodeStartTests
             return Task.FromResult(Answer);
         }
 
-        void INodeHost.Connected(int from, SendQueue back) => Assert.Fail("No node may stay.");
+        void INodeHost.OnInboundConnected(int from, SendQueue back) => Assert.Fail("No node may stay.");
 
-        void INodeHost.Disconnected(int from, SendQueue back) => Assert.Fail("No node may stay.");
+        void INodeHost.OnInboundDisconnected(int from, SendQueue back) => Assert.Fail("No node may stay.");
 
         void INodeHost.OnRemoved()
         {

@@ -10,7 +10,7 @@ internal interface INodeHost : IPeerReceiver
     ProtocolRange Protocol { get; }
 
     /// <summary>Admits or refuses a peer based on its greeting, the first frame of the handshake.</summary>
-    NodeAnswer Admit(in Greeting greeting);
+    NodeAnswer AdmitPeer(in Greeting greeting);
 
     /// <summary>Handles a membership request.</summary>
     Task<NodeAnswer> HandleRequestAsync(MembershipFrame request);
@@ -18,10 +18,10 @@ internal interface INodeHost : IPeerReceiver
     /// <summary>Called when an admitted peer has connected.</summary>
     /// <param name="from">The peer's node id.</param>
     /// <param name="back">The queue for sending to the peer over that connection.</param>
-    void Connected(int from, SendQueue back);
+    void OnInboundConnected(int from, SendQueue back);
 
     /// <summary>Called when an admitted peer's connection has ended.</summary>
-    void Disconnected(int from, SendQueue back);
+    void OnInboundDisconnected(int from, SendQueue back);
 
     /// <summary>Called when a peer reports that this node has been removed.</summary>
     void OnRemoved();

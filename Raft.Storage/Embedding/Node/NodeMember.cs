@@ -18,11 +18,6 @@ internal sealed class NodeMember
     // The largest entry that is copied into a pooled block. A larger one would leave much of a block unused.
     private const int MaxCopiedBytes = PayloadBlock.StandardCapacity / 4;
 
-    // Results of Propose, named after their effect. After RetryLater, RequestQueue keeps the proposal queued. After
-    // AlreadyAnswered, it only dequeues the proposal.
-    private const ProposeResult RetryLater = ProposeResult.NotLeader;
-    private const ProposeResult AlreadyAnswered = ProposeResult.Accepted;
-
     // A forwarded entry starts with a header that holds its proposal id. The header begins with these 16 bytes, which a
     // payload is very unlikely to begin with by chance.
     private static readonly byte[] ProposalHeaderPrefix =
@@ -219,14 +214,14 @@ internal sealed class NodeMember
 
         // If the awaited snapshot covered the entry, its result would be lost.
         if (server.NeedsSnapshot || Upgrades.DefersProposals)
-            return RetryLater;
+            return ProposeResult.NotLeader;
 
         return Upgrades.Fit(server, payload, request) switch
         {
             EntryFit.Allowed => AppendOrForward(server, payload, request),
             EntryFit.Converted => Propose(server, request.Entry, request), // request.Entry now has an older form
-            EntryFit.AwaitsUpgrade => RetryLater,
-            _ => AlreadyAnswered,
+            EntryFit.AwaitsUpgrade => ProposeResult.NotLeader,
+            _ => ProposeResult.Accepted, // Fit has answered the request, so the caller only dequeues it
         };
     }
 
@@ -343,21 +338,24 @@ internal sealed class NodeMember
         }
     }
 
-    // TryBegin fails for a request that was withdrawn. Once it has succeeded, the request can no longer be withdrawn.
+    // A follower calls this just before it forwards a proposal. RaftNode has no conditions, and uses the call to begin
+    // the request, after which it cannot be withdrawn. If it was already withdrawn, false aborts the proposal.
     bool IProposalAdmission<Request>.TryGetCondition(in Request waiter, bool wasSent, out IProposalCondition? condition)
     {
         condition = null;
         return waiter.TryBegin();
     }
 
+    // The leader's check of a forwarded or queued proposal, from any member.
     ProposalRefusal IProposalAdmission<Request>.Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
         Upgrades.DefersProposals ? ProposalRefusal.Deferred : CheckAdmission(payload.Length);
 
+    // Follows that check for the leader's own queued proposal: begins the request, unless it was withdrawn.
     ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter) =>
         waiter.TryBegin() ? ProposalRefusal.None : ProposalRefusal.Aborted;
 
-    public NodeAnswer Admit(in Greeting greeting) => NodeGate.Admit(greeting, this);
+    public NodeAnswer AdmitPeer(in Greeting greeting) => NodeGate.Admit(greeting, this);
 
     public Task<NodeAnswer> HandleRequestAsync(MembershipFrame request) => MembershipHandler!(request);
 
@@ -366,7 +364,7 @@ internal sealed class NodeMember
 
     public void Receiving(int from, ReadOnlyMemory<byte> start) => Replica.Receiving(from, start);
 
-    public void Connected(int from, SendQueue back)
+    public void OnInboundConnected(int from, SendQueue back)
     {
         _logger.LogInformation("Node {NodeId} has connected", from);
         using (_driver.Steps.Lock())
@@ -376,7 +374,7 @@ internal sealed class NodeMember
         }
     }
 
-    public void Disconnected(int from, SendQueue back)
+    public void OnInboundDisconnected(int from, SendQueue back)
     {
         using (_driver.Steps.Lock())
             _network.RemoveInbound(from, back);
@@ -413,7 +411,7 @@ internal sealed class NodeMember
         {
             ProposalRefusal.None => server.Propose(payload, out id),
             ProposalRefusal.DiskIsFull => ProposeResult.NoRoom,
-            _ => RetryLater,
+            _ => ProposeResult.NotLeader, // deferred: the caller may retry, as when there is no leader
         };
     }
 

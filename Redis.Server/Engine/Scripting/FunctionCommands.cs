@@ -13,10 +13,10 @@ internal static class FunctionCommands
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new ScriptCommand("fcall", CommandFlags.Logged | CommandFlags.MayReplicate,
-            static (context, args) => Call(context, args, isReadOnly: false), isRead: CallsNoWritesFunction,
+            static (context, args) => Call(context, args, isReadOnly: false), isDeclaredRead: CallsNoWritesFunction,
             KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Update) { IsReadStateDependent = true },
         new ScriptCommand("fcall_ro", CommandFlags.ReadOnly,
-            static (context, args) => Call(context, args, isReadOnly: true), isRead: static (_, _) => true,
+            static (context, args) => Call(context, args, isReadOnly: true), isDeclaredRead: static (_, _) => true,
             KeyFlags.ReadOnly | KeyFlags.Access),
         new("function", -2, CommandFlags.None, AclCategories.None,
         [

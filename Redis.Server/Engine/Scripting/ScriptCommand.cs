@@ -7,10 +7,11 @@ internal delegate bool ScriptReadPredicate(Scripts scripts, CommandArgs args);
 
 /// <summary>
 /// A command that runs a script, such as EVAL or FCALL. A call that may write goes through the log. A call that is
-/// known to be read-only runs as a read, without a log entry.
+/// known to be read-only runs as a read, without a log entry. It is either declared read-only, by an _RO command or
+/// the no-writes flag of a loaded script (<c>isDeclaredRead</c>), or inferred to be (<c>IsInferredRead</c>).
 /// </summary>
-internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHandler handler, ScriptReadPredicate isRead,
-    KeyFlags keys)
+internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHandler handler,
+    ScriptReadPredicate isDeclaredRead, KeyFlags keys)
     : Command(name, -3, CommonFlags | flags, AclCategories.Scripting, handler, Commands.Keys.Counted(2, keys))
 {
     private const CommandFlags CommonFlags = CommandFlags.NoScript | CommandFlags.SkipMonitor |
@@ -31,13 +32,16 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
     /// </summary>
     public bool IsReadStateDependent { get; init; }
 
-    /// <summary>Whether the command or the script's shebang flags declare this call read-only.</summary>
-    public bool IsDeclaredReadOnly(Scripts scripts, CommandArgs args) =>
-        isRead(scripts, args) || (Has(CommandTraits.TakesScriptSource) && DeclaresNoWrites(args[1]));
+    /// <summary>
+    /// Whether a declaration exempts this call from CLIENT PAUSE WRITE. The no-writes shebang of an uncached script
+    /// counts too. Such a call is not a read, because it needs a log entry for every replica to cache the script.
+    /// </summary>
+    public bool RunsDuringWritePause(Scripts scripts, CommandArgs args) =>
+        isDeclaredRead(scripts, args) || (Has(CommandTraits.TakesScriptSource) && DeclaresNoWrites(args[1]));
 
     /// <summary>Whether this call can run as a read, without a log entry.</summary>
     public bool IsRead(Scripts scripts, CommandArgs args) =>
-        isRead(scripts, args) || IsInferredRead(scripts, args);
+        isDeclaredRead(scripts, args) || IsInferredRead(scripts, args);
 
     private static bool DeclaresNoWrites(ReadOnlySpan<byte> source) =>
         ScriptHeader.TryRead(source, out ScriptHeader header, out _) && (header.Flags & ScriptFlags.NoWrites) != 0;

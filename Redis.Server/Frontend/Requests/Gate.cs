@@ -182,7 +182,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             PauseKind.All => true,
             PauseKind.Write when TransactionControl.IsExec(command) => client.Transaction.MayWrite,
             PauseKind.Write => command.MayWrite
-                && !(command is ScriptCommand script && script.IsDeclaredReadOnly(Scripts.Of(node.Engine), args)),
+                && !(command is ScriptCommand script && script.RunsDuringWritePause(Scripts.Of(node.Engine), args)),
             _ => false,
         };
     }

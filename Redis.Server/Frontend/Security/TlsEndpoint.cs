@@ -19,8 +19,7 @@ internal sealed class TlsEndpoint : IDisposable
     private volatile TlsSettings? _settings;
     private ITimer? _polling;
 
-    // Whether the last call of Reconfigure failed. A rollback follows only if the command changed a value.
-    private bool _hasRefused;
+    private bool _lastReloadFailed;
 
     /// <exception cref="ConfigurationException">TLS is enabled, but its options or files are invalid.</exception>
     public TlsEndpoint(ServerOptions options, ILogger logger)
@@ -126,15 +125,18 @@ internal sealed class TlsEndpoint : IDisposable
     /// </summary>
     private string? Reconfigure(IReadOnlyList<Option> changed)
     {
-        bool isRollback = _hasRefused && _options.Table.IsRollingBack;
-        _hasRefused = false;
+        // When CONFIG SET fails after changing a value, OptionTable restores the old values and calls this again.
+        // If the reload here failed, _settings still has the old certificates. Keep them, as their files may have
+        // changed. If another callback failed, _settings may already have the new ones, so the old files are read.
+        bool undoesFailedReload = _lastReloadFailed && _options.Table.IsRollingBack;
+        _lastReloadFailed = false;
         if (!IsEnabled)
             return null;
 
         try
         {
             // Without previous settings, Load reads the certificates and keys anew.
-            TlsSettings? previous = changed.Any(IsCertificateOrKey) && !isRollback ? null : _settings;
+            TlsSettings? previous = changed.Any(IsCertificateOrKey) && !undoesFailedReload ? null : _settings;
             TlsSettings settings = Load(previous);
             if (previous is not null)
                 settings.PollFiles(_logger, isImmediate: true);
@@ -145,7 +147,7 @@ internal sealed class TlsEndpoint : IDisposable
         }
         catch (FormatException exception)
         {
-            _hasRefused = true;
+            _lastReloadFailed = true;
             _logger.LogWarning("Failed to configure TLS: {Reason}", exception.Message);
             return "Unable to update TLS configuration. Check server logs.";
         }

@@ -111,7 +111,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
         {
             Greeting greeting = NodeCodec.ReadGreeting(
                 ref reader, kind == PeerFrame.Greeting ? PeerLane.Main : PeerLane.Long);
-            NodeAnswer answer = host.Admit(greeting);
+            NodeAnswer answer = host.AdmitPeer(greeting);
             NodeCodec.Write(connection.Queue, PeerFrame.GreetingReply, answer);
             admitted = answer.Reply == NodeReply.Done ? greeting : null;
         }
@@ -139,7 +139,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
             _inbound.Add((peer.From, connection));
 
         if (isMain)
-            host.Connected(peer.From, connection.Queue);
+            host.OnInboundConnected(peer.From, connection.Queue);
 
         try
         {
@@ -151,7 +151,7 @@ internal sealed class NodeAcceptor(INodeTransport transport, TimeSpan timeout, I
                 _inbound.Remove((peer.From, connection));
 
             if (isMain)
-                host.Disconnected(peer.From, connection.Queue);
+                host.OnInboundDisconnected(peer.From, connection.Queue);
         }
     }
 }

@@ -16,10 +16,13 @@ internal sealed class MaxMemoryOption(string name, string summary)
     /// <summary>The limit, whoever has chosen it; 0 for none.</summary>
     public long Bytes => Value == Automatic ? _automaticBytes : Value;
 
+    // The base class compares Text with DefaultText, but Text (for CONFIG GET) is a number even for "auto".
     public override bool IsDefault => Value == Default;
 
+    /// <summary>The default as the help shows it, and as GroupOptions restores it.</summary>
     public override string DefaultText => Default == Automatic ? Word : base.DefaultText;
 
+    /// <summary>The value that is shared with the group and compared to detect a change. It keeps "auto".</summary>
     public override string FullText => IsDefault ? DefaultText : Text;
 
     public override IEnumerable<string> FileLines => Value == Automatic ? [] : base.FileLines;
@@ -32,6 +35,7 @@ internal sealed class MaxMemoryOption(string name, string summary)
 
     protected override string? Parse(IReadOnlyList<string> words, out long value)
     {
+        // "auto" restores the default: Automatic once SetAutomatic has supplied a limit, and otherwise 0 (no limit).
         value = Default;
         return words is [Word] ? null : base.Parse(words, out value);
     }
