@@ -42,7 +42,7 @@ internal sealed class ConsumerActiveTimes
         StreamConsumer[] consumers = [
             .. (value.Object as StreamValue)?.Groups.SelectMany(group => group.Consumers) ?? []];
         if (consumers.Length * sizeof(long) != _pending.Length)
-            throw new RdbFormatException("The times of a stream's consumers are not as many as these");
+            throw new RdbFormatException("A stream does not have one active time for each consumer");
         for (int i = 0; i < consumers.Length; i++)
             consumers[i].ActiveTime = BinaryPrimitives.ReadInt64LittleEndian(_pending.AsSpan(i * sizeof(long)));
         _pending = [];
