@@ -48,8 +48,8 @@ internal sealed class BandwidthProbe(EchoPeers peers)
         // their number. Count in paddings, because PaddingTime is the time for one.
         double paddings = (double)bytes * peers.All.Count / EchoCodec.PaddingBytes;
 
-        // A reply to an echo from before this node restarted carries the time of another clock, and can yield a huge
-        // PaddingTime. Cap the product to prevent an overflow.
+        // A reply to an echo from before this node restarted carries the time of another clock. If that is far in the
+        // past, it yields a huge PaddingTime. Cap the product to prevent an overflow.
         double ticks = Math.Min(paddings * voter.PaddingTime.Ticks, TimeSpan.TicksPerDay);
         return new TimeSpan((long)ticks);
     }

@@ -3,12 +3,16 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// The one-shot timer of the next round of echoes (pings between members). Rounds follow each other about ten times a
+/// Decides when the next round of echoes (pings between members) runs. The first round is scheduled when there is a
+/// demand, and each round schedules the next while it leaves work behind. Rounds follow each other about ten times a
 /// second after a suspicion, and a quarter as often while all is well.
 /// </summary>
 /// <param name="timer">Fires when the next round is due.</param>
 /// <param name="processor">Learns how punctually the timer fires.</param>
-internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
+/// <param name="demand">Says whether echoes are worth sending.</param>
+/// <param name="recovering">The peers that have limped. They are watched as closely as a suspect.</param>
+internal sealed class EchoSchedule(
+    OneShotTimer timer, ProcessorUse processor, EchoDemand demand, RecoveringPeers recovering)
 {
     private const double GoldenRatioFraction = 0.6180339887498949;
 
@@ -28,26 +32,36 @@ internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
     /// <summary>Whether the echoes have stopped.</summary>
     public bool IsIdle(TimeSpan now) => _runningTimer is null && now - _echoedAt > TimeUntilIdle;
 
-    public void UseShortInterval(TimeSpan now) => _suspectedAt = now;
+    /// <summary>Nothing is known about a new member, so it is measured often at first.</summary>
+    public void OnMembersChanged(TimeSpan now) => UseShortInterval(now);
 
-    public void OnEchoSent(TimeSpan now) => _echoedAt = now;
-
-    /// <summary>Starts the timer, unless it is running.</summary>
-    public void StartTimer(bool isUrgent, TimeSpan now)
+    public void OnEchoSent(TimeSpan now)
     {
-        if (_runningTimer is not null)
-            return;
+        demand.OnEchoSent();
+        _echoedAt = now;
+    }
 
-        if (isUrgent)
+    public void OnTick(TimeSpan now)
+    {
+        if (demand.WantsEchoes(now))
+            StartTimer(now);
+    }
+
+    public void OnPeerReport(EchoReport report, TimeSpan now)
+    {
+        demand.OnPeerReport(report, now);
+        if (report.Has(EchoFlags.Suspects))
             UseShortInterval(now);
 
-        // A fixed interval could stay in phase with the period of a CPU quota. Adding the golden ratio each time
-        // spreads the intervals evenly.
-        _jitter = (_jitter + GoldenRatioFraction) % 1;
-        TimeSpan mean = now - _suspectedAt > TimeUntilLongInterval ? LongInterval : ShortInterval;
-        TimeSpan interval = mean * (0.5 + _jitter);
-        _runningTimer = (now, interval);
-        timer.Set(interval);
+        // OnTick would notice this demand too, but later.
+        if (demand.IsAskedByPeer)
+            StartTimer(now);
+    }
+
+    public void OnRoundEnded(bool hasWorkLeft, TimeSpan now)
+    {
+        if (hasWorkLeft)
+            StartTimer(now);
     }
 
     public void OnTimerFired(TimeSpan now)
@@ -60,4 +74,24 @@ internal sealed class EchoSchedule(OneShotTimer timer, ProcessorUse processor)
     }
 
     public void Stop() => timer.Cancel();
+
+    private void UseShortInterval(TimeSpan now) => _suspectedAt = now;
+
+    /// <summary>Starts the timer, unless it is running.</summary>
+    private void StartTimer(TimeSpan now)
+    {
+        if (_runningTimer is not null)
+            return;
+
+        if (demand.HasSuspicion(now) || !recovering.IsEmpty)
+            UseShortInterval(now);
+
+        // A fixed interval could stay in phase with the period of a CPU quota. Adding the golden ratio each time
+        // spreads the intervals evenly.
+        _jitter = (_jitter + GoldenRatioFraction) % 1;
+        TimeSpan mean = now - _suspectedAt > TimeUntilLongInterval ? LongInterval : ShortInterval;
+        TimeSpan interval = mean * (0.5 + _jitter);
+        _runningTimer = (now, interval);
+        timer.Set(interval);
+    }
 }

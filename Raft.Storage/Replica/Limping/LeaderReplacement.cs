@@ -17,9 +17,6 @@ internal sealed class LeaderReplacement(ILogger logger)
     // The delay before an attempt doubles with each one that the same leader survives, up to about 85 minutes.
     private const int MaxCountedAttempts = 10;
 
-    // A verdict takes this long anyway, so the first attempt follows it at once.
-    private static readonly TimeSpan FirstDelay = Thresholds.MinStreak;
-
     // How long the followers wait for the hand-over, once the leader's work may have ended.
     private static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
 
@@ -34,9 +31,7 @@ internal sealed class LeaderReplacement(ILogger logger)
     private long _leadersTerm;
     private TimeSpan _leadsSince;
     private Stage _stage;
-
-    // Set when the stage Waiting begins.
-    private TimeSpan _slowSince;
+    private TimeSpan _waitingSince;
 
     // Set when an attempt begins.
     private TimeSpan _handOverDeadline;
@@ -73,8 +68,8 @@ internal sealed class LeaderReplacement(ILogger logger)
     public bool IsWaitingOrAttempting => _stage != Stage.Idle;
 
     /// <summary>
-    /// Whether the followers have begun to elect a successor, and this member knows of no winner yet. A slow leader may
-    /// learn the outcome long after the attempt's deadline.
+    /// Whether the followers have begun to elect a successor. It ends when this member learns of the winner, or once
+    /// the verdicts have been in the leader's favour for ForcedElectionMemory.
     /// </summary>
     public bool WasElectionForcedRecently { get; private set; }
 
@@ -111,13 +106,28 @@ internal sealed class LeaderReplacement(ILogger logger)
         bool isLeaderCurrent = term == _leadersTerm; // false during an election
         bool shouldReplace = verdict.ShouldReplaceLeader && isLeaderCurrent && !IsInCooldown;
         if (shouldReplace)
-            OnVerdictToReplace(now);
+            _lastVerdictToReplaceAt = now;
 
         if (IsAttemptRunning)
+        {
             ContinueAttempt(acceptsForcedElection: shouldReplace && verdict.AcceptsForcedElection, now);
-        else if (!shouldReplace)
-            OnVerdictToKeep(now);
-        else if (IsAttemptDue(now))
+            return;
+        }
+
+        if (!shouldReplace)
+        {
+            _stage = Stage.Idle;
+            ForgetOldAttempts(now);
+            return;
+        }
+
+        if (_stage == Stage.Idle)
+        {
+            _stage = Stage.Waiting;
+            _waitingSince = now;
+        }
+
+        if (IsAttemptDue(now))
             BeginAttempt(verdict.TimeToEndLeaderWork, electionTimeout, now);
     }
 
@@ -129,19 +139,8 @@ internal sealed class LeaderReplacement(ILogger logger)
         IsInCooldown = isNetwork ? _networkCooldown.IsActive : _processorCooldown.IsActive;
     }
 
-    private void OnVerdictToReplace(TimeSpan now)
+    private void ForgetOldAttempts(TimeSpan now)
     {
-        _lastVerdictToReplaceAt = now;
-        if (_stage != Stage.Idle)
-            return;
-
-        _stage = Stage.Waiting;
-        _slowSince = now - Thresholds.MinStreak; // such a verdict requires late answers for this long
-    }
-
-    private void OnVerdictToKeep(TimeSpan now)
-    {
-        _stage = Stage.Idle;
         TimeSpan unchallengedFor = now - _lastVerdictToReplaceAt;
         if (unchallengedFor >= ForcedElectionMemory)
             WasElectionForcedRecently = false;
@@ -150,11 +149,14 @@ internal sealed class LeaderReplacement(ILogger logger)
             _cappedAttemptCount = 0;
     }
 
-    /// <summary>Whether the leader has both led and been slow for the whole delay.</summary>
+    /// <summary>Whether the leader has both led and been slow for long enough. Each attempt doubles that.</summary>
     private bool IsAttemptDue(TimeSpan now)
     {
-        TimeSpan delay = FirstDelay * (1 << _cappedAttemptCount);
-        return now - _leadsSince >= delay && now - _slowSince >= delay;
+        // A verdict comes only after MinStreak of slowness, which is also all that the first attempt requires.
+        TimeSpan required = Thresholds.MinStreak * (1 << _cappedAttemptCount);
+        TimeSpan slowFor = Thresholds.MinStreak + (now - _waitingSince);
+        TimeSpan ledFor = now - _leadsSince;
+        return slowFor >= required && ledFor >= required;
     }
 
     private void BeginAttempt(TimeSpan timeToEndLeaderWork, TimeSpan electionTimeout, TimeSpan now)

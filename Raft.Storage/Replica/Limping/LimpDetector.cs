@@ -6,18 +6,13 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// Finds members that limp, which means that they run but are slow. Members measure each other with pings, called
-/// echoes. This class runs the rounds of measuring (<see cref="RunRound"/>), and <see cref="VerdictHandler"/> acts on
-/// their results. Used under the consensus lock, unless documented otherwise.
+/// echoes. This class runs the rounds of measuring (<see cref="RunRound"/>). <see cref="EchoSchedule"/> decides when,
+/// and <see cref="VerdictHandler"/> acts on the results. Used under the consensus lock, unless documented otherwise.
 /// </summary>
 /// <remarks>
 /// A finding is what one member concludes about one peer (<see cref="Finding"/>). A report holds a member's findings
 /// and its own state, and travels in its echoes and replies (<see cref="EchoReport"/>). A verdict is what a member
 /// concludes from the reports of all members (<see cref="LimpVerdict"/>).
-/// <para>
-/// The first round is scheduled when there is an <see cref="EchoDemand"/>, as noticed at a tick or in a peer's echo.
-/// Each round schedules the next, until it has neither echoes to judge nor a replacement to finish. The interval is
-/// shorter while any member has a suspicion.
-/// </para>
 /// </remarks>
 internal sealed class LimpDetector
 {
@@ -38,12 +33,13 @@ internal sealed class LimpDetector
         _options = options;
         Action<RaftServer> runRound = RunRound;
         ProcessorUse processor = new(hasRealTime: options.TimeProvider is BootClock);
-        _schedule = new EchoSchedule(new OneShotTimer(options.TimeProvider, () => replica.Step(runRound)), processor);
+        OneShotTimer timer = new(options.TimeProvider, () => replica.Step(runRound));
         _comparison = new PeerComparison(_peers);
         _exchange = new EchoExchange(links, _peers, _comparison);
         _self = new SelfMonitor(replica, queues, _peers, processor);
         _handler = new VerdictHandler(replica, options, _peers, _self.Waits.History);
         _demand = new EchoDemand(_peers, _exchange, _self.Waits, Replacement);
+        _schedule = new EchoSchedule(timer, processor, _demand, _handler.Recovering);
         replica.StateChanged += _handler.OnStateChanged;
     }
 
@@ -96,8 +92,7 @@ internal sealed class LimpDetector
 
         ResetIfIdle(now);
         RecordNewRequests(server, now);
-        if (_demand.WantsEchoes(now))
-            ScheduleRound(now);
+        _schedule.OnTick(now);
     }
 
     /// <summary>Records that a frame of any kind has arrived.</summary>
@@ -138,16 +133,8 @@ internal sealed class LimpDetector
             _exchange.Reply(from, echo, _self.Report);
         }
 
-        if (_peers.Find(from) is not { } peer)
-            return;
-
-        _demand.OnPeerReport(peer.Report, now);
-        if (peer.Report.Has(EchoFlags.Suspects))
-            _schedule.UseShortInterval(now);
-
-        // OnTick would notice this demand too, but later.
-        if (_demand.IsAskedByPeer)
-            ScheduleRound(now);
+        if (_peers.Find(from) is { } peer)
+            _schedule.OnPeerReport(peer.Report, now);
     }
 
     public void Stop()
@@ -182,9 +169,8 @@ internal sealed class LimpDetector
         if (_demand.WantsEchoes(now))
             SendEchoes(server, now);
 
-        bool needsFollowUp = _comparison.HasEchoesInFlight || Replacement.IsAttemptRunning;
-        if (needsFollowUp)
-            ScheduleRound(now);
+        bool hasWorkLeft = _comparison.HasEchoesInFlight || Replacement.IsAttemptRunning;
+        _schedule.OnRoundEnded(hasWorkLeft, now);
     }
 
     private void RecordNewRequests(RaftServer server, TimeSpan now)
@@ -192,10 +178,6 @@ internal sealed class LimpDetector
         if (_self.PollNewRequests(server))
             _demand.OnRequests(now);
     }
-
-    /// <summary>Does nothing if a round is scheduled already. Urgency only chooses the shorter interval.</summary>
-    private void ScheduleRound(TimeSpan now) =>
-        _schedule.StartTimer(isUrgent: _demand.HasSuspicion(now) || !_handler.Recovering.IsEmpty, now);
 
     private Evidence CollectEvidence(RaftServer server, TimeSpan now)
     {
@@ -220,8 +202,9 @@ internal sealed class LimpDetector
     {
         // Update the report again, because acting on the verdict may have changed the readiness or the cooldown.
         UpdateOwnReport(server, now);
+
+        // Only these echoes carry the request. The next update removes it from the report, so replies do not.
         _self.AskPeersToMeasure(_demand.HasNewRequests, _demand.HasSuspicion(now));
-        _demand.OnEchoSent();
         _schedule.OnEchoSent(now);
         _exchange.Send(_self.Report, Replacement.Leader, selfLimps: _handler.Limping.Contains(server.NodeId), now);
     }
@@ -247,7 +230,7 @@ internal sealed class LimpDetector
         _configuration = server.Configuration;
         _peers.Configure(_configuration, server.NodeId);
         _handler.Recovering.ForgetRemoved(_configuration);
-        _schedule.UseShortInterval(now);
+        _schedule.OnMembersChanged(now);
         ResetOwnState();
     }
 

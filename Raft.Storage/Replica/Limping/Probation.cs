@@ -5,47 +5,27 @@ namespace Raft.Storage.Limping;
 /// clients overload whichever member leads, and replacing leaders does not help. So the successor is watched for a
 /// period, its probation, which it fails by becoming slow in place of the former leader. This class has no clock.
 /// </summary>
-/// <remarks>
-/// <para>
-/// If the former leader recovers at once, it was probably overloaded. The same load may take minutes to slow the
-/// successor, so the probation lasts for UsualLength.
-/// </para>
-/// <para>
-/// If the former leader stays slow although it no longer leads, it probably has a fault of its own. That nearly answers
-/// the question, which is why a longer fault can shorten the probation. It then ends ten seconds after the former
-/// leader has recovered, in case that recovery only means that the clients have moved late.
-/// </para>
-/// For a change of leader at 0:00 (minutes and seconds):
-/// <code>
-/// former leader is slow until   probation ends at
-/// 0:05 (within DrainTime)       5:00 (UsualLength)
-/// 0:30                          0:40
-/// 8:00                          8:10
-/// </code>
-/// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
-    // If the clients overload the successor only slightly, it may take minutes until it is found slow.
-    private static readonly TimeSpan UsualLength = TimeSpan.FromMinutes(5);
-
     // After this time, a former leader's backlog no longer explains why it is slow.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    // When clients move to the successor and overload it heavily, it is found slow within this time.
-    private static readonly TimeSpan OverloadDetectionTime = TimeSpan.FromSeconds(10);
+    // A slight overload may take minutes until it makes the successor slow, and a heavy one takes seconds.
+    private static readonly TimeSpan TimeToFindSlightOverload = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan TimeToFindHeavyOverload = TimeSpan.FromSeconds(10);
 
-    private readonly TimeSpan _drainedAt = beganAt + DrainTime;
-    private readonly TimeSpan _usualEnd = beganAt + UsualLength;
-
-    // The latest round after _drainedAt that found the former leader slow; null if there was none.
+    // The latest round after DrainTime that found the former leader slow; null if there was none.
     private TimeSpan? _formerLeaderLastSlowAt;
 
     public bool HasEnded(TimeSpan now)
     {
-        if (_formerLeaderLastSlowAt is { } lastSlowAt)
-            return now >= lastSlowAt + OverloadDetectionTime;
+        // The former leader recovered as soon as it stopped leading. That points to overload, so watch for long.
+        if (_formerLeaderLastSlowAt is not { } lastSlowAt)
+            return now >= beganAt + TimeToFindSlightOverload;
 
-        return now >= _usualEnd;
+        // It stayed slow as a follower. That points to a fault of its own, but its clients may also have stayed
+        // connected to it. So watch until it recovers, and then briefly in case they have switched to the successor.
+        return now >= lastSlowAt + TimeToFindHeavyOverload;
     }
 
     /// <summary>Whether a slow leader fails the probation, which means that the change has not helped.</summary>
@@ -56,7 +36,7 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
             return false;
 
         // A successor that is slow this soon is assumed to be overloaded by the same clients.
-        if (now < _drainedAt)
+        if (now < beganAt + DrainTime)
             return true;
 
         // If only the successor is slow now, the clients are assumed to overload whichever member leads.
@@ -71,7 +51,7 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
         if (leader == formerLeader)
             return;
 
-        if (now >= _drainedAt && verdict.Slow.Contains(formerLeader))
+        if (now >= beganAt + DrainTime && verdict.Slow.Contains(formerLeader))
             _formerLeaderLastSlowAt = now;
     }
 }
