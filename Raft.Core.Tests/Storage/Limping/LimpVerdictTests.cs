@@ -86,7 +86,7 @@ internal sealed class LimpVerdictTests
     [Test]
     public void TheLeader_WaitsTooLong_OnlyOnceAnElectionIsForced([Values] bool isForced)
     {
-        Evidence evidence = EvidenceOf("ok | wait:5000 | ok") with { Leader = 2, WasElectionForcedRecently = isForced };
+        Evidence evidence = EvidenceOf("ok | wait:5000 | ok") with { Leader = 2, IsForcedElectionPending = isForced };
 
         Assert.That(LimpVerdict.Of(evidence).WaitsTooLong, Is.EqualTo(isForced));
     }

@@ -33,6 +33,13 @@ internal sealed class EchoDemand(
             || peers.All.Exists(static peer => peer.IsSuspect);
     }
 
+    /// <summary>The flags with which an echo asks the peers to send echoes too. Replies never carry them.</summary>
+    public EchoFlags FlagsForPeers(TimeSpan now)
+    {
+        EchoFlags flags = HasNewRequests ? EchoFlags.InUse : EchoFlags.None;
+        return HasSuspicion(now) ? flags | EchoFlags.Suspects : flags;
+    }
+
     public void OnRequests(TimeSpan now)
     {
         _lastRequestAt = now;

@@ -35,7 +35,7 @@ internal readonly record struct Evidence
     public required int Leader { get; init; }
 
     /// <summary>Whether the followers have begun to elect a successor without the leader's help.</summary>
-    public bool WasElectionForcedRecently { get; init; }
+    public bool IsForcedElectionPending { get; init; }
 
     /// <summary>Whether a recent verdict has found that this member limps.</summary>
     public bool IsSelfKnownToLimp { get; init; }

@@ -7,39 +7,36 @@ namespace Raft.Storage.Limping;
 /// about the same time. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// The stages HandOver and ForcedElection together are an attempt. It ends only with a new term or at its deadline, so
-/// that a wavering verdict does not restart it.
+/// A replacement goes from Idle through Waiting and HandOver to ForcedElection. The last two stages are an attempt.
+/// Waiting returns to Idle with a verdict in the leader's favour. An attempt does so only with a new term or at its
+/// deadline, so that a wavering verdict does not restart it.
 /// </remarks>
 internal sealed class LeaderReplacement(ILogger logger)
 {
     private const int ElectionTimeoutsPerAttempt = 3;
 
-    // The delay before an attempt doubles with each one that the same leader survives, up to about 85 minutes.
-    private const int MaxCountedAttempts = 10;
-
     // How long the followers wait for the hand-over, once the leader's work may have ended.
     private static readonly TimeSpan HandOverTime = TimeSpan.FromSeconds(2);
 
-    // WasElectionForcedRecently is cleared this long after the last verdict against the leader.
+    // IsForcedElectionPending is cleared this long after the last verdict against the leader.
     private static readonly TimeSpan ForcedElectionMemory = TimeSpan.FromSeconds(10);
 
-    // The delay returns to its minimum this long after the last verdict against the leader.
+    // The backoff is reset this long after the last verdict against the leader.
     private static readonly TimeSpan AttemptMemory = TimeSpan.FromMinutes(10);
 
     private readonly ReplacementCooldown _processorCooldown = new(LimpCause.Processor, logger);
     private readonly ReplacementCooldown _networkCooldown = new(LimpCause.Network, logger);
+    private readonly AttemptBackoff _backoff = new();
     private long _leadersTerm;
-    private TimeSpan _leadsSince;
     private Stage _stage;
-    private TimeSpan _waitingSince;
 
-    // Set when an attempt begins.
+    // The verdict against the leader that ended the stage Idle, and the latest one against it.
+    private TimeSpan _firstAdverseVerdictAt;
+    private TimeSpan _lastAdverseVerdictAt;
+
+    // The running attempt.
     private TimeSpan _handOverDeadline;
     private TimeSpan _attemptDeadline;
-
-    // Kept from one attempt to the next.
-    private TimeSpan _lastVerdictToReplaceAt;
-    private int _cappedAttemptCount; // the attempts against this leader, up to MaxCountedAttempts
 
     private enum Stage
     {
@@ -71,9 +68,9 @@ internal sealed class LeaderReplacement(ILogger logger)
     /// Whether the followers have begun to elect a successor. It ends when this member learns of the winner, or once
     /// the verdicts have been in the leader's favour for ForcedElectionMemory.
     /// </summary>
-    public bool WasElectionForcedRecently { get; private set; }
+    public bool IsForcedElectionPending { get; private set; }
 
-    /// <summary>Whether the leader stays even if it is slow (<see cref="ReplacementCooldown"/>).</summary>
+    /// <summary>Whether the leader stays, because the cooldown for the cause of its slowness is running.</summary>
     public bool IsInCooldown { get; private set; }
 
     /// <summary>Whether a node is the leader, and is being treated as dead.</summary>
@@ -90,13 +87,10 @@ internal sealed class LeaderReplacement(ILogger logger)
         if (leader == 0)
             return;
 
-        if (leader != Leader)
-            _cappedAttemptCount = 0;
-
+        _backoff.OnLeaderElected(isSameLeader: leader == Leader, now);
         Leader = leader;
         _leadersTerm = term;
-        _leadsSince = now;
-        WasElectionForcedRecently = false;
+        IsForcedElectionPending = false;
     }
 
     /// <summary>Advances with the latest verdict, which this member has reached in the given term.</summary>
@@ -106,7 +100,7 @@ internal sealed class LeaderReplacement(ILogger logger)
         bool isLeaderCurrent = term == _leadersTerm; // false during an election
         bool shouldReplace = verdict.ShouldReplaceLeader && isLeaderCurrent && !IsInCooldown;
         if (shouldReplace)
-            _lastVerdictToReplaceAt = now;
+            _lastAdverseVerdictAt = now;
 
         if (IsAttemptRunning)
         {
@@ -124,10 +118,10 @@ internal sealed class LeaderReplacement(ILogger logger)
         if (_stage == Stage.Idle)
         {
             _stage = Stage.Waiting;
-            _waitingSince = now;
+            _firstAdverseVerdictAt = now;
         }
 
-        if (IsAttemptDue(now))
+        if (_backoff.IsAttemptDue(_firstAdverseVerdictAt, now))
             BeginAttempt(verdict.TimeToEndLeaderWork, electionTimeout, now);
     }
 
@@ -141,22 +135,12 @@ internal sealed class LeaderReplacement(ILogger logger)
 
     private void ForgetOldAttempts(TimeSpan now)
     {
-        TimeSpan unchallengedFor = now - _lastVerdictToReplaceAt;
+        TimeSpan unchallengedFor = now - _lastAdverseVerdictAt;
         if (unchallengedFor >= ForcedElectionMemory)
-            WasElectionForcedRecently = false;
+            IsForcedElectionPending = false;
 
         if (unchallengedFor >= AttemptMemory)
-            _cappedAttemptCount = 0;
-    }
-
-    /// <summary>Whether the leader has both led and been slow for long enough. Each attempt doubles that.</summary>
-    private bool IsAttemptDue(TimeSpan now)
-    {
-        // A verdict comes only after MinStreak of slowness, which is also all that the first attempt requires.
-        TimeSpan required = Thresholds.MinStreak * (1 << _cappedAttemptCount);
-        TimeSpan slowFor = Thresholds.MinStreak + (now - _waitingSince);
-        TimeSpan ledFor = now - _leadsSince;
-        return slowFor >= required && ledFor >= required;
+            _backoff.Reset();
     }
 
     private void BeginAttempt(TimeSpan timeToEndLeaderWork, TimeSpan electionTimeout, TimeSpan now)
@@ -164,7 +148,7 @@ internal sealed class LeaderReplacement(ILogger logger)
         _stage = Stage.HandOver;
         _handOverDeadline = now + timeToEndLeaderWork + HandOverTime;
         _attemptDeadline = _handOverDeadline + (ElectionTimeoutsPerAttempt * electionTimeout);
-        _cappedAttemptCount = Math.Min(_cappedAttemptCount + 1, MaxCountedAttempts);
+        _backoff.OnAttempt();
     }
 
     private void ContinueAttempt(bool acceptsForcedElection, TimeSpan now)
@@ -176,7 +160,7 @@ internal sealed class LeaderReplacement(ILogger logger)
         else if (now >= _handOverDeadline && acceptsForcedElection)
         {
             _stage = Stage.ForcedElection;
-            WasElectionForcedRecently = true;
+            IsForcedElectionPending = true;
         }
     }
 }

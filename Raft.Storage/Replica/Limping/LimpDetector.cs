@@ -18,28 +18,42 @@ internal sealed class LimpDetector
 {
     private readonly ReplicaOptions _options;
     private readonly EchoPeers _peers = new();
+    private readonly List<MemberEvidence> _evidenceBuffer = [];
+
+    // When to measure.
     private readonly EchoDemand _demand;
     private readonly EchoSchedule _schedule;
+
+    // How to measure.
     private readonly EchoExchange _exchange;
     private readonly PeerComparison _comparison;
     private readonly SelfMonitor _self;
+
+    // The handler, and the state that it updates with each verdict.
     private readonly VerdictHandler _handler;
-    private readonly List<MemberEvidence> _evidenceBuffer = [];
+    private readonly LimpingMembers _limping = new();
+    private readonly RecoveringPeers _recovering = new();
+    private readonly LeaderReplacement _replacement;
+
     private ClusterConfiguration? _configuration;
     private volatile bool _isReplacementEnabled = true;
 
     public LimpDetector(RaftReplica replica, IPeerLinks links, IRequestQueues queues, ReplicaOptions options)
     {
         _options = options;
-        Action<RaftServer> runRound = RunRound;
         ProcessorUse processor = new(hasRealTime: options.TimeProvider is BootClock);
-        OneShotTimer timer = new(options.TimeProvider, () => replica.Step(runRound));
+        RequestWaits waits = new();
         _comparison = new PeerComparison(_peers);
         _exchange = new EchoExchange(links, _peers, _comparison);
-        _self = new SelfMonitor(replica, queues, _peers, processor);
-        _handler = new VerdictHandler(replica, options, _peers, _self.Waits.History);
-        _demand = new EchoDemand(_peers, _exchange, _self.Waits, Replacement);
-        _schedule = new EchoSchedule(timer, processor, _demand, _handler.Recovering);
+        _self = new SelfMonitor(replica, queues, _peers, processor, waits);
+
+        _replacement = new LeaderReplacement(options.Logger);
+        _handler = new VerdictHandler(replica, options, _peers, _limping, _recovering, _replacement, waits.History);
+
+        Action<RaftServer> runRound = RunRound; // allocated once
+        OneShotTimer timer = new(options.TimeProvider, () => replica.Step(runRound));
+        _demand = new EchoDemand(_peers, _exchange, waits, _replacement);
+        _schedule = new EchoSchedule(timer, processor, _demand, _recovering);
         replica.StateChanged += _handler.OnStateChanged;
     }
 
@@ -54,7 +68,7 @@ internal sealed class LimpDetector
     public Func<TimeSpan> TimeToEndLeaderWork { get; set; } = static () => TimeSpan.Zero;
 
     /// <summary>The members that limp, which may include this one. Thread-safe.</summary>
-    public IReadOnlyList<LimpingMember> Members => _handler.Limping.Current;
+    public IReadOnlyList<LimpingMember> Members => _limping.Current;
 
     /// <inheritdoc cref="VerdictHandler.IsUnready"/>
     public bool IsUnready => _handler.IsUnready;
@@ -62,21 +76,19 @@ internal sealed class LimpDetector
     /// <inheritdoc cref="VerdictHandler.IsHandOverDue"/>
     public bool IsHandOverDue => _handler.IsHandOverDue;
 
-    private LeaderReplacement Replacement => _handler.Replacement;
-
     private TimeSpan Now => _options.TimeProvider.Elapsed();
 
     /// <summary>Whether a member belongs to the majority that finds the leader slow, and could lead itself.</summary>
     public bool IsSuccessor(int node)
     {
-        if (_peers.Find(node) is not { } peer || _handler.Limping.Contains(node))
+        if (_peers.Find(node) is not { } peer || _limping.Contains(node))
             return false;
 
-        return peer.Report.Has(EchoFlags.CanLead) && peer.Report.WantsToReplace(Replacement.Leader, _self.Report.Term);
+        return peer.Report.Has(EchoFlags.CanLead) && peer.Report.WantsToReplace(_replacement.Leader, _self.Report.Term);
     }
 
     /// <summary>Whether a member has limped, and the echoes have yet to show that it is healthy again.</summary>
-    public bool IsRecovering(int node) => _peers.CanBeCompared && _handler.Recovering.Contains(node);
+    public bool IsRecovering(int node) => _peers.CanBeCompared && _recovering.Contains(node);
 
     /// <summary>Causes another round of echoes even in an idle cluster, by counting as a client's request.</summary>
     public void RequestEchoes() => _demand.OnRequests(Now);
@@ -85,7 +97,7 @@ internal sealed class LimpDetector
     {
         Affinity.Require(ThreadRole.Consensus);
         TimeSpan now = Now;
-        _handler.Limping.Expire(now);
+        _limping.Expire(now);
         FollowConfiguration(server, now);
         if (!_peers.CanBeCompared)
             return;
@@ -108,7 +120,7 @@ internal sealed class LimpDetector
     public void OnPartialFrame(int from, int length) => _peers.Find(from)?.OnPartialFrame(length, Now);
 
     /// <summary>Whether a member is a slow leader that is treated as dead, so that another is elected.</summary>
-    public bool Ignores(int node) => Replacement.Ignores(node);
+    public bool Ignores(int node) => _replacement.Ignores(node);
 
     /// <summary>Whether a frame may reach Raft.</summary>
     public bool Admits(int from, PeerFrame kind)
@@ -128,10 +140,7 @@ internal sealed class LimpDetector
         TimeSpan now = Now;
         Echo echo = _exchange.Receive(from, kind, ref reader, now);
         if (kind == PeerFrame.Echo)
-        {
-            UpdateOwnReport(server, now);
-            _exchange.Reply(from, echo, _self.Report);
-        }
+            _exchange.Reply(from, echo, CurrentReport(server, now));
 
         if (_peers.Find(from) is { } peer)
             _schedule.OnPeerReport(peer.Report, now);
@@ -150,7 +159,7 @@ internal sealed class LimpDetector
         FollowConfiguration(server, now);
 
         // A replacement that has begun must reach its end, because the leader may be ignored until then.
-        if (!_peers.CanBeCompared && !Replacement.IsAttemptRunning)
+        if (!_peers.CanBeCompared && !_replacement.IsAttemptRunning)
             return;
 
         // 1. Measure the peers and this member.
@@ -158,7 +167,6 @@ internal sealed class LimpDetector
         _self.Measure(server, wasUnready: IsUnready, now);
 
         // 2. Reach a verdict from the reports of all members, including this one.
-        UpdateOwnReport(server, now);
         LimpVerdict verdict = LimpVerdict.Of(CollectEvidence(server, now));
 
         // 3. Act on the verdict.
@@ -169,7 +177,7 @@ internal sealed class LimpDetector
         if (_demand.WantsEchoes(now))
             SendEchoes(server, now);
 
-        bool hasWorkLeft = _comparison.HasEchoesInFlight || Replacement.IsAttemptRunning;
+        bool hasWorkLeft = _comparison.HasEchoesInFlight || _replacement.IsAttemptRunning;
         _schedule.OnRoundEnded(hasWorkLeft, now);
     }
 
@@ -183,7 +191,7 @@ internal sealed class LimpDetector
     {
         int self = server.NodeId;
         _evidenceBuffer.Clear();
-        _evidenceBuffer.Add(new MemberEvidence(self, _self.Report));
+        _evidenceBuffer.Add(new MemberEvidence(self, CurrentReport(server, now)));
         foreach (EchoPeer peer in _peers.All)
             _evidenceBuffer.Add(MemberEvidence.Of(peer, now));
 
@@ -191,30 +199,27 @@ internal sealed class LimpDetector
         {
             Members = _evidenceBuffer,
             Configuration = server.Configuration,
-            Leader = Replacement.Leader,
-            WasElectionForcedRecently = Replacement.WasElectionForcedRecently,
-            IsSelfKnownToLimp = _handler.Limping.Contains(self),
+            Leader = _replacement.Leader,
+            IsForcedElectionPending = _replacement.IsForcedElectionPending,
+            IsSelfKnownToLimp = _limping.Contains(self),
             OldestProposalBytes = _self.OldestProposalBytes,
         };
     }
 
     private void SendEchoes(RaftServer server, TimeSpan now)
     {
-        // Update the report again, because acting on the verdict may have changed the readiness or the cooldown.
-        UpdateOwnReport(server, now);
-
-        // Only these echoes carry the request. The next update removes it from the report, so replies do not.
-        _self.AskPeersToMeasure(_demand.HasNewRequests, _demand.HasSuspicion(now));
+        EchoReport report = CurrentReport(server, now, _demand.FlagsForPeers(now));
         _schedule.OnEchoSent(now);
-        _exchange.Send(_self.Report, Replacement.Leader, selfLimps: _handler.Limping.Contains(server.NodeId), now);
+        _exchange.Send(report, _replacement.Leader, selfLimps: _limping.Contains(server.NodeId), now);
     }
 
-    /// <summary>Brings this member's report up to date. Every verdict, echo and reply begins with this.</summary>
-    private void UpdateOwnReport(RaftServer server, TimeSpan now)
+    /// <summary>This member's report as of now, which is valid until the next call.</summary>
+    private EchoReport CurrentReport(RaftServer server, TimeSpan now, EchoFlags extraFlags = EchoFlags.None)
     {
         TimeSpan timeToEndLeaderWork = server.Role == RaftRole.Leader ? TimeToEndLeaderWork() : TimeSpan.Zero;
-        bool mayReplaceLeader = _isReplacementEnabled && !Replacement.IsInCooldown;
-        _self.UpdateReport(server, timeToEndLeaderWork, IsUnready, mayReplaceLeader, now);
+        bool mayReplaceLeader = _isReplacementEnabled && !_replacement.IsInCooldown;
+        _self.UpdateReport(server, timeToEndLeaderWork, IsUnready, mayReplaceLeader, extraFlags, now);
+        return _self.Report;
     }
 
     private void FollowConfiguration(RaftServer server, TimeSpan now)
@@ -229,7 +234,7 @@ internal sealed class LimpDetector
 
         _configuration = server.Configuration;
         _peers.Configure(_configuration, server.NodeId);
-        _handler.Recovering.ForgetRemoved(_configuration);
+        _recovering.ForgetRemoved(_configuration);
         _schedule.OnMembersChanged(now);
         ResetOwnState();
     }

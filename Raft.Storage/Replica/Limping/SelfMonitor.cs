@@ -4,7 +4,8 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Limping;
 
 /// <summary>Keeps this member's measurements of itself, and writes its <see cref="EchoReport"/>.</summary>
-internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, EchoPeers peers, ProcessorUse processor)
+internal sealed class SelfMonitor(
+    RaftReplica replica, IRequestQueues queues, EchoPeers peers, ProcessorUse processor, RequestWaits waits)
 {
     private QueuePositions _newestRequests;
     private bool _isAnyPeerCatchingUp;
@@ -12,8 +13,6 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
 
     /// <summary>What this member tells its peers. The object is reused, and only this class changes it.</summary>
     public EchoReport Report { get; } = new();
-
-    public RequestWaits Waits { get; } = new();
 
     /// <inheritdoc cref="IRequestQueues.OldestProposalBytes"/>
     public int OldestProposalBytes => queues.OldestProposalBytes;
@@ -47,7 +46,8 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
 
     /// <summary>Rewrites the figures and all flags of <see cref="Report"/>, and keeps its findings.</summary>
     public void UpdateReport(
-        RaftServer server, TimeSpan timeToEndLeaderWork, bool isUnready, bool mayReplaceLeader, TimeSpan now)
+        RaftServer server, TimeSpan timeToEndLeaderWork, bool isUnready, bool mayReplaceLeader, EchoFlags extraFlags,
+        TimeSpan now)
     {
         if (timeToEndLeaderWork > TimeSpan.Zero)
             _workSeenAt = now;
@@ -55,7 +55,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         Report.TimeToEndLeaderWork = timeToEndLeaderWork;
         Report.Term = server.Term;
         Report.Committed = server.Cursors.Committed;
-        Report.Wait = Waits.Current;
+        Report.Wait = waits.Current;
         Report.Load = processor.MeasureLoad(now);
 
         // A leader that may be slowed by its leader-only work refuses to be replaced. The work would begin again at the
@@ -64,7 +64,7 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
         bool mayBeSlowedByWork = hasWorkedRecently && !seesNetworkDelay;
 
-        Report.Flags = EchoFlags.None;
+        Report.Flags = extraFlags;
         Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !mayBeSlowedByWork);
         Report.Set(EchoFlags.IsUnready, isUnready);
         Report.Set(EchoFlags.CanLead, CanLead(server));
@@ -73,21 +73,11 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
     }
 
-    /// <summary>
-    /// Adds the two flags that make the peers send echoes too. Replies must not carry them, so they last only until the
-    /// next UpdateReport.
-    /// </summary>
-    public void AskPeersToMeasure(bool isInUse, bool hasSuspicion)
-    {
-        Report.Set(EchoFlags.InUse, isInUse);
-        Report.Set(EchoFlags.Suspects, hasSuspicion);
-    }
-
     /// <summary>Forgets what this member has found about its peers, and about its own waits.</summary>
     public void ForgetFindingsAndWaits()
     {
         Report.Findings.Clear();
-        Waits.Reset();
+        waits.Reset();
     }
 
     private void SampleWaits(RaftServer server, bool wasUnready, TimeSpan now)
@@ -101,7 +91,10 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         if (wasUnready)
             awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
 
-        Waits.Sample(queues.Completed(replica.Loop.AppliedIndex), queues.Newest(awaitedIndex), now);
+        // The log counts as one more queue, beside those of the reads and of the forwarded proposals.
+        QueuePositions completed = queues.Completed(index: replica.Loop.AppliedIndex);
+        QueuePositions newest = queues.Newest(index: awaitedIndex);
+        waits.Sample(completed, newest, now);
     }
 
     private bool CanLead(RaftServer server)
@@ -129,12 +122,13 @@ internal sealed class SelfMonitor(RaftReplica replica, IRequestQueues queues, Ec
         return delayedVoters >= peers.MajoritySize;
     }
 
+    /// <summary>Whether this leader's answers may be late only because it sends a lagging member much data.</summary>
     private bool MayBeDelayedByCatchUp(RaftServer server)
     {
         if (server.Role != RaftRole.Leader || !_isAnyPeerCatchingUp)
             return false;
 
-        // A catch-up explains neither late timers nor long waits, because Raft's send window keeps its queue short.
-        return !processor.IsStarved && Waits.Current < Thresholds.LongWait;
+        // Raft limits the data in flight, so that delay is short. It excuses neither a starved process nor long waits.
+        return !processor.IsStarved && waits.Current < Thresholds.LongWait;
     }
 }

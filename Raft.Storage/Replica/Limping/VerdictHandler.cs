@@ -12,16 +12,17 @@ namespace Raft.Storage.Limping;
 /// If a slow leader does not hand over, the followers ignore its messages and elect another. That does not bear on
 /// safety, because to Raft it is a partition.
 /// </remarks>
-internal sealed class VerdictHandler(RaftReplica replica, ReplicaOptions options, EchoPeers peers, WaitHistory waits)
+internal sealed class VerdictHandler(
+    RaftReplica replica,
+    ReplicaOptions options,
+    EchoPeers peers,
+    LimpingMembers limping,
+    RecoveringPeers recovering,
+    LeaderReplacement replacement,
+    WaitHistory waits)
 {
     private volatile bool _isUnready;
     private volatile bool _isHandOverDue;
-
-    public LimpingMembers Limping { get; } = new();
-
-    public RecoveringPeers Recovering { get; } = new();
-
-    public LeaderReplacement Replacement { get; } = new(options.Logger);
 
     /// <summary>
     /// Whether this member reports itself as unready, so that load balancers send its clients to faster members.
@@ -41,7 +42,7 @@ internal sealed class VerdictHandler(RaftReplica replica, ReplicaOptions options
 
     public void OnStateChanged(RaftChange change)
     {
-        Replacement.OnStateChanged(change.Term, change.Leader, options.TimeProvider.Elapsed());
+        replacement.OnStateChanged(change.Term, change.Leader, options.TimeProvider.Elapsed());
 
         // A new leader is ready at once, and a former leader has nothing left to hand over.
         if (change.Role == RaftRole.Leader)
@@ -61,23 +62,23 @@ internal sealed class VerdictHandler(RaftReplica replica, ReplicaOptions options
     private void RecordLimpingMembers(LimpVerdict verdict, TimeSpan now)
     {
         foreach (LimpingMember member in verdict.Limping)
-            Limping.Add(member, now);
+            limping.Add(member, now);
 
-        Recovering.Update(verdict, peers);
+        recovering.Update(verdict, peers);
     }
 
     private void AdvanceReplacement(RaftServer server, LimpVerdict verdict, TimeSpan now)
     {
-        int leader = Replacement.Leader;
-        bool wasIgnored = Replacement.Ignores(leader);
-        Replacement.Update(verdict, server.Term, server.Options.ElectionTimeout, now);
+        int leader = replacement.Leader;
+        bool wasIgnored = replacement.Ignores(leader);
+        replacement.Update(verdict, server.Term, server.Options.ElectionTimeout, now);
 
         // The slow leader tracks the stages of its own replacement too, but only the others force the election.
-        bool isNewlyIgnored = !wasIgnored && Replacement.Ignores(leader);
+        bool isNewlyIgnored = !wasIgnored && replacement.Ignores(leader);
         if (isNewlyIgnored && leader != server.NodeId)
             ForceElection(server, leader);
 
-        _isHandOverDue = server.Role == RaftRole.Leader && Replacement.IsAttemptRunning;
+        _isHandOverDue = server.Role == RaftRole.Leader && replacement.IsAttemptRunning;
     }
 
     /// <summary>Makes Raft act as if the connection to the leader had broken.</summary>
@@ -98,7 +99,7 @@ internal sealed class VerdictHandler(RaftReplica replica, ReplicaOptions options
             waits.OnVerdict(verdict.WaitsTooLong, now);
 
         // A load balancer may know only the leader, so a slow leader stays ready until an election is forced.
-        bool mustStayReady = server.Role == RaftRole.Leader && !Replacement.WasElectionForcedRecently;
+        bool mustStayReady = server.Role == RaftRole.Leader && !replacement.IsForcedElectionPending;
         _isUnready = waits.HasLastingWaits && !mustStayReady;
     }
 }

@@ -14,7 +14,7 @@ internal static class WaitComparison
         // A leader's long wait counts only once the followers have begun to elect a successor.
         bool waitsLong = WaitsAtLeast(evidence, Thresholds.LongWait);
         if (evidence.Self.Id == evidence.Leader)
-            return waitsLong && evidence.WasElectionForcedRecently;
+            return waitsLong && evidence.IsForcedElectionPending;
 
         if (!evidence.IsSelfKnownToLimp)
             return WaitsLongerThanOthers(evidence, Thresholds.LongWait);
