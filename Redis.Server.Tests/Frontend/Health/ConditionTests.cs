@@ -174,6 +174,12 @@ internal sealed class ConditionTests : FreshSimulation, IDisposable
         Assert.That((terms.Bytes, terms.Duration), Is.EqualTo((bytes, duration)));
     }
 
+    [TestCase(-30, "-30s")]
+    [TestCase(-1800, "-0h 30m")]
+    [TestCase(-102_400, "-1d 4h")]
+    public void ATimeInThePast_KeepsItsSign(int seconds, string expected) =>
+        Assert.That(new ReadingTerms(new Reading(seconds), "node 1").Duration, Is.EqualTo(expected));
+
     [Test]
     public void ASilentMember_IsLoggedOnce()
     {

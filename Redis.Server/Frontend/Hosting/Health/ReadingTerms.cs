@@ -37,11 +37,12 @@ internal sealed class ReadingTerms(Reading reading, string node) : ISummaryTerms
             if (Math.Abs(reading.Value) < TimeSpan.SecondsPerMinute)
                 return Invariant($"{reading.Value:0.###}s");
 
-            TimeSpan time = TimeSpan.FromSeconds(reading.Value);
+            string sign = reading.Value < 0 ? "-" : "";
+            TimeSpan time = TimeSpan.FromSeconds(Math.Abs(reading.Value));
             if (time.Days == 0)
-                return Invariant($"{time.Hours}h {Math.Abs(time.Minutes)}m");
+                return Invariant($"{sign}{time.Hours}h {time.Minutes}m");
 
-            return Invariant($"{time.Days}d {Math.Abs(time.Hours)}h");
+            return Invariant($"{sign}{time.Days}d {time.Hours}h");
         }
     }
 
