@@ -1,6 +1,7 @@
 using NUnit.Framework;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Frontend.Configuration;
+using Redis.Server.Replica;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Releases;
@@ -70,6 +71,33 @@ internal sealed class MaxGroupVersionTests : FreshSimulation
 
         Cluster.RunUntil(() => Cluster.Leader.AppliedIndex > before);
         AssertVersion(GroupVersion.Newest);
+    }
+
+    [Test]
+    [LongInGate]
+    public void TwoCallersThatFindAnUpgradeDue_ProposeItOnce()
+    {
+        Form(Previous);
+        long before = SettledIndex();
+        RaftHost host = Cluster[1].Server.Host;
+        Cluster[1].Post(() =>
+        {
+            Cluster[1].Server.Parts.Options.Table.Set([(Option, "0")]);
+            host.Consensus.Group.ProposedVersion = ReadAndBeOvertaken;
+            host.Upgrade.ProposeIfDue();
+        });
+
+        AssertVersion(GroupVersion.Newest);
+        Assert.That(SettledIndex(), Is.EqualTo(before + 1));
+
+        // The second caller runs just after the first has seen that nothing is proposed.
+        int ReadAndBeOvertaken()
+        {
+            int seen = host.Upgrade.Proposed;
+            host.Consensus.Group.ProposedVersion = () => host.Upgrade.Proposed;
+            host.Upgrade.ProposeIfDue();
+            return seen;
+        }
     }
 
     [TestCase(1, Previous - 1)]

@@ -276,6 +276,68 @@ internal sealed class SlowLeaderTests : IDisposable
 
     [Test]
     [LongInGate]
+    public void VotersThatHaveLostEntries_GetNoTransfer([Values] bool haveLostEntries)
+    {
+        Completion ended = StartWithPendingHandOver();
+        if (haveLostEntries)
+            _cluster[1].Run(() => _cluster[1].Node.Member.Step(RejectAcknowledgedEntries));
+
+        _cluster[1].Run(ended.SetResult);
+        _cluster.RunFor(1500);
+
+        Assert.That(_cluster[1].IsLeader, Is.EqualTo(haveLostEntries));
+
+        void RejectAcknowledgedEntries(RaftServer server)
+        {
+            foreach (PeerStatus peer in server.Status().Peers)
+            {
+                long store = _cluster[peer.Id].OpenFiles!.Identity.StoreId;
+                EntryId last = new(server.Term, peer.Match - 1);
+                server.Receive(
+                    peer.Id, new AppendReply(server.Term, false, peer.Match, last, peer.AnsweredRound + 1, store));
+            }
+        }
+    }
+
+    [Test]
+    [LongInGate]
+    public void AVoterThatHasJustLimped_IsNoSuccessor([Values(2, 3)] int slow)
+    {
+        Start();
+        RaftReplica leader = _cluster[1].Node.Member.Replica;
+        _cluster.Limp(_cluster[slow], "delay 30");
+        _cluster.RunUntil(() => leader.Limping.Members.Count > 0);
+        _cluster.EndLimps();
+        _cluster.Limp(_cluster[1], "delay 100");
+        _cluster.RunUntil(() => leader.Limping.IsHandOverDue);
+        Assert.That(IsSuccessor(slow), Is.False);
+
+        _cluster.RunFor(1500);
+        Assert.That(_cluster.Leader.Id, Is.Not.AnyOf(1, slow));
+    }
+
+    [Test]
+    [LongInGate]
+    public void StoppingTheMembership_EndsThePauseOfAPendingHandOver()
+    {
+        Completion ended = StartWithPendingHandOver();
+        _cluster.EndLimps();
+        _cluster.RunUntil(() => !IsSuccessor(2) && !IsSuccessor(3));
+        _cluster[1].Run(ended.SetResult);
+        using CancellationTokenSource stop = new();
+        Task next = BeginWork(TimeSpan.Zero, stop);
+        _cluster.RunFor(200);
+        Assert.That(next.IsCompleted, Is.False);
+
+        _cluster[1].Run(_cluster[1].Node.Membership.Dispose);
+        _cluster.RunFor(200);
+
+        Assert.That(next.IsCompletedSuccessfully);
+        Assert.That(_cluster[1].Node.Member.Replica.Limping.IsHandOverDue);
+    }
+
+    [Test]
+    [LongInGate]
     public void AWitnessThatFindsTheLeaderSlow_IsNoSuccessor()
     {
         StartWithPendingHandOver(options => options with

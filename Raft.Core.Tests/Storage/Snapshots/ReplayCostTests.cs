@@ -172,6 +172,25 @@ internal sealed class ReplayCostTests
         Assert.That(SnapshotIndexAfter(cluster, seconds: 0), Is.Positive);
     }
 
+    [Test]
+    public void AnOptionalSnapshot_MayBeEmptyOnlyWithNoState()
+    {
+        Assert.That(OptionalSnapshotIndexOf(new NoState()), Is.Positive);
+        Assert.That(OptionalSnapshotIndexOf(new UnsavedMachine(SaveFault.WritesNothing)), Is.Zero);
+
+        static long OptionalSnapshotIndexOf<TResult>(IStateMachine<TResult> machine)
+        {
+            using SimulatedNodes<TResult> cluster = SimulatedNodes.Start(1, _ => machine);
+            SnapshotManager snapshots = cluster[1].Node.Member.Replica.Snapshots;
+
+            // NoState is never slow to replay. A request that ends before the capture has the same effect.
+            snapshots.IsRequested = () => !snapshots.IsInProgress;
+            cluster[1].Propose(0);
+            cluster.RunFor(1000);
+            return snapshots.Latest.Last.Index;
+        }
+    }
+
     /// <summary>Threads wake at once, so a snapshot costs exactly the time that Save takes.</summary>
     private static SimulatedNodes<int> Start(int saveSeconds, long interval = 1 << 20) => SimulatedNodes.Start(
         1, _ => new SlowMachine(saveSeconds),

@@ -113,6 +113,19 @@ internal sealed class FileNameTests : FreshSimulation
         Assert.That(FileNameCheck.FindNewerSnapshot(files)?.Message, Does.Contain("dbfilename plain.rdb"));
     }
 
+    [Test]
+    [Category("Long")]
+    [Platform("Linux")]
+    public async Task SearchForASnapshot_DoesNotBlockOnAPipe()
+    {
+        using TemporaryDirectory directory = new();
+        using ReplicaFiles files = new(directory["node"], "own.db", "dump.rdb");
+        files.SaveIdentity(new string('a', 32), nodeId: 1, isFounding: false);
+        Assert.That((await ExternalProcess.RunAsync("mkfifo", files.Directory.PathOf("pipe.rdb"))).Code, Is.Zero);
+
+        Assert.That(await Task.Run(() => FileNameCheck.FindNewerSnapshot(files)).WaitAsync(Eventually.Limit), Is.Null);
+    }
+
     private static void Copy(SimulatedNode node, string from, string to)
     {
         foreach (string path in node.Disk.Paths.Where(path => path.Contains(from, StringComparison.Ordinal)).ToArray())

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using System.Reflection;
 using Microsoft.Extensions.Logging.Abstractions;
 using NUnit.Framework;
@@ -149,6 +150,44 @@ internal sealed class EncryptedClientTests : FreshSimulation
         Cluster.RunFor(100);
 
         Assert.That((replica.Peer.Reader.Length, replica.Peer.IsClosed), Is.EqualTo((0, false)));
+    }
+
+    [Test]
+    public void WithoutMemory_AConnectionThatMayBeAPeer_IsAnsweredBeforeItIsClosed()
+    {
+        Cluster[1].Call($"SET key {new string('v', 30_000)}");
+        LimitMemory().ReleaseFor(0);
+        using SimulatedClient client = Cluster[1].Connect();
+        client.Socket!.Peer.Tls = (true, false);
+
+        Assert.That(client.Pipeline("ECHO raft.peer", "GET key")[1], Has.Length.AtLeast(30_000));
+
+        Cluster.RunUntil(() => client.IsClosed);
+        Assert.That(Cluster[1].Call("INFO stats"), Does.Contain("evicted_clients:0"));
+    }
+
+    [TestCase(false, OverflowConnections.MaxPending - 1, false)]
+    [TestCase(false, OverflowConnections.MaxPending, true)]
+    [TestCase(true, 10 + OverflowConnections.MaxPending - 1, false)]
+    [TestCase(true, 10 + OverflowConnections.MaxPending, true)]
+    public void OnlyAFewHandshakes_MayExceedTheMemoryOrMaxClients(bool hasMemory, int pending, bool isRejected)
+    {
+        Assert.That(Cluster[1].Call("CONFIG SET maxclients 10"), Is.EqualTo("OK"));
+        Cluster.RunUntil(() => Clients.Count == 0);
+        ResidentLimit limit = LimitMemory();
+        if (!hasMemory)
+            limit.ReleaseFor(0);
+
+        // The simulator has no handshakes, so the test sets their count, and passes a socket that is not connected.
+        ClientAcceptor acceptor = PartOf<ClientAcceptor>(PartOf<NodeFrontend>(Cluster[1].Server).Listener);
+        FieldOf<int>(acceptor).SetValue(acceptor, pending);
+        using Socket socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+        Cluster[1].Post(() => _ = acceptor.AcceptTlsAsync(socket));
+        Cluster.RunFor(100);
+
+        Assert.That(socket.SafeHandle.IsClosed, Is.EqualTo(isRejected));
+        Assert.That(Cluster[1].Call("INFO stats"), Does.Contain($"rejected_connections:{(isRejected ? 1 : 0)}"));
+        Assert.That(PartOf<int>(acceptor), Is.EqualTo(pending));
     }
 
     private static T PartOf<T>(object owner) => (T)FieldOf<T>(owner).GetValue(owner)!;

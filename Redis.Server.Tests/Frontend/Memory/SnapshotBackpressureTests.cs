@@ -172,6 +172,21 @@ internal sealed class SnapshotBackpressureTests : FreshSimulation
 
     [Test]
     [LongInGate]
+    public void ALeaderThatFollowsARedis_WaitsForItsSnapshotLikeAFollower()
+    {
+        SimulatedNode leader = StartStalledSnapshot(1);
+        leader.Server.Host.SnapshotFormat.MeasurePace = static _ => 1;
+        leader.Call("SETRANGE first 70000 x"); // the next batch makes up for this allocation
+        TimeSpan began = Cluster.Now;
+
+        Assert.That(leader.Call($"REPLICAOF {Cluster.AddOutsider().Host} {SimulatedNode.Port}"), Is.EqualTo("OK"));
+        Assert.That(leader.Call("GET absent"), Is.EqualTo("nil"));
+
+        Assert.That((Cluster.Now - began).TotalMilliseconds, Is.InRange(200, 400));
+    }
+
+    [Test]
+    [LongInGate]
     public void FinishingASnapshot_BlocksTheApplyLoop_OnlyUntilItsEnd()
     {
         SimulatedNode node = StartStalledSnapshot(1);

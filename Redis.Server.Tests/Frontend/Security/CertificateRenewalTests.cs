@@ -93,6 +93,19 @@ internal sealed class CertificateRenewalTests : IDisposable, ILogger
             Is.EqualTo(new[] { issuer.Thumbprint, cross.Thumbprint }));
     }
 
+    [Test]
+    public void AnUnrelatedCertificateInTheChain_DoesNotDisplaceTheIssuerAmongTheAuthorities()
+    {
+        using X509Certificate2 root = TestCertificates.Authority(), otherRoot = TestCertificates.Authority();
+        using X509Certificate2 unrelated = TestCertificates.CrossSigned(otherRoot, root);
+        using X509Certificate2 issuer = TestCertificates.Intermediate(root);
+        using X509Certificate2 node = TestCertificates.Signed(issuer);
+
+        SslStreamCertificateContext context = TlsHandshake.CreateContext(node, [unrelated], [issuer, root]);
+
+        Assert.That(TlsHandshake.IntermediatesOf(context).Single().Thumbprint, Is.EqualTo(issuer.Thumbprint));
+    }
+
     [TestCase("key")]
     [TestCase("empty")]
     [TestCase("binary")]

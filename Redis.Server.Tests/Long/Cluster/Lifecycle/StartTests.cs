@@ -54,6 +54,17 @@ internal sealed class StartTests
     }
 
     [Test]
+    public async Task DefaultsFromTheEnvironment_ApplyUnlessAnOptionOverridesThem()
+    {
+        using TestNode node = new(_directory, "--maxclients", "50");
+        node.Start(new Dictionary<string, string> { ["REDIS_RAFT_DEFAULTS"] = "maxclients 40\ntimeout 77" });
+        await node.ReadyAsync();
+
+        Assert.That(await node.AskAsync("CONFIG", "GET", "timeout"), Is.EqualTo("[$timeout, $77]"));
+        Assert.That(await node.AskAsync("CONFIG", "GET", "maxclients"), Is.EqualTo("[$maxclients, $50]"));
+    }
+
+    [Test]
     public async Task WithoutAnyListener_ANodeDoesNotStart()
     {
         string[][] starts =

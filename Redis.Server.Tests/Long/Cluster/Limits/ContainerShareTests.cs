@@ -51,6 +51,27 @@ internal sealed class ContainerShareTests() : FreshCluster(0)
     }
 
     [Test]
+    public async Task ADirectoryInMemory_KeepsAQuarterOfTheContainer()
+    {
+        if (new DriveInfo("/dev/shm") is not { IsReady: true, DriveFormat: "tmpfs" })
+            Assert.Ignore("/dev/shm is not a tmpfs.");
+
+        DirectoryInfo directory = Directory.CreateDirectory($"/dev/shm/container-share-{Guid.NewGuid():N}");
+        try
+        {
+            using TestNode node = new(directory.FullName);
+            node.Start(new Dictionary<string, string> { ["DOTNET_GCTotalPhysicalMemory"] = $"{Container:X}" });
+            await node.ReadyAsync();
+
+            Assert.That(await NumberAsync(node, "total_system_memory"), Is.EqualTo(Container / 4 * 3));
+        }
+        finally
+        {
+            directory.Delete(recursive: true);
+        }
+    }
+
+    [Test]
     [Category("Nightly")]
     public async Task DuringAnUpgrade_TheGroupStoresOnlyWhatThePreviousReleaseHolds()
     {
