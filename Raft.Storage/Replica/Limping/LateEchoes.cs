@@ -123,9 +123,6 @@ internal sealed class LateEchoes
 
     private int CountLate(int newestEchoes)
     {
-        if (newestEchoes == 0)
-            return 0;
-
         UInt128 withoutOlder = _window << (WindowLength - newestEchoes);
         return (int)UInt128.PopCount(withoutOlder);
     }
