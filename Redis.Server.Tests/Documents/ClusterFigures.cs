@@ -90,18 +90,12 @@ internal static class ClusterFigures
         load.GetProperty("etcd").GetArrayLength() > 0 && Text(load, "name").Split(' ').Contains("P=1");
 
     private static string Latency(JsonElement root) => Section("Latency at a fixed rate",
-        "All servers get the same rate, and latency counts from when a request was due (`--open-loop`)."
-        + SnapshotMethod(root),
+        """
+        All servers get the same rate, and latency counts from when a request was due (`--open-loop`). In the rows with
+        a snapshot, a million keys are stored, and all three nodes take a snapshot, or each Redis rewrites its file.
+        """,
         ["load", "server", "p50, ms", "p99, ms", "p99.9, ms"],
         root.GetProperty("openLoop").EnumerateArray().Where(row => ServerOf(row) is not null).Select(LatencyRow));
-
-    private static string SnapshotMethod(JsonElement root)
-    {
-        if (!root.GetProperty("openLoop").EnumerateArray().Any(row => row.GetProperty("DuringSnapshot").GetBoolean()))
-            return "";
-
-        return "\nWith a snapshot, a million keys are stored, and all nodes take one, or each Redis rewrites its file.";
-    }
 
     private static string LatencyRow(JsonElement row)
     {
