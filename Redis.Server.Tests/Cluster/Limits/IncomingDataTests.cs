@@ -31,11 +31,9 @@ internal sealed class IncomingDataTests() : FreshCluster(0, [.. TestCluster.Prod
         Assert.That(cluster[1].Call("RAFT.RESTORE PIECE 1 0 bytes"), Does.StartWith("-MISCONF"));
     }
 
-    [TestCase("SETRANGE exceeds 100000000 x")]
-    [TestCase("BITFIELD exceeds SET u8 800000000 1")]
-    [TestCase("BITFIELD exceeds GET u8 0 INCRBY u16 #50000000 1")]
+    [Test]
     [Category("Long")]
-    public async Task AnUpstreamRedis_IsFollowedOnlyWhileItsDataFitsInTheSmallestNode(string excessiveWrite)
+    public async Task AnUpstreamRedis_IsFollowedOnlyWhileItsDataFitsInTheSmallestNode()
     {
         TestNode leader = await Cluster.AddAsync();
         TestNode small = await StartAsync(Cluster.Place("small", LoopbackPorts.Next()));
@@ -51,7 +49,7 @@ internal sealed class IncomingDataTests() : FreshCluster(0, [.. TestCluster.Prod
         await leader.PrintedAsync("finished: 30 keys");
         await fitting.SayAsync($"SETRANGE fits {Megabyte} x");
         await Eventually.TrueAsync("the write", async () => await small.AskAsync("DBSIZE") == ":31");
-        await fitting.SayAsync(excessiveWrite);
+        await fitting.SayAsync($"SETRANGE exceeds {100 * Megabyte} x");
         await leader.PrintedAsync("its writes do not fit");
 
         // The data fits once, but not twice.

@@ -27,7 +27,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     private const long MaxUncheckedInput = 1 << 20;
     private const long MaxPaddingPerEntry = 1 << 20;
 
-    // SETRANGE, SETBIT and BITFIELD pad a string up to their offset. These are the highest offsets so far, by key hash.
+    // SETRANGE and SETBIT pad a string up to their offset. These are the highest offsets so far, by the key's hash.
     private readonly Dictionary<ulong, long> _lengths = [];
 
     // For the commands that were inspected but not yet admitted: the bytes by which they may pad strings, and whether
@@ -99,10 +99,14 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     {
         _addsData |= addsData;
 
-        long length = Math.Min(HighestOffsetOf(args), int.MaxValue);
-        if (length <= MinTrackedLength)
+        // The offset of SETRANGE counts bytes, and that of SETBIT bits.
+        int unitsPerByte = args.Is(0, "setrange"u8) ? 1
+            : args.Is(0, "setbit"u8) ? 8
+            : 0;
+        if (unitsPerByte == 0 || !Numbers.TryParseInteger(args[2], out long offset))
             return;
 
+        long length = Math.Min(offset / unitsPerByte, int.MaxValue);
         ulong key = SipHash.Hash(args[1]);
 
         // Count only the growth beyond the key's highest offset so far. Forgetting offsets merely overestimates it.
@@ -144,39 +148,6 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
         _projected = node.Capacity.UsedMemory + growth;
         return Check(length + padding);
     }
-
-    /// <summary>The byte offset up to which a command may pad a string, or 0.</summary>
-    private static long HighestOffsetOf(CommandArgs args)
-    {
-        if (args.Is(0, "setrange"u8))
-            return NumberOrZero(args[2]);
-        if (args.Is(0, "setbit"u8))
-            return NumberOrZero(args[2]) / 8;
-        if (!args.Is(0, "bitfield"u8))
-            return 0;
-
-        // No operand of a valid BITFIELD is the word SET or INCRBY, so the other operations need no parsing.
-        long highestBit = 0;
-        for (int i = 2; i + 2 < args.Count; i++)
-        {
-            if (args.Is(i, "set"u8) || args.Is(i, "incrby"u8))
-                highestBit = Math.Max(highestBit, BitOffsetOf(args[i + 1], args[i + 2]));
-        }
-
-        return highestBit / 8;
-    }
-
-    /// <summary>Converts an offset of BITFIELD to bits. "#3" means three fields of the type, such as u8.</summary>
-    private static long BitOffsetOf(ReadOnlySpan<byte> type, ReadOnlySpan<byte> offset)
-    {
-        if (!offset.StartsWith("#"u8))
-            return NumberOrZero(offset);
-
-        return type.IsEmpty ? 0 : NumberOrZero(type[1..]) * NumberOrZero(offset[1..]);
-    }
-
-    private static long NumberOrZero(ReadOnlySpan<byte> text) =>
-        Numbers.TryParseInteger(text, out long number) ? number : 0;
 
     private string? Check(long bytes) =>
         !node.Capacity.HasMemoryFor(bytes, limit: capacity) ? $"its writes do not fit in memory: {Shortage}" : null;
