@@ -1,4 +1,5 @@
 using NUnit.Framework;
+using Redis.Server.Frontend.Requests;
 using Redis.Server.Tests.Simulation;
 
 namespace Redis.Server.Tests.Frontend.Blocking;
@@ -184,6 +185,20 @@ internal sealed class BlockedClientCleanupTests
         _cluster.RunFor(50);
         _cluster[1].Call(List.Push);
         AssertJobStays(List, at: 1);
+    }
+
+    /// <summary>The connections between the nodes stay open, so only the waiter's own node can remove it.</summary>
+    [Test]
+    public void AWaiterWhoseCommandHasFailed_IsRemovedWithoutAPush([Values(1, 2)] int node)
+    {
+        Start();
+        Block(node, List);
+        ServerApplyLoop loop = _cluster[node].Server.Host.ApplyLoop;
+
+        _cluster[node].Post(() => loop.Post(() => loop.Blocked.Abandon(loop.Blocked.Clients.Single().Key)));
+        _cluster.RunFor(1000);
+
+        Assert.That(Waiters(1), Is.Zero);
     }
 
     [Test]
