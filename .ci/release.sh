@@ -18,6 +18,8 @@ checks_of_part() {
             check "The soak of several groups" server_harness simulate-groups 30 "$first_seed" ;;
         planted-*)
             ensure_built
+            # Each bug starts several short processes, which these settings make cheaper.
+            export DOTNET_TieredPGO=0 DOTNET_EnableWriteXorExecute=0 DOTNET_gcServer=0
             check "The planted bugs" library_harness planted "${part#planted-}" ;;
         load)
             prepare_long_tests
