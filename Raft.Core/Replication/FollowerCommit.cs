@@ -1,11 +1,16 @@
 namespace Raft.Core;
 
 /// <summary>
-/// The rules by which a follower commits before its leader. If the two form a majority, the leader announces what it
-/// has synced, and the follower commits those entries after its own sync. This is the leader's own commit rule,
-/// evaluated one message earlier. A client may then have seen any announced entry, so every read index covers
-/// <see cref="Leadership.Announced"/>, until the followers have reported that they are not ahead.
+/// Saves a follower's clients a round trip, by letting the follower commit before its leader if the two form a
+/// majority. An "announcement" is an index in AppendEntries up to which the leader has synced its own log. For example,
+/// with three voters, a follower that has synced entry 7 and receives the announcement 7 knows that a majority stores
+/// the entry, and commits it.
 /// </summary>
+/// <remarks>
+/// A client may thus see an entry beyond the leader's commit index. Every read index therefore covers
+/// <see cref="Leadership.Announced"/>, until replies show that no follower was ahead. The safety argument is in
+/// docs/raft-differences.md.
+/// </remarks>
 internal static class FollowerCommit
 {
     /// <summary>On the leader: whether a peer waits for an announcement that no message has carried yet.</summary>
@@ -13,7 +18,8 @@ internal static class FollowerCommit
         peer.State == PeerState.Replicate && IndexFor(state, peer, peer.Next - 1) > peer.Announced;
 
     /// <summary>
-    /// On the leader: records and returns the announcement for a request that ends at <paramref name="last"/>, or 0.
+    /// On the leader: records and returns the index to announce in an AppendEntries whose entries end at
+    /// <paramref name="last"/>. Returns 0 if there is nothing to announce.
     /// </summary>
     public static long Announce(RaftState state, Peer peer, long last)
     {
@@ -25,12 +31,14 @@ internal static class FollowerCommit
     }
 
     /// <summary>
-    /// On the leader: whether the commit index covers all that any member had committed when a round began. A read
-    /// that arrived before then need not wait for announced entries, which may be on a slow link or disk.
+    /// On the leader: whether the commit index covers all that any member had committed when this heartbeat round
+    /// began. If so, a read that arrived before the round need not wait for announced entries, which may be delayed by
+    /// a slow link or disk.
     /// </summary>
     public static bool IsCommitIndexCurrent(RaftState state, long round)
     {
-        // A pending change of the members may have removed a peer that got an announcement.
+        // The commit index may be stale until the term's no-op (FirstIndex) is committed. And a pending membership
+        // change may have removed a peer that got an announcement, which the loop below would miss.
         if (state.Committed < Math.Max(state.Leadership!.FirstIndex, state.Configurations.LatestIndex))
             return false;
 
@@ -58,7 +66,8 @@ internal static class FollowerCommit
     /// <summary>Returns the index to announce to the peer, or 0 if there is nothing to announce.</summary>
     private static long IndexFor(RaftState state, Peer peer, long last)
     {
-        // An announcement costs a message, and reads wait for it, so it goes no further than the peer needs.
+        // An announcement costs a message and delays reads, so it covers only what the peer waits for: the proposals
+        // that it has forwarded (AwaitedIndex), and its reads (ReadIndex).
         long awaited = Math.Min(Math.Max(peer.AwaitedIndex, peer.ReadIndex), last);
         long index = Math.Min(awaited, state.Synced);
         return index > state.Committed && MayAnnounce(state, state.Leadership!, peer) ? index : 0;
@@ -68,7 +77,8 @@ internal static class FollowerCommit
         leadership.IsMajorityWith(peer)
         // A witness has no clients.
         && !peer.IsWitness
-        // All later entries are of this term, so they may be committed by counting (Raft paper, section 5.4.2).
+        // Once the term's no-op is committed, all uncommitted entries are of this term. Only such entries may be
+        // committed by counting replicas (Raft paper, section 5.4.2).
         && state.Committed >= leadership.FirstIndex
         // The leader alone decides when a change of the members is complete.
         && state.Committed >= state.Configurations.LatestIndex

@@ -3,14 +3,18 @@ using Raft.Core;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Completes a rolling upgrade. New behavior stays disabled until the group version (the feature level that all members
-/// of the Raft group support) allows it. Once all members have announced support for a higher version, the leader
-/// raises the group version with a log entry. That ends the chance of a rollback, so raft.max-group-version can
-/// defer it.
+/// Enables new behavior at the end of a rolling upgrade. Old and new releases must apply the log identically, so new
+/// behavior depends on the "group version", a replicated feature level. The leader raises it with a log entry once all
+/// members support a higher one. For example, members that support 9, 9 and 8 stay at 8 until the third is upgraded.
 /// </summary>
+/// <remarks>
+/// The version never decreases, and a release refuses a log with a version that it does not support. To keep a rollback
+/// possible, an operator can defer the increase with raft.max-group-version.
+/// </remarks>
 internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, PeerMesh mesh, ServerOptions options)
 {
-    // The version that this node has proposed as the leader; 0 if there is none, or the proposal was not confirmed.
+    // The version that this node last proposed as the leader, or 0. It is kept after the entry commits. Any other
+    // outcome resets it to 0, so that ProposeIfDue tries again.
     private int _proposed;
 
     public int Proposed => Volatile.Read(ref _proposed);
@@ -21,7 +25,8 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
     public bool IsDeferred => Limit <= context.Version && context.Version < CommonVersion;
 
     /// <summary>
-    /// The value of raft.max-group-version, but at least <see cref="GroupVersion.OldestPeer"/>, which forwarding needs.
+    /// The highest version that this node may propose: raft.max-group-version, if set. It is at least
+    /// <see cref="GroupVersion.OldestPeer"/>, because below that followers cannot forward requests to the leader.
     /// </summary>
     private int Limit => Math.Max(options.Raft.MaxGroupVersion ?? GroupVersion.Newest, GroupVersion.OldestPeer);
 
@@ -45,7 +50,8 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
 
         int target = Math.Min(CommonVersion, Limit);
         int before = Volatile.Read(ref _proposed);
-        // Unlike context.Version, Group.Version includes Proposed, so a pending version is not proposed again.
+        // context.Version is the applied version. Group.Version also includes Proposed, so an increase that is still
+        // pending is not proposed again.
         if (target <= consensus.Group.Version)
             return;
 
@@ -56,7 +62,10 @@ internal sealed class GroupUpgrade(CommandContext context, Consensus consensus, 
             Volatile.Write(ref _proposed, 0);
     }
 
-    /// <summary>Builds the entry that raises the version. Only release 0.4.0 reads its third byte, the 1.</summary>
+    /// <summary>
+    /// Builds the entry that raises the version: the entry's kind, the version, and for newer versions a constant 1
+    /// (which only release 0.4.0 reads) and this node's id and heap size (for the group's memory budget).
+    /// </summary>
     private byte[] EntryOf(int version) =>
     [
         EntryPayload.Version, (byte)version,

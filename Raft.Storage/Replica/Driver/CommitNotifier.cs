@@ -3,13 +3,13 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// On the leader: sends the commit index to all members when no further AppendEntries is about to carry it. A
-/// subscriber or a blocked client at a follower would otherwise wait for the next heartbeat.
+/// On the leader: sends the commit index to the followers after the last write of a burst. They normally learn it from
+/// the next AppendEntries, so a subscriber or a blocked client at a follower would otherwise wait for a heartbeat.
 /// </summary>
 /// <remarks>
-/// Each commit starts a timer. If the log is idle when the timer fires, the commit index is sent. Otherwise the next
-/// AppendEntries carries it, and the timer's delay doubles, because firing every 2 ms under load would take a tenth of
-/// the leader's processor time. Used under the lock that guards the Raft server.
+/// A commit starts the timer, unless it is already running. If the log is idle (fully committed, with no recent commit)
+/// when the timer fires, the commit index is sent and the delay is reset. Otherwise the delay doubles, because firing
+/// every 2 ms under load would take a tenth of the leader's processor time. Used under the consensus lock.
 /// </remarks>
 /// <param name="time">Monotonic clock.</param>
 /// <param name="onDue">Called outside the lock when <see cref="Flush"/> is due.</param>
@@ -20,7 +20,7 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
     /// </summary>
     public static readonly TimeSpan MinDelay = TimeSpan.FromMilliseconds(2), MaxDelay = TimeSpan.FromMilliseconds(32);
 
-    // The log counts as idle once this much time has passed since the last commit.
+    // A fully committed log counts as idle once this much time has passed since the last commit.
     private static readonly TimeSpan MinQuietTime = TimeSpan.FromMilliseconds(1);
 
     private readonly OneShotTimer _timer = new(time, onDue);
@@ -42,7 +42,10 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
         }
     }
 
-    /// <summary>Handles the timer: sends the commit index if the log is idle, and otherwise backs off.</summary>
+    /// <summary>
+    /// Handles the timer. If the log is idle, it sends the commit index to all followers. Otherwise it backs off, and
+    /// sends the index only on pipelined links.
+    /// </summary>
     public void Flush(RaftServer server, PeerRoundTrips roundTrips)
     {
         Affinity.Require(ThreadRole.Consensus);
@@ -58,7 +61,8 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
         if (!isIdle && !isMoreToCommit)
             _timer.Set(_delay);
 
-        // On a pipelined link the later entries have left already, and their commit may be a whole round trip away.
+        // A pipelined link has several AppendEntries in flight. The later entries have been sent already, so they
+        // cannot carry this commit index, and their own commit may be a whole round trip away.
         IReadOnlyList<Member> members = server.Configuration.Members;
         for (int i = 0; i < members.Count; i++)
         {
@@ -67,6 +71,6 @@ internal sealed class CommitNotifier(TimeProvider time, Action onDue)
         }
     }
 
-    /// <summary>Called when this member steps down.</summary>
+    /// <summary>Cancels the timer when this member steps down or stops.</summary>
     public void Reset() => _timer.Cancel();
 }

@@ -15,15 +15,21 @@ internal sealed record PipelineContext(
     PeerAcceptor Peers) : ConnectionContext(Connections);
 
 /// <summary>
-/// Turns a connection's input into batches of requests: parses them, has the <see cref="Gate"/> check each (arity,
-/// login, permissions, memory), and submits the batch with one call. A request is "staged" while it is in the batch
-/// being built. Earlier batches may still be in flight; to "drain" is to wait for all their replies. A batch ends
-/// early when the next request has to wait (<see cref="WaitReason"/>). Network thread only.
+/// Turns a connection's input into batches, so that pipelined requests are submitted together. It parses each request,
+/// and the <see cref="Gate"/> checks it (arity, login, permissions, memory) and calls back to "stage" it, which adds it
+/// to the batch. A batch ends early when the next request has to wait (<see cref="WaitReason"/>). ConnectionLoop does
+/// the waiting, and then calls SubmitBatch again. Network thread only.
 /// </summary>
 /// <remarks>
-/// A connection that waits may have a place in the node's <see cref="ArrivalOrder"/>, so that later requests of other
-/// connections do not overtake it. It is queued there while it waits for a pause or for its turn. While it waits for
-/// its own replies or barrier, it "holds" a place only for certain requests (TryHoldPlace).
+/// A submitted request is "in flight" until it is answered. The "window" limits how much is in flight, and to "drain"
+/// is to wait until nothing is. A "barrier" delays a request until this node has caught up with the leader or, for
+/// CLIENT UNBLOCK, with the target's earlier requests. A "pause" is CLIENT PAUSE or an election.
+/// <para>
+/// A waiting connection may have a "place" in the node's <see cref="ArrivalOrder"/> queue, so that other connections do
+/// not overtake it. It is queued while it waits for a pause to end, or for its "turn" after their earlier requests.
+/// While it waits for its own replies or barrier, it "holds" a place only for certain requests. For example, if
+/// SUBSCRIBE waits for the reply to HELLO, another client's later PUBLISH must wait too.
+/// </para>
 /// </remarks>
 internal sealed class RequestPipeline
 {
@@ -49,10 +55,10 @@ internal sealed class RequestPipeline
     private long _bytesParsedAtLastDrain;
     private bool _batchHasWrite;
 
-    // Where the next request ends in the input, if it waits for a pause or for its turn; otherwise 0.
+    // The input position (see Received) at which the next request ends, if it waits for a pause or its turn; else 0.
     private long _waitingRequestEnd;
 
-    // The end of the input for which a place is held; 0 if none is held.
+    // The input position at which the last request that needs the held place ends; 0 if no place is held.
     private long _holdsPlaceThrough;
     private Lookahead? _lookahead;
 
@@ -88,8 +94,9 @@ internal sealed class RequestPipeline
     public InboundPeer? Peer { get; set; }
 
     /// <summary>
-    /// Whether backpressure applies to the connection, because it writes, relays or sends a long request. Others are
-    /// still read: the backlog may be waiting for a link that another node has just opened.
+    /// Whether backpressure stops reading from this connection, because it writes, has an open transaction, relays to
+    /// another shard group or has much unparsed input. Other connections are still read: one may be a new link from
+    /// another node, which the backlog of writes needs in order to commit.
     /// </summary>
     public bool AddsToBacklog => _batchHasWrite || IsRoutedToOtherGroup || _client.Transaction.IsOpen
         || _socket.Length > MaxInputUnderBackpressure;
@@ -109,7 +116,10 @@ internal sealed class RequestPipeline
     /// <summary>The position at which the input ends. Positions count bytes from the connection's start.</summary>
     private long Received => _bytesParsed + _socket.Length;
 
-    /// <summary>Submits the next batch. Returns true if no complete request is left in the input.</summary>
+    /// <summary>
+    /// Stages and submits the next batch. Returns true if it has run out of complete requests, and false if the batch
+    /// has ended for another reason, so that the input may have more.
+    /// </summary>
     public bool SubmitBatch()
     {
         using Affinity.Scope role = Affinity.Enter(ThreadRole.Network);
@@ -126,7 +136,7 @@ internal sealed class RequestPipeline
         return needsInput;
     }
 
-    /// <summary>Called when input has arrived during a wait.</summary>
+    /// <summary>Records input that has arrived during a wait in the order of arrival, if it needs a place.</summary>
     public void OnReadAhead()
     {
         if (_client.Place.IsQueued)
@@ -180,7 +190,7 @@ internal sealed class RequestPipeline
 
     /// <summary>
     /// Makes later requests wait for the reply to the latest staged request, because that request may change their
-    /// meaning.
+    /// meaning, as AUTH does.
     /// </summary>
     public void DrainAfterThis() => _client.WaitsFor = WaitReason.Replies;
 
@@ -301,7 +311,9 @@ internal sealed class RequestPipeline
             _node.Submitter.Submit(_requests);
     }
 
-    /// <summary>Stages requests until the batch must end. Returns true if no complete request is left.</summary>
+    /// <summary>
+    /// Stages requests until the batch must end. Returns true if it has run out of complete requests.
+    /// </summary>
     private bool StageBatch()
     {
         SetUserHeader();
@@ -460,14 +472,18 @@ internal sealed class RequestPipeline
             return;
         }
 
-        // The header also records when the client was admitted without a password. One that is not logged in gets the
-        // latest possible time, so that its requests are rejected as soon as a password is required.
+        // The header also records when the client was let in without a password, and a request is rejected if one was
+        // required by then. A client that is not logged in gets the latest possible time, so that its requests are
+        // rejected as soon as a password is required.
         string user = session.User.Name;
         long admittedAt = session.IsAuthenticated ? session.AdmittedAt : long.MaxValue;
         _requests.UserHeader = _userHeaders.ForClient(user, admittedAt);
     }
 
-    /// <summary>The cluster may have required a password before this node applied that change.</summary>
+    /// <summary>
+    /// Logs out a client that got in without a password only because this node had not yet applied the entry that
+    /// requires one.
+    /// </summary>
     private void LogOutIfAdmittedByMistake()
     {
         ClientSession session = _client.Session;

@@ -4,10 +4,15 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Pauses slot migrations (RAFT.SHARDGROUP HOLD) while the shard groups take their snapshots for a backup, and verifies
-/// afterwards that no key has moved. The snapshots are taken at different moments, so a key that moved in between could
-/// be missing from all of them.
+/// Keeps a backup from losing keys that migrate between shard groups. The groups take their snapshots at different
+/// moments: if B takes one, a key moves from A to B, and then A takes one, neither has the key. A "hold"
+/// (RAFT.SHARDGROUP HOLD) prevents this by making a group's leader pause key migration for a short time.
 /// </summary>
+/// <remarks>
+/// Call TryBegin, then Renew periodically until all snapshots are taken, then VerifyNothingMoved. The last step is
+/// needed because a pause can expire or be lost with its leader. Dispose only closes the connections; the pause ends by
+/// expiring.
+/// </remarks>
 /// <param name="access">The credentials for all nodes.</param>
 /// <param name="groups">All groups of a cluster.</param>
 internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> groups) : IDisposable
@@ -19,8 +24,8 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     private readonly LeaderLink[] _leaders = groups is [{ IsMoving: false }]
         ? [] : [.. groups.Select(group => new LeaderLink(access, group.Addresses))];
 
-    // Each group's token from the first HOLD. A token is an opaque string that changes when the group's slots change or
-    // its keys migrate.
+    // Each group's token from TryBegin, in the order of _leaders. A token is an opaque string. If a later HOLD returns
+    // the same one, the group's slots have not changed and no MIGRATE has begun in between.
     private string[] _tokens = [];
 
     /// <summary>
@@ -28,7 +33,10 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     /// </summary>
     public string FailureReason { get; private set; } = "";
 
-    /// <summary>Starts the pause, and returns each group's slots. Null while keys are still migrating.</summary>
+    /// <summary>
+    /// Starts the pause, and returns each group's slots, with a Size of 0 for the caller to fill in. Returns null if
+    /// the caller should retry, for example because a MIGRATE is still running.
+    /// </summary>
     /// <exception cref="IOException">A group has no leader, or refuses.</exception>
     public IReadOnlyList<BackedUpGroup>? TryBegin()
     {
@@ -75,14 +83,14 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
     public void Dispose() => Array.ForEach(_leaders, leader => leader.Dispose());
 
     /// <summary>
-    /// Lists each group's slots for the backup. Returns null if a slot is migrating to a group that is not in the list,
-    /// because that group may have some of the slot's keys.
+    /// Lists each group's slots for the backup. A half-migrated slot appears twice: in its source's Slots, and in its
+    /// target's Arriving. Returns null if the target is not among the groups, because its keys would be missed.
     /// </summary>
     private List<BackedUpGroup>? AssignSlots(ShardGroup[] all)
     {
         SlotPlan plan = new(all);
 
-        // The plan has only the migrations between the listed groups.
+        // Unfinished has only the migrations between these groups, so any other migrating slot has a missing target.
         int[] inTransit = [.. plan.Unfinished.SelectMany(batch => batch.Slots)];
         foreach ((int number, ShardGroup group) in all.Index())
         {
@@ -119,7 +127,8 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
             return null;
         }
 
-        // Release 0.1.0 cannot pause, but reports its slots in the same form.
+        // Release 0.1.0 has no HOLD, but its STATE reply has the same form. STATE pauses nothing, so it is accepted
+        // only if none of the group's slots is migrating.
         bool isPaused = !reply.IsError;
         if (!isPaused)
             reply = leader.Call("RAFT.SHARDGROUP", "STATE");

@@ -8,12 +8,19 @@ using System.Runtime.Serialization;
 
 namespace Raft.Storage.Typed;
 
-// A shape stores one class of collection. A reader collects the items in the list from CreateBuffer, and passes it to
-// Build. Value is null for single elements, as in a list or a set. Otherwise the elements are pairs, and each takes two
-// consecutive items: its key, and then its value. A layout is the numbers that matter besides the elements, such as a
-// hash table's free slots. A shell is an empty instance that others can refer to, until Move gives it its content.
+// These classes take collections apart for serialization and rebuild them. Copying their fields would not work, because
+// hash codes are valid only in one process. A "shape" handles one collection type; CollectionShape.For chooses it.
+//
+// To rebuild a collection, the reader adds its "items" to the list from CreateBuffer, and passes that to Build. A set
+// {a, b} has the items [a, b], and its shape's Value is null. A dictionary {a: 1, b: 2} has the items [a, 1, b, 2]. The
+// "layout" is any further numbers that affect behavior, such as the free slots that a hash table will reuse.
+//
+// An element may refer back to its own collection. The reader then needs a "shell", an instance without content, before
+// it reads the items. The order is CreateShell, Build, and Move, which copies the built content to the shell.
 
-/// <summary>An array. Its layout is the length of each dimension, followed by the lower bounds.</summary>
+/// <summary>
+/// An array. Its layout is the length of each dimension, followed by the lower bounds: [2, 3, 0, 0] for new int[2, 3].
+/// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = Kept)]
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "Without the instantiation, there is a slower way.")]
 internal sealed class ArrayShape : CollectionShape
@@ -33,7 +40,7 @@ internal sealed class ArrayShape : CollectionShape
         }
         catch (NotSupportedException)
         {
-            // A native program that lacks this code never uses the shared instance.
+            // Native AOT has not compiled Array.Empty for this type, so the program cannot be using that instance.
         }
     }
 
@@ -43,8 +50,8 @@ internal sealed class ArrayShape : CollectionShape
         [.. Enumerable.Range(0, array.Rank).Select(array.GetLength),
             .. Enumerable.Range(0, array.Rank).Select(array.GetLowerBound)];
 
-    // An ordinary array (one dimension, from index 0) needs no layout. The exception is an empty one other than the
-    // shared Empty: without a layout, Build would replace it with that shared instance.
+    // An SZ array (one dimension, from index 0) needs no layout. The exception is an empty one other than the shared
+    // Array.Empty instance: without a layout, Build would replace it with that instance.
     public override int[]? LayoutOf(object collection) =>
         Type.IsSZArray && (((Array)collection).Length > 0 || collection == Empty) ? null : BoundsOf((Array)collection);
 
@@ -74,7 +81,7 @@ internal sealed class ArrayShape : CollectionShape
             return array;
         }
 
-        // Convert each element's number into one index per dimension. The last dimension varies fastest.
+        // Convert i into one index per dimension. The last varies fastest: item 4 of new int[2, 3] is at [1, 1].
         int[] position = new int[array.Rank];
         for (int i = 0; i < items.Count; i++)
         {
@@ -94,7 +101,7 @@ internal sealed class ArrayShape : CollectionShape
         (items.Count == 0 ? Empty : null) ?? Array.CreateInstanceFromArrayType(Type, items.Count);
 }
 
-/// <summary>A collection that is created empty and then filled.</summary>
+/// <summary>A collection that is rebuilt by adding to an empty one, such as a List, Dictionary or Stack.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
 internal sealed class MutableCollectionShape : CollectionShape
@@ -116,7 +123,8 @@ internal sealed class MutableCollectionShape : CollectionShape
         _hashLayout = HashLayout.For(type);
         _isList = type.Is(typeof(List<>));
 
-        // Build fills these in reverse, to restore their order. For the dictionary, that is the order within a bucket.
+        // These enumerate the newest element first (ConcurrentDictionary does so within each bucket), so Build adds the
+        // elements in reverse to restore their order.
         _listsNewestFirst =
             add.Name == "Push" || type.Is(typeof(ConcurrentBag<>)) || type.Is(typeof(ConcurrentDictionary<,>));
     }
@@ -198,7 +206,7 @@ internal sealed class ImmutableCollectionShape : CollectionShape
         HasDefaultValueComparer(collection) ? base.ComparerOf(collection)
         : throw new SerializationException("A comparer for the values of a dictionary cannot be stored.");
 
-    // Empty has the default. Only dictionaries have a comparer of values; for other types, both sides are null.
+    // Empty has the default ValueComparer. Only dictionaries have that property; for other types, both sides are null.
     private bool HasDefaultValueComparer(object collection) =>
         _valueComparer?.GetValue(collection) == _valueComparer?.GetValue(Empty);
 
@@ -229,7 +237,7 @@ internal sealed class ImmutableCollectionShape : CollectionShape
     private object? ElementToAdd(IList items, int i) => items[_add.Name == "Push" ? items.Count - 1 - i : i];
 }
 
-/// <summary>The builder of an immutable collection.</summary>
+/// <summary>The Builder of an immutable collection. It is rebuilt as that collection, followed by ToBuilder.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
@@ -256,7 +264,10 @@ internal sealed class BuilderShape : CollectionShape
     public override object Build(CollectionContent content) => _toBuilder.Invoke(_immutable.Build(content), null)!;
 }
 
-/// <summary>A frozen set or dictionary, whose class depends on its keys.</summary>
+/// <summary>
+/// A frozen set or dictionary, which is rebuilt by freezing a HashSet or Dictionary. It can have no shell, because .NET
+/// chooses the concrete class from the keys.
+/// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]

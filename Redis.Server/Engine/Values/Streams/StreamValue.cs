@@ -4,17 +4,23 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// A stream and its consumer groups. Entries are ordered by id and packed into nodes (listpacks of consecutive entries)
-/// exactly as in Redis, so that the same commands produce the same DUMP payload. Unlike other collections, a stream is
-/// not deleted when it becomes empty.
+/// A Redis stream and its consumer groups. Entries are ordered by id and packed into "nodes" (listpacks of consecutive
+/// entries) exactly as in Redis, so that the same commands produce the same DUMP payload. Unlike other collections, a
+/// stream is not deleted when it becomes empty.
 /// </summary>
+/// <remarks>
+/// A node is keyed by the id of the first entry added to it, even after that entry is deleted. A deleted entry is only
+/// flagged, and keeps its bytes until the whole node is removed. Copies of a stream share nodes, so change a node's
+/// entries only between BeginNodeChange and EndNodeChange.
+/// </remarks>
 internal sealed class StreamValue : RedisObject
 {
     /// <summary>The maximum total size of an entry's fields and values.</summary>
     public const long MaxEntryBytes = 1 << 30;
 
-    // A stream has two sizes: MemoryBytes, which MEMORY USAGE reports, and CountedBytes, which counts towards
-    // maxmemory. Each is the sum of an overhead, the nodes' size, and what tables and groups have added to _memory.
+    // A stream has three sizes. MEMORY USAGE reports MemoryBytes, and maxmemory counts CountedBytes. Each adds up an
+    // overhead, the nodes, and what tables and groups have recorded in _memory. EstimatedHeapBytes approximates the
+    // real allocation, which TrimExcess keeps close to CountedBytes.
     private const int OverheadBytes = 200;
     private const int CountedOverheadBytes = CountedSize.Stream;
     private const int CountedNodeBytes = 72; // beyond the node's listpack
@@ -185,8 +191,9 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>
-    /// Trims the oldest entries, adds their ids to <paramref name="removed"/>, and returns how many were trimmed. The
-    /// list is required with ACKED, and optional otherwise.
+    /// Trims the oldest entries, adds their ids to <paramref name="removed"/>, and returns how many were trimmed. With
+    /// ACKED (trim only what all groups have acknowledged), the caller must pass an empty list. Otherwise it is
+    /// optional.
     /// </summary>
     public long Trim(in StreamTrim rule, List<StreamId>? removed = null)
     {
@@ -268,7 +275,9 @@ internal sealed class StreamValue : RedisObject
     public bool HasDeletedFrom(StreamId id) => _count > 0 && FirstId <= MaxDeletedId && id <= MaxDeletedId;
 
     /// <summary>
-    /// Returns the number of entries added up to this id, or -1 if it cannot be determined without a scan.
+    /// Returns how many entries were ever added up to and including this id, which is the entries-read of a group at
+    /// that id; -1 if it is unknown. For example, after 10 entries are added and 3 trimmed, it is 3 below FirstId, 4 at
+    /// FirstId, 10 at LastId, and unknown between those two.
     /// </summary>
     public long EntriesReadAt(StreamId id)
     {
@@ -286,7 +295,8 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>
-    /// Returns the number of entries that the group has yet to read, or -1 if it cannot be determined without a scan.
+    /// Returns the number of entries that the consumer group has yet to read, or -1 if that would need a scan. The
+    /// groupVersion is the feature level of the Raft group, and has nothing to do with consumer groups.
     /// </summary>
     public long LagOf(StreamGroup group, int groupVersion = GroupVersion.Newest)
     {
@@ -304,7 +314,10 @@ internal sealed class StreamValue : RedisObject
         return read == StreamGroup.UnknownCount ? StreamGroup.UnknownCount : EntriesAdded - read;
     }
 
-    /// <summary>Adds a node loaded from an RDB file. Returns false if its id already exists.</summary>
+    /// <summary>
+    /// Adds a node loaded from an RDB file; call UpdateFirstId after the last one. Returns false if its id already
+    /// exists. The stream must then be discarded, because its counts include the rejected node.
+    /// </summary>
     public bool TryLoadNode(StreamId id, ListPack pack)
     {
         StreamNode node = new(pack, _nodes.Generation);
@@ -325,7 +338,8 @@ internal sealed class StreamValue : RedisObject
     {
         _blocks.SavesMemory = true;
 
-        // Trim only if the excess is over a fifth of the counted size, and has grown by a sixteenth of that size.
+        // This runs after every change, so it must rarely copy. It continues only if the excess is over a fifth of the
+        // counted size, and has grown by over a sixteenth of that size since the last attempt.
         long excess = ExcessBytes;
         _keptExcess = Math.Min(_keptExcess, excess);
         if (excess <= Math.Max(CountedBytes / 5, _keptExcess + (CountedBytes / 16)))
@@ -440,7 +454,10 @@ internal sealed class StreamValue : RedisObject
         digest.Add(unchecked((long)id.Sequence));
     }
 
-    /// <summary>Returns a node for modification. The stream's sizes leave it out until EndNodeChange.</summary>
+    /// <summary>
+    /// Returns a node for modification, after copying it if a copy of the stream may share it. It subtracts the node's
+    /// size from the stream's sizes, and EndNodeChange must follow to add the new size.
+    /// </summary>
     private ref StreamNode BeginNodeChange(IdPosition place)
     {
         ref StreamNode node = ref _nodes.ValueForWrite(place);
@@ -518,8 +535,8 @@ internal sealed class StreamValue : RedisObject
                 continue;
             }
 
-            // Approximate trimming (~) with KEEPREF removes only whole nodes, as in Redis. Any other trimming also
-            // removes single entries.
+            // The first node cannot be removed whole. Approximate trimming (~) with KEEPREF, the default, stops here,
+            // as in Redis. Any other trimming goes on with single entries.
             if (!rule.IsApproximate || rule.References != StreamReferences.Keep)
                 TrimWithinFirstNode(rule, removed);
             break;
@@ -581,7 +598,7 @@ internal sealed class StreamValue : RedisObject
             Remove(removed[i]);
     }
 
-    // Marking moves no bytes, so the cursor stays valid until CountDeleted.
+    // MarkDeleted moves no bytes, so the cursor stays valid. CountDeleted may move them, and must follow the loop.
     private void TrimWithinFirstNode(in StreamTrim rule, List<StreamId>? removed)
     {
         IdPosition first = _nodes.First;
