@@ -3,13 +3,22 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Times the attempts to replace a slow leader. Every member runs this on the same reports, so all reach each stage at
-/// about the same time. This class has no clock and sends nothing.
+/// The state machine that replaces a slow leader. Every member runs it on the same reports, so all reach each stage at
+/// about the same time. This class has no clock and sends nothing: its callers read the stage, and act.
 /// </summary>
 /// <remarks>
-/// A replacement goes from Idle through Waiting and HandOver to ForcedElection. The last two stages are an attempt.
-/// Waiting returns to Idle with a verdict in the leader's favour. An attempt does so only with a new term or at its
-/// deadline, so that a wavering verdict does not restart it.
+/// A verdict is adverse if it calls for replacing the current leader, and no cooldown forbids that.
+/// <code>
+/// from             to               when
+/// Idle             Waiting          a verdict is adverse
+/// Waiting          Idle             a verdict is not adverse
+/// Waiting          HandOver         the backoff has passed; an attempt begins
+/// HandOver         ForcedElection   the hand-over is overdue, and an adverse verdict accepts an election
+/// HandOver         Idle             the attempt has reached its deadline
+/// ForcedElection   Idle             the attempt has reached its deadline
+/// any stage        Idle             a new term begins
+/// </code>
+/// No verdict ends a running attempt, so a wavering verdict cannot restart it.
 /// </remarks>
 internal sealed class LeaderReplacement(ILogger logger)
 {
@@ -27,10 +36,10 @@ internal sealed class LeaderReplacement(ILogger logger)
     private readonly ReplacementCooldown _processorCooldown = new(LimpCause.Processor, logger);
     private readonly ReplacementCooldown _networkCooldown = new(LimpCause.Network, logger);
     private readonly AttemptBackoff _backoff = new();
-    private long _leadersTerm;
+    private long _leadersTerm; // the term in which Leader was elected
     private Stage _stage;
 
-    // The verdict against the leader that ended the stage Idle, and the latest one against it.
+    // When the stage Waiting began, and when a verdict was last adverse.
     private TimeSpan _firstAdverseVerdictAt;
     private TimeSpan _lastAdverseVerdictAt;
 
@@ -65,12 +74,13 @@ internal sealed class LeaderReplacement(ILogger logger)
     public bool IsWaitingOrAttempting => _stage != Stage.Idle;
 
     /// <summary>
-    /// Whether the followers have begun to elect a successor. It ends when this member learns of the winner, or once
-    /// the verdicts have been in the leader's favour for ForcedElectionMemory.
+    /// Whether an election was forced, and this member has not learned of a winner. The slow leader may send its
+    /// clients away while this is true. It outlasts the stage ForcedElection, because the news of the winner can reach
+    /// that leader long after the attempt's deadline.
     /// </summary>
     public bool IsForcedElectionPending { get; private set; }
 
-    /// <summary>Whether the leader stays, because the cooldown for the cause of its slowness is running.</summary>
+    /// <summary>Whether the leader stays, because an earlier replacement for the same cause did not help.</summary>
     public bool IsInCooldown { get; private set; }
 
     /// <summary>Whether a node is the leader, and is being treated as dead.</summary>

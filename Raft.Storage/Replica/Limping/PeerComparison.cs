@@ -6,18 +6,27 @@ namespace Raft.Storage.Limping;
 /// share. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// Four delays are allowed for, because another leader would not cure them or the operator has chosen them: the peer's
-/// usual distance, the load on its processor, a member that it helps to catch up, and the data that it has delivered
-/// ahead of its answer (its backlog). The allowance for a backlog is the time that another voter would need to send it.
-/// <see cref="BandwidthProbe"/> estimates that time.
+/// For example, if another voter answers in 5 ms, the peer is late after twice that time plus the margin: 30 ms. That
+/// limit is relaxed for delays that another leader would not cure, or that the operator has chosen:
+/// <list type="bullet">
+/// <item>Distance: the peer's usual round trip is longer than the other voter's.</item>
+/// <item>Load: the peer's processor is busy.</item>
+/// <item>Backlog: the answer was queued behind other data, which would also delay the other voter if that had to send
+/// it. <see cref="BandwidthProbe"/> estimates by how much, from occasional replies that are padded to be large.</item>
+/// <item>Catch-up: the peer is a leader that sends a lagging member much data. It then never counts as late.</item>
+/// </list>
 /// </remarks>
 internal sealed class PeerComparison(EchoPeers peers)
 {
     private static readonly TimeSpan MinEchoTimeout = TimeSpan.FromMilliseconds(500);
 
     private readonly EchoPeers _peers = peers;
+
+    // A ring buffer. A slot is an index into it, and each peer stores its reply to an echo under the same slot.
     private readonly Echo[] _echoes = new Echo[EchoPeer.Slots];
     private readonly BandwidthProbe _bandwidth = new(peers);
+
+    // Echoes are numbered from 0, and judged in that order. Those between these two counts are in flight.
     private long _sentCount;
     private long _judgedCount;
 
@@ -110,14 +119,13 @@ internal sealed class PeerComparison(EchoPeers peers)
                 continue;
             }
 
-            // First judge without the backlog. If the answer then seems late, the allowance matters, so the other
-            // voters' bandwidth is to be measured again.
+            // Padding costs bandwidth, so the probe is told only of answers that need their backlog as an explanation.
             long backlogBytes = peer.BytesDuring(slot);
             bool isLateIgnoringBacklog = IsLate(peer, slot, backlogBytes: 0, now);
             if (isLateIgnoringBacklog)
                 _bandwidth.OnLateAnswer(backlogBytes);
 
-            // Then decide with the allowance for the backlog, from the times measured so far.
+            // The answer counts as late only if the backlog does not explain the delay.
             bool isLate = isLateIgnoringBacklog && IsLate(peer, slot, backlogBytes, now);
             peer.Late.Add(isLate, sentAt, RoundTripSoFar(peer, slot, now));
         }
@@ -145,6 +153,7 @@ internal sealed class PeerComparison(EchoPeers peers)
         return fasterVoters >= _peers.BetterVotersNeeded;
     }
 
+    /// <summary>How long the reply took, or for how long it has been awaited.</summary>
     private TimeSpan RoundTripSoFar(EchoPeer peer, int slot, TimeSpan now) =>
         peer.RoundTrip(slot) ?? now - _echoes[slot].SentAt;
 

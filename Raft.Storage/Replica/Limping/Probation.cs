@@ -1,13 +1,24 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Answers one question after a slow leader was replaced: does the slowness move with the leadership? If it does,
-/// clients overload whichever member leads, and replacing leaders does not help. So the successor is watched for a
-/// period, its probation, which it fails by becoming slow in place of the former leader. This class has no clock.
+/// Watches the successor of a slow leader, to learn whether the replacement has helped. If the successor becomes slow
+/// in place of the former leader, it fails this probation: clients probably overload whichever member leads. This class
+/// has no clock.
 /// </summary>
+/// <remarks>
+/// For example, B replaces the slow leader A at second 0:
+/// <code>
+/// what is found slow afterwards    conclusion                          result
+/// B at second 8                    the load has moved to B             failed
+/// B at second 60, but not A        the load has moved to B             failed
+/// A all the time, and B from 60    A has a fault of its own            goes on
+/// A until second 60, and never B   A had a fault of its own            ends at second 70
+/// neither of them                  the replacement has helped          ends after five minutes
+/// </code>
+/// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
-    // After this time, a former leader's backlog no longer explains why it is slow.
+    // Even a healthy former leader may stay slow for this long, while it works off its queued requests.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
     // A slight overload may take minutes until it makes the successor slow, and a heavy one takes seconds.
@@ -17,6 +28,7 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     // The latest round after DrainTime that found the former leader slow; null if there was none.
     private TimeSpan? _formerLeaderLastSlowAt;
 
+    /// <summary>Whether the successor has been watched for long enough.</summary>
     public bool HasEnded(TimeSpan now)
     {
         // The former leader recovered as soon as it stopped leading. That points to overload, so watch for long.
@@ -35,7 +47,7 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
         if (slowLeader == formerLeader)
             return false;
 
-        // A successor that is slow this soon is assumed to be overloaded by the same clients.
+        // The former leader cannot be expected to have recovered yet, so the successor's slowness alone decides.
         if (now < beganAt + DrainTime)
             return true;
 

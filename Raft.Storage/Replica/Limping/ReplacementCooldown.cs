@@ -3,13 +3,18 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Stops the replacement of leaders that are slow for one cause, once a change of leader has not cured that cause.
-/// Clients that always go to the leader and overload it would otherwise get one leader after another deposed. This
-/// class has no clock.
+/// Pauses the replacement of slow leaders once a replacement has not helped. Clients that overload whichever member
+/// leads would otherwise get one leader after another deposed. There is one instance for each cause of slowness, so an
+/// overloaded processor does not protect a leader with a bad network. This class has no clock.
 /// </summary>
 /// <remarks>
-/// The successor of a slow leader is on <see cref="Probation"/>. If it fails that, the cooldown begins. Every member
-/// keeps track of the cooldown in memory, so the others still observe it when one has restarted.
+/// Three steps lead to the pause, and each has one field:
+/// <list type="number">
+/// <item>Suspicion: this member or a majority finds the leader slow.</item>
+/// <item><see cref="Probation"/>: the leader has changed soon after a suspicion, so its successor is watched.</item>
+/// <item>Cooldown: the successor has turned out slow too, so slow leaders stay for at least an hour.</item>
+/// </list>
+/// Every member keeps track of this in memory, so the others still observe the cooldown when one has restarted.
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 {
@@ -36,13 +41,13 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         Expire(now);
         BeginProbationIfReplaced(leader, now);
 
-        // A suspicion is enough to begin a probation later, because the leader may hand over before this member has the
-        // reports of a majority.
+        // A suspicion needs no majority, because the leader may hand over before their reports have arrived here.
         bool hasThisCause = verdict.CooldownCause == cause;
         if (hasThisCause && verdict.IsLeaderSuspected)
             _lastSuspicion = (leader, now);
 
-        // The cooldown, however, begins or continues only if a majority finds the leader slow.
+        // A leader that a majority finds slow extends a running cooldown, or begins one by failing its probation. In
+        // all other cases the probation, if there is one, goes on watching.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } cooldown)
             ExtendCooldown(cooldown, now);
@@ -52,6 +57,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
             _probation?.Update(verdict, leader, now);
     }
 
+    /// <summary>Records that the leader is slow now. Expire derives the end of the cooldown from these times.</summary>
     private void ExtendCooldown(Cooldown cooldown, TimeSpan now)
     {
         bool wasInterrupted = now - cooldown.LastSlowAt > MaxGap;

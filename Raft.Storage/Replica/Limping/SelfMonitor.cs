@@ -3,7 +3,15 @@ using Raft.Storage.Driver;
 
 namespace Raft.Storage.Limping;
 
-/// <summary>Keeps this member's measurements of itself, and writes its <see cref="EchoReport"/>.</summary>
+/// <summary>
+/// Writes the <see cref="EchoReport"/> that this member sends with every echo (ping) and reply. It tells the peers how
+/// long requests wait here, whether this member could lead, and what may explain its late answers.
+/// </summary>
+/// <remarks>
+/// Measure runs once in each round of echoes, and takes the samples. UpdateReport runs before each use of the report,
+/// and fills it from the latest samples. "Leader-only work" is a background job that the embedding program runs on
+/// whichever member leads.
+/// </remarks>
 internal sealed class SelfMonitor(
     RaftReplica replica, IRequestQueues queues, EchoPeers peers, ProcessorUse processor, RequestWaits waits)
 {
@@ -36,6 +44,8 @@ internal sealed class SelfMonitor(
         foreach (EchoPeer peer in peers.All)
         {
             Report.Findings[peer.Id] = peer.Finding;
+
+            // Every peer's tracker must advance, so the loop goes on after it has found one that is catching up.
             if (peer.CatchUp.Update(server.Cursors.Committed, peer.Report.Committed, peer.IsUp(now), now))
                 _isAnyPeerCatchingUp = true;
         }
@@ -58,12 +68,13 @@ internal sealed class SelfMonitor(
         Report.Wait = waits.Current;
         Report.Load = processor.MeasureLoad(now);
 
-        // A leader that may be slowed by its leader-only work refuses to be replaced. The work would begin again at the
-        // next leader, and slow that one too.
+        // Replacing a leader that its leader-only work slows is useless, because the work moves to the successor. So a
+        // member with recent work vetoes the replacement, unless it sees that its network is the cause.
         bool seesNetworkDelay = SeesNetworkDelay(now);
         bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
         bool mayBeSlowedByWork = hasWorkedRecently && !seesNetworkDelay;
 
+        // The caller's flags ask the peers to measure too. The others describe this member.
         Report.Flags = extraFlags;
         Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !mayBeSlowedByWork);
         Report.Set(EchoFlags.IsUnready, isUnready);
@@ -82,12 +93,12 @@ internal sealed class SelfMonitor(
 
     private void SampleWaits(RaftServer server, bool wasUnready, TimeSpan now)
     {
-        // A follower waits for its committed entries to be applied. A leader also waits for its entries to commit, so a
-        // load that slows all members shows in its wait even if it has no clients of its own.
+        // An entry up to awaitedIndex counts as a waiting request until it is applied. A leader includes uncommitted
+        // entries, so that slow replication shows in its wait even if it has no clients of its own.
         long awaitedIndex = server.Role == RaftRole.Leader ? server.Cursors.Last : server.Cursors.Committed;
 
-        // An unready member has few clients left, so it measures how long it takes to apply what its peers have
-        // committed.
+        // Load balancers send an unready member no clients, so its queues empty although it may still be slow. To avoid
+        // seeming healthy, it also awaits the entries that its peers have committed.
         if (wasUnready)
             awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
 
@@ -100,14 +111,14 @@ internal sealed class SelfMonitor(
     private bool CanLead(RaftServer server)
     {
         bool isEligible = server.Configuration.Find(server.NodeId)?.CanLead() == true;
-        bool hasSoundData = !server.NeedsSnapshot && server.HeldAt == 0;
+        bool hasSoundData = !server.NeedsSnapshot && server.HeldAt == 0; // 0: no entry has stopped the applying
         bool hasUsableDisk = !replica.Disk.IsFull && !replica.Acknowledgers.IsOwnDiskStalled;
         return isEligible && hasSoundData && hasUsableDisk;
     }
 
     /// <summary>
-    /// Whether the echoes to a majority take longer than the pauses of this process explain. Such pauses show as late
-    /// timers, whereas a bad network delays only the echoes.
+    /// Tells a slow network from a slow process. A pause of this process, such as a garbage collection, delays both its
+    /// timers and its echoes. If the echoes to a majority are delayed much more than the timers, it is the network.
     /// </summary>
     private bool SeesNetworkDelay(TimeSpan now)
     {
