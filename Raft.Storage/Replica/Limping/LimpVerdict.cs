@@ -9,8 +9,8 @@ namespace Raft.Storage.Limping;
 internal readonly record struct LimpVerdict
 {
     /// <summary>
-    /// The mild grade, which causes a warning: the members that run, but often answer late or not at all. They may
-    /// include this one.
+    /// The mild grade, which causes a warning: the members that a majority often finds late, and those to which this
+    /// member's link is broken. They may include this member.
     /// </summary>
     public ImmutableArray<LimpingMember> Limping { get; init; }
 
@@ -35,7 +35,7 @@ internal readonly record struct LimpVerdict
     /// </summary>
     public bool ShouldReplaceLeader { get; init; }
 
-    /// <summary>Whether this member accepts an election without the leader, should that fail to hand over.</summary>
+    /// <summary>Whether this member agrees to force an election if the leader does not hand over in time.</summary>
     public bool AcceptsForcedElection { get; init; }
 
     /// <inheritdoc cref="EchoReport.TimeToEndLeaderWork"/>
@@ -70,6 +70,7 @@ internal readonly record struct LimpVerdict
             }
             else if (!selfLimps && member.UnansweredWhileRunning >= Thresholds.EchoesUntilLinkIsBroken)
             {
+                // The member runs, but does not answer this one. Only this member can see that, so it decides alone.
                 limping = limping.Add(new LimpingMember(member.Id, LimpCause.Link));
             }
         }
@@ -95,7 +96,8 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Blames the network only if the leader has processor time to spare, and sees delays that its process does not
-    /// explain. Anything else may be overload, which counts as Processor.
+    /// explain. Anything else may be overload, which counts as Processor. This is stricter than the cause in
+    /// FindLimping, which only informs operators: overload that is mistaken for the network would escape its cooldown.
     /// </summary>
     private static LimpCause FindCooldownCause(Evidence evidence)
     {

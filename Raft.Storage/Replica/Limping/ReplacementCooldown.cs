@@ -8,12 +8,14 @@ namespace Raft.Storage.Limping;
 /// overloaded processor does not protect a leader with a bad network. This class has no clock.
 /// </summary>
 /// <remarks>
-/// Three steps lead to the pause, and each has one field:
-/// <list type="number">
-/// <item>Suspicion: this member or a majority finds the leader slow.</item>
-/// <item><see cref="Probation"/>: the leader has changed soon after a suspicion, so its successor is watched.</item>
-/// <item>Cooldown: the successor has turned out slow too, so slow leaders stay for at least an hour.</item>
-/// </list>
+/// Three steps lead to the pause. Each has one field, which is null outside of that step:
+/// <code>
+/// step        begins when                                       ends
+/// suspicion   this member or a majority finds the leader slow   when the leader changes
+/// probation   the leader changes soon after a suspicion         only by time (see Probation), even if it is failed
+/// cooldown    the successor is slow, and fails its probation    after an hour without slowness, or an hour of
+///                                                               unbroken slowness
+/// </code>
 /// Every member keeps track of this in memory, so the others still observe the cooldown when one has restarted.
 /// </remarks>
 internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
@@ -46,8 +48,8 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         if (hasThisCause && verdict.IsLeaderSuspected)
             _lastSuspicion = (leader, now);
 
-        // A leader that a majority finds slow extends a running cooldown, or begins one by failing its probation. In
-        // all other cases the probation, if there is one, goes on watching.
+        // A leader that a majority finds slow is recorded in a running cooldown, or begins one by failing its
+        // probation. Only otherwise is the probation updated, because in those two cases its question is settled.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } cooldown)
             ExtendCooldown(cooldown, now);
@@ -57,7 +59,10 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
             _probation?.Update(verdict, leader, now);
     }
 
-    /// <summary>Records that the leader is slow now. Expire derives the end of the cooldown from these times.</summary>
+    /// <summary>
+    /// Records that the leader is slow now. That restarts the hour without slowness, whereas the hour of unbroken
+    /// slowness restarts only after a gap.
+    /// </summary>
     private void ExtendCooldown(Cooldown cooldown, TimeSpan now)
     {
         bool wasInterrupted = now - cooldown.LastSlowAt > MaxGap;

@@ -7,11 +7,19 @@ namespace Raft.Storage.Limping;
 /// The part of the <see cref="LimpVerdict"/> on readiness: whether this member's clients would be better off at another
 /// member. A wait that all members share makes none of them unready.
 /// </summary>
+/// <remarks>
+/// <code>
+/// this member             waits too long if its oldest request has waited for
+/// the leader              LongWait, and the followers are electing a successor
+/// a healthy follower      LongWait, and the others are much faster
+/// a follower that limps   LongWait; or LongWaitWhileLimping, if the others are much faster
+/// </code>
+/// </remarks>
 internal static class WaitComparison
 {
     public static bool WaitsTooLong(Evidence evidence)
     {
-        // A leader's long wait counts only once the followers have begun to elect a successor.
+        // All requests pass through the leader, so its clients gain nothing elsewhere until it is being replaced.
         bool waitsLong = WaitsAtLeast(evidence, Thresholds.LongWait);
         if (evidence.Self.Id == evidence.Leader)
             return waitsLong && evidence.IsForcedElectionPending;
@@ -33,16 +41,18 @@ internal static class WaitComparison
         if (!IsMuchFaster(leader.Report, evidence))
             return false;
 
-        // Clients need a fast majority to go to. The leader's short wait suggests that there is one, so only current
-        // reports can show otherwise.
+        // Clients need a fast majority to go to. A voter without a current report is assumed to be fast, because the
+        // leader's wait could not be short without a fast majority.
         if (!evidence.Configuration.HasMajority(evidence, IsMuchFasterOrUnknown))
             return false;
 
+        // Even a healthy follower waits a round trip to the leader. It may exceed that by the same factor by which it
+        // may exceed the others' waits.
         TimeSpan distanceAllowance = Thresholds.WaitFactor * leader.UsualRoundTrip;
         return WaitsAtLeast(evidence, limit + distanceAllowance);
     }
 
-    /// <summary>The limit is extended for a large proposal, which takes time to send.</summary>
+    /// <summary>StallTimer.Limit adds the time to send a large proposal, and returns milliseconds.</summary>
     private static bool WaitsAtLeast(Evidence evidence, TimeSpan limit) =>
         evidence.Self.Report.Wait.TotalMilliseconds >= StallTimer.Limit(limit, evidence.OldestProposalBytes);
 
