@@ -6,9 +6,15 @@ namespace Raft.Storage.Log;
 /// Copies the readable entries of a damaged log into a new one, for a recovery from the loss of the majority.
 /// </summary>
 /// <remarks>
-/// An entry is copied only if it is known to follow the new log's last one. By the Log Matching property (Raft paper,
-/// section 5.3), the result is then a log that the member once had. A gap (a range of unreadable records) before the
-/// snapshot's last entry loses nothing.
+/// The log's files are append-only: a record is an entry, or an operation such as a truncation. A "gap" is a range of
+/// unreadable records, so it may hide either. An entry is copied only if it is known to follow the new log's last one.
+/// By the Log Matching property (Raft paper, section 5.3), the result is then a log that the member once had. For
+/// example, if the snapshot ends with entry 5:
+/// <code>
+/// readable entries    copied
+/// 1 2 (gap) 5 6 7     6 7
+/// 4 5 6 (gap) 8 9     6
+/// </code>
 /// </remarks>
 /// <param name="target">An empty log that begins after the snapshot.</param>
 internal sealed class LogSalvage(RaftLog target)
@@ -31,6 +37,7 @@ internal sealed class LogSalvage(RaftLog target)
             if (record.Position.Offset != offset)
                 _last = null;
 
+            // Start (of a segment), Truncate and Reset records carry the id of the log's last entry.
             if (record.IsEntry)
                 AddEntry(file, record);
             else if (record.Kind is RecordKind.Start or RecordKind.Truncate or RecordKind.Reset)
@@ -57,6 +64,7 @@ internal sealed class LogSalvage(RaftLog target)
         EndAt(record.Id);
     }
 
+    /// <summary>Records that the damaged log ended with this entry, and drops any copies after it.</summary>
     private void EndAt(EntryId last)
     {
         TruncateFrom(last.Index + 1);

@@ -60,7 +60,10 @@ public sealed record RaftLogOptions
     /// <summary>The size from which an entry is read from disk in the background.</summary>
     internal int LargeEntryBytes { get; init; } = 256 * 1024;
 
-    /// <summary>The first byte of the few entries that <see cref="RaftLog.NotedIndexes"/> lists, if any.</summary>
+    /// <summary>
+    /// Lets the program find a rare kind of entry without reading the log again. Recovery lists the small entries whose
+    /// payload begins with this byte in <see cref="RaftLog.NotedIndexes"/>. Null to list none.
+    /// </summary>
     internal byte? NotedKind { get; init; }
 
     /// <summary>Whether the log borrows its thread from <see cref="SharedThreads"/>.</summary>

@@ -91,8 +91,8 @@ public abstract class ApplyLoop : IDisposable
     public bool IsDiverged { get; internal set; }
 
     /// <summary>
-    /// Whether the state includes a command that the group has skipped. Until a snapshot has replaced it, no read may
-    /// run and no entry may be applied. Outside the loop, the value may be stale.
+    /// Whether this node has run a command that the group then skipped at an operator's request. Until a snapshot has
+    /// replaced the state, no read may run and no entry may be applied. Outside the loop, the value may be stale.
     /// </summary>
     public bool DiscardsEntries { get; internal set; }
 
@@ -102,7 +102,10 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>Whether the loop has failed or is disposed.</summary>
     internal bool HasStopped => _stopped.Task.IsCompleted;
 
-    /// <summary>The number of the running item; null while the loop is idle. An estimate on other threads.</summary>
+    /// <summary>
+    /// The sequence number of the running item (an entry, a read or an action); null while the loop is idle. An
+    /// estimate on other threads.
+    /// </summary>
     internal long? RunningItem => _executor is { IsBusy: true } ? ExecutedCount : null;
 
     /// <summary>The number of calls of <see cref="ReportProgress"/>. Readable from any thread.</summary>
@@ -296,8 +299,8 @@ public abstract class ApplyLoop : IDisposable
     protected void ReportProgress() => Volatile.Write(ref _progressReports, _progressReports + 1);
 
     /// <summary>
-    /// Measures the time spent applying entries. Call it before each item, so that a snapshot is also taken when the
-    /// log would take long to replay. The clock is read only where a series of entries begins or ends.
+    /// Measures the time spent applying entries, so that a snapshot can be taken when the log would take long to
+    /// replay. Call it before each item. The clock is read only where a series of entries begins or ends.
     /// </summary>
     /// <param name="isEntry">Whether the item is an entry, and not a read or an action.</param>
     protected void MeasureEntries(bool isEntry)

@@ -177,11 +177,12 @@ internal sealed class DigestCoordinator(
         digests.OnRequest(server, server.NodeId, index);
     }
 
-    /// <summary>Ends the comparison, and sends the verdict. Normally all members that differ then reload.</summary>
+    /// <summary>Ends the comparison, and sends the verdict. Members that differ then reload from a snapshot.</summary>
     /// <remarks>
-    /// New voters do not count for the verdict's majority (<c>StateConfirmation</c>), so the agreeing members
-    /// may be fewer than a Raft quorum, and may lack committed entries. A reloading member cannot lead, so nobody could
-    /// be elected if all others reloaded together. They then reload one at a time, under a leader that agrees.
+    /// The verdict's majority counts only "confirmed" voters, which excludes new ones whose state has never been
+    /// verified (<c>StateConfirmation</c>). So one old voter can overrule two new ones, although it is no Raft quorum
+    /// and may lack committed entries. If both reloaded together, there might be nobody to elect, because a reloading
+    /// member cannot lead. In such a case they reload one per comparison, under a leader that agrees.
     /// </remarks>
     private void Decide(RaftServer server)
     {

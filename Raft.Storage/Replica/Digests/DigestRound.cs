@@ -13,6 +13,19 @@ internal sealed record DigestVerdict(StateComparison Comparison, ComputedDigest?
 /// machine) at the same log index, and compares the digests. A member is "confirmed" if it bootstrapped the cluster, or
 /// has once agreed with the confirmed members.
 /// </summary>
+/// <remarks>
+/// A digest is "binding" if members that differ from it must replace their state. Normally only confirmed voters decide
+/// that, because a faulty snapshot gives all new members the same wrong state. With three voters, where * means
+/// confirmed:
+/// <code>
+/// digests         outcome            binding
+/// x*  x*  y*      MinorityDiffers    x
+/// x*  y   y       MinorityDiffers    x
+/// x*  y*  y       NoMajority         none
+/// x   x   x       Equal              x
+/// x   x   none    Equal              none
+/// </code>
+/// </remarks>
 /// <param name="index">The last entry in the states to compare.</param>
 /// <param name="members">The members as of that entry.</param>
 /// <param name="asked">The members that were asked for a digest, including the leader.</param>
@@ -56,8 +69,8 @@ internal sealed class DigestRound(long index, ClusterConfiguration members, IEnu
             int[] agreeing = MembersComparedTo(candidate, isEqual: true);
             int[] differing = MembersComparedTo(candidate, isEqual: false);
 
-            // A binding digest, which is one that may replace other states, decides the round. So does an undisputed
-            // quorum, but its digest is left out of the verdict unless it is binding too.
+            // A quorum that nobody contradicts is reported as equal even if its digest is not binding. The verdict then
+            // omits the digest, so that it neither confirms a member nor makes one reload.
             bool isBinding = IsBinding(agreeing, differing, diverged);
             if (isBinding || (differing.Length == 0 && IsQuorum(agreeing)))
             {

@@ -4,11 +4,16 @@ using Raft.Core;
 namespace Raft.Storage.Digests;
 
 /// <summary>
-/// Whether this member's digest counts against other members. A fault in the transfer of the state gives all new
-/// members the same wrong state, and they would outvote the member that has the right one. So only the member that
-/// bootstrapped the cluster is "confirmed" from the start. Any other is confirmed once it has agreed with the
-/// confirmed members, and requests a comparison for that purpose. Used under the consensus lock.
+/// Decides whether this member's digest (a hash of its state) has a vote when the leader compares all members' digests.
+/// A fault in the transfer of the state gives all new members the same wrong state, and they would outvote the member
+/// that has the right one. So only "confirmed" members count. Used under the consensus lock.
 /// </summary>
+/// <remarks>
+/// The "origin", the member that bootstrapped the cluster, is confirmed from the start. Any other member requests
+/// comparisons (WantsComparison), each of which begins with OnRequest and ends with OnVerdict. If the member's digest
+/// matches that of the confirmed members, the caller calls Confirm, which lasts across restarts. If it differs, the
+/// member is "repaired": it reloads its state from the leader's snapshot (OnRepaired).
+/// </remarks>
 internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
 {
     /// <summary>The empty file in the data directory of a confirmed member.</summary>
@@ -29,8 +34,8 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
     {
         IsConfirmed = Directory.Disk.Exists(Directory.PathOf(FileName));
 
-        // The origin (the member that bootstrapped the cluster) also requests a comparison if members joined it under
-        // an earlier release.
+        // An origin that has peers but no marker file may have gained them under a release without confirmation. It
+        // requests a comparison too.
         bool isSettled = IsConfirmed || (isOrigin && server.Configuration.Members.Count <= 1);
         if (isOrigin)
             Confirm();
@@ -74,11 +79,13 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
     /// <summary>A comparison ends without a verdict when its leader is deposed.</summary>
     public void OnLeaderChanged() => _nextAttemptAt = long.MinValue;
 
+    /// <summary>Called with the leader's result of a comparison. It normally uses up one attempt.</summary>
     public void OnVerdict(RaftServer server, DigestVerdict verdict)
     {
         Affinity.Require(ThreadRole.Consensus);
 
-        // Members that differ may be repaired one at a time, each after a comparison of its own.
+        // Sometimes the leader repairs only one member per comparison, and withholds the majority's digest from the
+        // others that differ. They must keep requesting comparisons until they are repaired.
         bool awaitsRepair = verdict.Comparison.Outcome == ComparisonOutcome.MinorityDiffers
             && verdict.Comparison.Differing.Contains(server.NodeId) && verdict.Majority is null;
         _attemptsLeft = awaitsRepair ? MaxAttempts : Math.Max(0, _attemptsLeft - 1);
@@ -86,7 +93,10 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
         _nextAttemptAt = replica.Time.Milliseconds() + (long)pause.TotalMilliseconds;
     }
 
-    /// <summary>Verifies only the first repair, so that a faulty snapshot format causes no endless reloading.</summary>
+    /// <summary>
+    /// Lets an unconfirmed member try again, but only after its first repair. A faulty snapshot format would otherwise
+    /// make it reload for ever.
+    /// </summary>
     public void OnRepaired()
     {
         _attemptsLeft = _wasRepaired || IsConfirmed ? 0 : MaxAttempts;

@@ -16,12 +16,15 @@ internal enum DiskState : byte
 }
 
 /// <summary>
-/// Knows which members can acknowledge entries. Every check that a majority remains asks <see cref="StateOf"/>,
-/// directly or through a <see cref="DiskSurvey"/>. Used under the consensus lock.
+/// Tracks whose disks work, because a member with a hung disk still answers heartbeats but acknowledges no entry. Every
+/// check that a majority remains asks <see cref="StateOf"/>, directly or through a <see cref="DiskSurvey"/>. This class
+/// also chooses the successor for a transfer of leadership. Used under the consensus lock.
 /// </summary>
 /// <remarks>
-/// A stall is judged from the synced indexes, which members of every release report. The leader has them from each
-/// reply, and a follower only when it requests them (<see cref="DurabilityTracker"/>).
+/// Another member counts as stalled if its synced index stays below ExpectedOf, without moving, for StallTime. The
+/// leader gets that index from each AppendEntries reply. A follower gets it only by asking the leader
+/// (<see cref="DurabilityTracker"/>), which since release 0.9.0 also sends its "verdict": the DiskState that it sees
+/// for each member.
 /// </remarks>
 internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvider time)
 {
@@ -52,6 +55,7 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
         return server.SyncTarget;
     }
 
+    /// <summary>The worse of this node's own finding about a member's disk, and the leader's verdict.</summary>
     public DiskState StateOf(RaftServer server, int member)
     {
         Progress progress = ProgressOf(server, member);
@@ -78,7 +82,8 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
 
     /// <summary>
     /// On the leader: the ids of the voters that could take over, the best one first. In order of importance, a
-    /// successor should keep its vote, not be held, have disk space, and have the longest log.
+    /// successor should remain a voter after a pending membership change, be able to apply entries (see OnHeld), have
+    /// disk space, and have the longest log.
     /// </summary>
     public IEnumerable<int> Successors(RaftServer server) => AnsweringPeers(server)
         .Where(peer => server.Configuration.Find(peer.Id)!.CanLead() && StateOf(server, peer.Id) != DiskState.Stalled)
@@ -163,6 +168,7 @@ internal sealed class Acknowledgers(RaftSteps steps, DiskBudget space, TimeProvi
         return ref progress;
     }
 
+    /// <summary>What is known about one member. It is discarded when the term changes.</summary>
     private struct Progress
     {
         public long Term;

@@ -68,8 +68,9 @@ public sealed class DiskBudget
     internal long LogLimit => Math.Min(_maxLogBytes(), SpaceForLog);
 
     /// <summary>
-    /// A third of the available space. The second third is for the next snapshot's growth, and the last for the entries
-    /// written while it is taken. Thread-safe.
+    /// The log size that the disk allows: a third of the space that is left beside two snapshots and the reserve. The
+    /// second third is for the next snapshot's growth, and the last for the entries written while it is taken.
+    /// Thread-safe.
     /// </summary>
     internal long SpaceForLog
     {
@@ -101,8 +102,9 @@ public sealed class DiskBudget
     public bool IsFull => Log.FreeBytes < RequiredFreeBytes;
 
     /// <summary>
-    /// The free space below which an operator should act; 0 before the log is open. It allows for a second snapshot,
-    /// and for a log of twice its limit or of a snapshot's size plus a margin, whichever is less. Thread-safe.
+    /// The free space below which an operator should act; 0 before the log is open. It allows for a second snapshot and
+    /// for the log. The log's share is the lesser of twice its configured limit, and a snapshot's size plus a margin.
+    /// Thread-safe.
     /// </summary>
     public long WantedFreeBytes
     {

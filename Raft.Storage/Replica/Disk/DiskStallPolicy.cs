@@ -8,9 +8,16 @@ namespace Raft.Storage.Driver;
 /// keeps it from campaigning. Used under the consensus lock.
 /// </summary>
 /// <remarks>
-/// A leader steps down only if the other voters could commit without it, and their disks are clearly faster. Otherwise
-/// its successor would wait for a disk just as it does. Even then there is no hurry, because a leader needs its own
-/// disk neither to commit nor to read, and a deposed leader serves nobody until it has saved the next term.
+/// A leader steps down only if the other voters could commit without it, and sync more than twice as fast. Otherwise
+/// its successor would wait for a disk just as it does. Even then there is usually no hurry, because a leader needs its
+/// own disk neither to commit nor to read, and a deposed leader serves nobody until it has saved the next term.
+/// <code>
+/// what takes long                                                 election timeouts tolerated
+/// a leader's sync that blocks commits, or lets entries pile up    1 ("urgent")
+/// a follower's sync, while it has unsynced entries                1 ("urgent")
+/// any other sync                                                  HarmlessTimeouts
+/// writing a leader's backlog that is over its size limit          BacklogTimeouts
+/// </code>
 /// </remarks>
 internal sealed class DiskStallPolicy
 {
@@ -24,7 +31,8 @@ internal sealed class DiskStallPolicy
     // an index, because a snapshot also advances the synced index.
     private (long End, long Since)? _timedBacklog;
 
-    // A measurement of how long the other voters take to sync the log up to an index.
+    // The state of MeasureOthers: the entry that the other voters must sync, when the running measurement began (null
+    // if there is none), and the result of the last completed one.
     private (long Term, long Index) _target;
     private long? _measuredSince;
     private TimeSpan _othersTime;
@@ -46,6 +54,8 @@ internal sealed class DiskStallPolicy
     {
         TimeSpan syncTime = log.Statistics.Running;
         TimeSpan backlogTime = MeasureBacklog(server, log, backlog);
+
+        // The others are timed only while this disk looks slow, but a running measurement is always completed.
         bool isSuspect = syncTime > server.Options.HeartbeatInterval || backlog.IsOverLimit;
         if (!isSuspect && _measuredSince is null)
             return;
@@ -88,8 +98,9 @@ internal sealed class DiskStallPolicy
     }
 
     /// <summary>
-    /// How long a committed entry has waited for the leader's disk in too large a backlog. How long a backlog has
-    /// existed proves nothing: under a bulk load, a disk that is as fast as the others never catches up.
+    /// Times how long the leader's disk takes to write an oversized backlog, and returns the time so far, or zero.
+    /// Entries that join the backlog later are left for the next timing. Otherwise a bulk load, under which the backlog
+    /// never empties, would depose a leader whose disk is as fast as the others.
     /// </summary>
     private TimeSpan MeasureBacklog(RaftServer server, RaftLog log, LogBacklog backlog)
     {

@@ -2,7 +2,10 @@ using Raft.Storage.Log;
 
 namespace Raft.Storage.Driver;
 
-/// <summary>Keeps a member's <see cref="DurableNote"/> current, without a sync. Thread-safe.</summary>
+/// <summary>
+/// Keeps a member's <see cref="DurableNote"/> current, so that the next start can detect lost or outdated files.
+/// Updates need no sync, because an older note merely claims less. Thread-safe.
+/// </summary>
 /// <remarks>
 /// The note records how far the log is synced, and the term and vote. It has two copies. The copy in the metadata file
 /// is written before entries are acknowledged. Whichever files are lost, a member that still has its identity has that
@@ -27,7 +30,9 @@ internal sealed class DurableNoteWriter(DataDirectory directory, MetadataFile me
         metadata.SaveNote(bytes);
     }
 
-    /// <summary>Writes nothing yet, because the member may still refuse to start.</summary>
+    /// <summary>
+    /// Called when the log is opened. Writes nothing yet, because the member may still refuse to start.
+    /// </summary>
     public void OnRecovered(LogPosition synced)
     {
         lock (_gate)
@@ -37,6 +42,10 @@ internal sealed class DurableNoteWriter(DataDirectory directory, MetadataFile me
         }
     }
 
+    /// <summary>
+    /// Called after each batch of log records, before it counts as durable. An idle batch changes no entries, so no
+    /// acknowledgement waits while the second copy is written.
+    /// </summary>
     public void OnWritten(LogPosition synced, uint segment, bool isIdle)
     {
         lock (_gate)
@@ -50,6 +59,7 @@ internal sealed class DurableNoteWriter(DataDirectory directory, MetadataFile me
         }
     }
 
+    /// <summary>Called when the member starts, and after each save of the metadata, such as a vote.</summary>
     public void WriteBoth()
     {
         lock (_gate)

@@ -4,9 +4,11 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// On the leader: finds the followers that are slow to acknowledge entries, and lets Raft send them committed entries
-/// ahead of their syncs. Their clients would otherwise wait for a disk that no commit needs. A fast follower is left to
-/// Raft's batching, which costs fewer messages. Used under the consensus lock.
+/// On the leader: keeps a follower's slow disk from delaying that follower's clients. Raft normally waits for a
+/// follower to sync and acknowledge entries before it sends more, which saves messages. But the other voters may have
+/// committed the next entries already, and the follower could apply them without its disk. So this class times one
+/// AppendEntries at a time, and lets Raft send committed entries to a slow follower without waiting. Used under the
+/// consensus lock.
 /// </summary>
 internal sealed class FollowerSyncTimes(TimeProvider time)
 {

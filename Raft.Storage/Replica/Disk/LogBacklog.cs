@@ -3,8 +3,9 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// Bounds the committed entries that wait in memory for this member's disk. The other voters commit without that disk,
-/// so nothing else would slow the clients down to its pace. Used under the consensus lock.
+/// Measures the "backlog": the bytes of committed entries that wait in memory for this member's disk. The other voters
+/// commit without that disk, so the backlog would grow without bound unless callers applied backpressure. On a
+/// follower, uncommitted entries count too. Used under the consensus lock.
 /// </summary>
 internal sealed class LogBacklog
 {
@@ -19,24 +20,31 @@ internal sealed class LogBacklog
     private long _largestEntry;
     private volatile bool _isFull;
 
-    /// <summary>Whether the backlog is above <see cref="LimitOf"/>. A leader may then cease to lead.</summary>
+    /// <summary>Whether the backlog is above <see cref="LimitOf"/>. A leader may step down if that lasts.</summary>
     public bool IsOverLimit { get; private set; }
 
-    /// <summary>Whether it is above twice the limit. A leader then defers proposals. Thread-safe.</summary>
+    /// <summary>
+    /// Whether the backlog is above twice the limit. A leader then defers proposals, and a follower drops snapshot
+    /// chunks. Thread-safe.
+    /// </summary>
     public bool IsFull => _isFull;
 
     /// <summary>How many bytes of entries should wait for a disk at most.</summary>
     public static long LimitOf(RaftOptions options) =>
         Math.Min(Math.Min(MaxLimit, ShareOfHeap), options.MaxUnappliedBytes);
 
+    /// <summary>Called with the payload size of each committed entry.</summary>
     public void OnCommitted(int bytes) => _largestEntry = Math.Max(_largestEntry, bytes);
 
-    /// <summary>Called after each step. The largest entry is not counted, so one huge write delays no other.</summary>
+    /// <summary>
+    /// Recomputes both flags after each input to Raft. The largest entry is left out of the backlog, so that a single
+    /// huge write does not trigger backpressure.
+    /// </summary>
     public void Update(RaftServer server, RaftLog log)
     {
         long unwritten = log.UnwrittenBytes;
         _largestEntry = Math.Min(_largestEntry, unwritten); // forgets a large entry once it is written
-        long uncommitted = server.WaitingBytes; // known only at a leader
+        long uncommitted = server.WaitingBytes; // 0 on a follower
         long backlog = unwritten - uncommitted - _largestEntry;
         long fullBytes = Math.Max(MinFullBytes, 2 * LimitOf(server.Options));
         IsOverLimit = backlog > fullBytes / 2;

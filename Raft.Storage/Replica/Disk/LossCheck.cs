@@ -10,11 +10,18 @@ namespace Raft.Storage.Driver;
 /// member could help to elect a leader that lacks an acknowledged write, or two leaders in one term.
 /// </summary>
 /// <remarks>
-/// It changes no file, and uses only evidence that no crash can produce. The main evidence is the two copies of the
-/// DurableNote, which records what was synced. The check cannot use the last applied entry, which may not have been
-/// synced, or a segment's size, because some segments grow as they are written. The constructor reads the evidence. To
-/// check a running member, read its metadata and its log after constructing this object, so that they are not older
-/// than the evidence.
+/// The check changes no file, and uses only evidence that no crash can produce. That rules out the last applied entry,
+/// which may not have been synced, and a segment's size, because some segments grow as they are written. The main
+/// evidence is the "note" (DurableNote, kept in two copies), in which the member records what it has synced.
+/// <code>
+/// what is lost               evidence
+/// the whole log              a note shows synced records, or the metadata has a term
+/// the newest segment file    a note names it, or another file's name implies it
+/// the end of the log         a note shows a synced position beyond the end
+/// the latest term or vote    a note or the log's last entry is newer than the metadata
+/// </code>
+/// The constructor reads the notes and the file names. To check a running member, read its metadata and its log
+/// afterwards, so that they are not older than the evidence.
 /// </remarks>
 internal sealed class LossCheck(IDisk disk, string directory, string logName)
 {
@@ -34,7 +41,8 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
     /// <param name="hasSnapshot">Whether it has a snapshot file.</param>
     public Loss? Find(Metadata metadata, LogRecovery? log, bool hasSnapshot)
     {
-        // An earlier release leaves the note's file behind when it archives a member.
+        // A note with another store id is that of a former member in this directory. Releases that predate the note
+        // leave its file behind when they move a member's files aside.
         DurableNote[] notes = [.. _notes.OfType<DurableNote>().Where(note => note.StoreId == metadata.StoreId)];
         if (log is not null)
             return FindMissingSegment(notes, log) ?? FindMissingTail(notes, log) ?? FindOldVote(notes, metadata, log);
@@ -88,12 +96,13 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
             return true;
 
         // A member creates its log before it learns of a term, so a term proves that it had a log. The first exception
-        // is a restored backup.
+        // is a restored backup, which bootstraps a cluster (IsFounding) from a snapshot.
         if (metadata.Term == 0 || (metadata.IsFounding && hasSnapshot))
             return false;
 
-        // The second exception is a directory that a program has prepared by saving a term, which leaves a note without
-        // a log position. If the apply mark's file exists too, an earlier release has run there since.
+        // The second exception is a program that calls ReplicaFiles.SaveTermAndVote before the first start, which
+        // leaves a note without a log position. But ApplyMark's file is created only once Raft runs. If it exists, the
+        // member has since had a log, under an earlier release that does not update the note.
         bool isPrepared = notes.Length > 0 && notes.All(note => note.Synced == default);
         return !isPrepared || _names.Contains(ApplyMark.FileName);
     }
@@ -103,9 +112,10 @@ internal sealed class LossCheck(IDisk disk, string directory, string logName)
         uint newest = log.Segments[^1].Sequence;
         bool isNoted = notes.Any(note => note.Segment > newest);
 
-        // Unfinished and spare segment files prove nothing about a new log, because the server's recovery leaves those
-        // of the old log in place until the new one is first opened. A log that has filled a quarter of its first
-        // segment has begun to prepare the next one (LogSyncer.PrepareNextSegment), so such files are then its own.
+        // The files of a segment being prepared (unfinished) or kept for reuse (spare) imply that other segments
+        // existed. But after a recovery has replaced the log, such files may be left over from the old log. So they
+        // count only once this log has filled a quarter of its first segment, which is when it begins to make its own
+        // (LogSyncer.PrepareNextSegment).
         bool mayBeNew = newest == 1 && log.End.Offset - SegmentFile.HeaderSize < log.Segments[0].Length / 4;
         bool isImplied = !mayBeNew && _names.Any(name => SegmentProvenBy(name) > newest);
         if (!isNoted && !isImplied)

@@ -3,8 +3,9 @@ using System.Globalization;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// The port and the file names with which a server last ran in a directory, one on each line. They distinguish servers
-/// that were given the same directory. The file is not synced, and may be missing or old.
+/// A text file with the port and the file names of the server that last ran in a directory, one on each line. If
+/// several servers are given the same directory, each learns from this file whether the data there is its own, or
+/// whether it needs a subdirectory. The file is not synced, and may be missing or old.
 /// </summary>
 internal sealed record OwnerNote(int Port, string LogName, string SnapshotName)
 {
@@ -29,7 +30,7 @@ internal sealed record OwnerNote(int Port, string LogName, string SnapshotName)
         }
     }
 
-    /// <summary>Notes the owner of open files, if they are on the real file system.</summary>
+    /// <summary>Records this server as the directory's owner. Does nothing on a simulated disk.</summary>
     public static void Write(ReplicaFiles files, int port)
     {
         OwnerNote note = new(port, files.LogName, Path.GetFileName(files.Snapshots.Path));

@@ -4,8 +4,10 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// Decodes the frames of other members, and passes each to Raft or to the part of the replica that it concerns. Raft's
-/// own messages also carry status, and their replies are timed. Used under the consensus lock.
+/// Decodes the frames (messages) of other members, and passes each to Raft or to the part of the replica that it
+/// concerns. Raft's messages may end with optional status fields, such as the sender's wall clock, which read as 0 if
+/// absent. Those fields and the timing of replies are recorded before Raft gets the message. Used under the consensus
+/// lock.
 /// </summary>
 internal sealed class FrameDispatcher<TWaiter>(
     RaftDriver<TWaiter> driver, IReplicaHost<TWaiter> host, DriverParts parts,
@@ -25,13 +27,15 @@ internal sealed class FrameDispatcher<TWaiter>(
         ByteReader reader = PeerCodec.Open(frame);
         PeerFrame kind = PeerCodec.Kind(frame.Span);
         parts.Tracing.Write(RaftTrace.RaftLibrary, $"from node {from}: {kind}, {frame.Length} bytes");
+
+        // A "limping" member runs but is slow. Frames of a limping leader may be dropped to force an election.
         driver.Limping?.OnFrame(from, kind, frame.Length);
         if (driver.Limping?.Admits(from, kind) == false)
             return;
 
         bool isFromLeader = kind is PeerFrame.AppendRequest or PeerFrame.SnapshotRequest;
         if (server.Role == RaftRole.Leader && isFromLeader && TermOf(reader) > server.Term)
-            driver.EndTerm(); // before the new leader's entries overwrite this member's entries
+            driver.EndTerm(); // copies pending proposals from the log before the new leader overwrites them
 
         IsDispatching = true;
         try
@@ -79,7 +83,7 @@ internal sealed class FrameDispatcher<TWaiter>(
                 driver.Digests?.Receive(server, from, kind, ref reader);
                 break;
             case >= PeerFrame.HoldPoll and <= PeerFrame.SkipAnswer when driver.Holds is { } holds:
-                holds.Receive(server, from, kind, ref reader);
+                holds.Receive(server, from, kind, ref reader); // about entries that a member cannot apply
                 break;
             case PeerFrame.Echo or PeerFrame.EchoReply:
                 driver.Limping?.Receive(server, from, kind, ref reader);
@@ -110,7 +114,8 @@ internal sealed class FrameDispatcher<TWaiter>(
         if (!request.Entries.IsEmpty)
             driver.Counters.AppendsWithEntriesReceived++;
 
-        // Until its term is saved, a request counts only as a heartbeat.
+        // A new term is saved in the background, and must be durable before its entries are stored. Until then, a
+        // request counts only as a heartbeat.
         if (!driver.Steps.Terms!.MayStore(request.Term))
             request = request with { Entries = default };
 

@@ -108,10 +108,13 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>The leader's clock, for reads at a follower.</summary>
     public LeaderTime LeaderTime { get; }
 
+    /// <summary>Measures for how long this member has been unable to commit.</summary>
     public OutageTimer Outage { get; }
 
+    /// <summary>Knows whose disks are full or stalled.</summary>
     public Acknowledgers Acknowledgers { get; }
 
+    /// <summary>Counts the members that have synced an entry.</summary>
     public DurabilityTracker Durability { get; }
 
     public ReplicaCounters Counters { get; } = new();
@@ -122,7 +125,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     /// <summary>Compares hashes of the members' states, to detect divergence. Set before <see cref="Start"/>.</summary>
     public StateDigests? Digests { get; set; }
 
-    /// <summary>Null if the host does not hold or skip entries. Set before <see cref="Start"/>.</summary>
+    /// <summary>
+    /// Stops ("holds") this member before an entry that it cannot apply, and lets an operator skip that entry. Null if
+    /// the host does not support that. Set before <see cref="Start"/>.
+    /// </summary>
     public EntryHolds? Holds { get; set; }
 
     /// <summary>Finds slow members. Set before <see cref="Start"/>.</summary>
@@ -614,9 +620,9 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     }
 
     /// <summary>
-    /// True only in a campaign with other voters, or in response to a peer's frame. A bootstrap, a recovery and the
-    /// campaign of the only voter append an entry of the new term in the same step, so they need the term to be durable
-    /// at once.
+    /// Whether the term and vote may become durable after this step. That is so only in a campaign with other voters,
+    /// or in response to a peer's frame. A bootstrap, a recovery and the campaign of the only voter append an entry of
+    /// the new term in the same step, so they need the term to be durable at once.
     /// </summary>
     private bool MaySaveInBackground(RaftServer server, int votedFor)
     {

@@ -122,7 +122,10 @@ internal sealed class OutstandingProposals<T>
     /// <summary>Removes the proposal that <see cref="TryPeek"/> returned.</summary>
     public void Drop() => Forget(_toSend.Dequeue());
 
-    /// <summary>Marks all proposals as unsent, so that they are sent again from the oldest on.</summary>
+    /// <summary>
+    /// Marks all proposals as unsent, as after a lost connection. They keep their sequence numbers, by which the same
+    /// leader recognizes duplicates.
+    /// </summary>
     public void Rewind()
     {
         if (_inFlight.Count == 0)
@@ -217,6 +220,10 @@ internal sealed class OutstandingProposals<T>
     public IEnumerable<T> CoveredBy(EntryId last, long appliedSequence) => _inFlight.Concat(_toSend)
         .Where(proposal => MayBeCovered(proposal, last, appliedSequence)).Select(proposal => proposal.Waiter);
 
+    /// <summary>
+    /// Whether the proposals went to the leader of a term before this entry's. Once the entry is applied, those that
+    /// remain can no longer commit, and will all be resent.
+    /// </summary>
     public bool WereSentBeforeTermOf(EntryId entry) => _sentInTerm != 0 && _sentInTerm < entry.Term;
 
     /// <summary>
