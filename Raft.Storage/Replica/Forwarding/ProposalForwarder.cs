@@ -20,7 +20,9 @@ namespace Raft.Storage.Driver;
 /// unresolved.
 /// </para>
 /// <para>
-/// A proposal that fails is either refused, and certainly has no effect, or lost, and has an unknown outcome.
+/// A proposal that fails is either refused, and certainly has no effect, or lost, and has an unknown outcome. One that
+/// has timed out, but whose outcome the host still awaits, stays queued as "overdue". The host is the program that runs
+/// this node, and a waiter is its handle for the request that made a proposal.
 /// </para>
 /// </remarks>
 internal sealed class ProposalForwarder<TWaiter>(
@@ -46,7 +48,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     private IFrameQueue? _queue;
     private long _term;
 
-    // A separate connection for large proposals, and the link that opened it.
+    // A separate connection (a lane) for large proposals, which would delay this member's acknowledgements, and the
+    // link that opened it. No other proposal is sent while a large one is in flight on the lane.
     private IFrameLane? _lane;
     private IPeerLink? _laneOwner;
     private bool _isLargeInFlight;
@@ -105,8 +108,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     public Func<TWaiter, bool>? TryRepeat { get; set; }
 
     /// <summary>
-    /// Called on the apply loop with the proposals whose outcome an installed snapshot may hide. The second argument
-    /// tells whether the repeatable ones keep their place in the queue.
+    /// Called on the apply loop with the proposals that an installed snapshot may include (cover). The second argument
+    /// tells whether those that <c>TryRepeat</c> accepts stay queued, to be sent again.
     /// </summary>
     public Action<IEnumerable<TWaiter>, bool>? OnCovered { get; set; }
 
@@ -230,6 +233,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     {
         Affinity.Require(ThreadRole.Consensus);
         // The timer numbers the proposals from 1: first the completed ones, then the overdue ones, then all others.
+        // With 5 completed and 2 overdue, a result of 8 means that one more has expired, and Abandon considers 3.
         long lastHandled = Completed + _proposals.Overdue;
         long lastExpired = _stall.Sample(lastHandled, Newest, timeout, isPaused, uncommittedBytes + OldestLength);
         bool hasExpired = lastExpired > lastHandled;
@@ -388,6 +392,8 @@ internal sealed class ProposalForwarder<TWaiter>(
         in OutstandingProposal<TWaiter> proposal, long maxEntryBytes, out IProposalCondition? condition)
     {
         condition = null;
+
+        // A proposal gets its sequence number when it is first sent.
         bool wasSent = proposal.Sequence > 0;
         if (!wasSent && _checksWithdrawals && host.IsWithdrawn(proposal.Waiter))
             return ProposalRefusal.Withdrawn;

@@ -1,14 +1,21 @@
 namespace Raft.Storage.Holds;
 
 /// <summary>
-/// The apply loop calls this class before each command (Begin) and after it (Confirm). Begin records the running
-/// command, and tells whether an operator has skipped it. While the leader decides on a skip, this member promises not
-/// to apply that entry, and Confirm then blocks. Commands are identified by EntryPart positions. Thread-safe.
+/// Keeps a command from being applied on one member and skipped on the others. An operator may skip a committed command
+/// that crashes or hangs the process. While the leader decides on that, each member promises not to apply the entry.
+/// Thread-safe.
 /// </summary>
 /// <remarks>
-/// The apply loop stores its position and then reads <see cref="_watchedThrough"/>, without a barrier between the two.
-/// The thread that gives a promise stores that field and then reads the position, and pays for the barrier on all
-/// processors. So at least one of them sees the other's store, and the usual path needs no atomic instruction.
+/// <para>
+/// The apply loop calls Begin, runs the command unless it is skipped, and calls Confirm before anybody can see the
+/// result. A promise blocks Confirm, so it also stops a command that is already running. A command's "position" packs
+/// the index of its entry and its ordinal in that entry into one number, which grows in log order.
+/// </para>
+/// <para>
+/// Confirm and Promise race. Confirm writes <c>_confirmed</c> and then reads <c>_watchedThrough</c>, without a barrier.
+/// Promise writes the latter, issues a process-wide barrier, and reads the former. So at least one of them sees the
+/// other's write, and Confirm usually needs no atomic instruction.
+/// </para>
 /// </remarks>
 internal sealed class ApplyGate
 {
@@ -19,19 +26,22 @@ internal sealed class ApplyGate
     // No entry after this index is skipped or promised.
     private long _watchedThrough;
 
-    // The last command of this run for which Confirm was called. That call may still be blocked.
+    // The position of the last call of Confirm. That call may still be blocked.
     private long _confirmed;
 
-    // The entry of the promise, and the value of _confirmed when it was given.
+    // The index of the entry that must not be applied, or 0; and the value of _confirmed when that was promised.
     private long _promised;
     private long _confirmedBeforePromise;
 
-    /// <summary>Replaced only before the first entry.</summary>
+    /// <summary>
+    /// Records the running command, so that a restart can tell in which one the process died. Set it only before the
+    /// first entry is applied.
+    /// </summary>
     public ApplyMark Mark { get; set; } = new();
 
     public bool IsClosed => _isClosed;
 
-    /// <summary>The last command that this run has applied. The value is frozen during a promise.</summary>
+    /// <summary>The position of the last confirmed command. The value is frozen during a promise.</summary>
     public long Reached
     {
         get
@@ -41,13 +51,14 @@ internal sealed class ApplyGate
         }
     }
 
-    /// <summary>Returns false if the command is skipped.</summary>
+    /// <summary>Records that a command begins. Returns false if it is skipped, and must not run.</summary>
     public bool Begin(long index, int ordinal)
     {
         Mark.Begin(EntryPart.PositionOf(index, ordinal));
         return !IsSkipped(index, ordinal);
     }
 
+    /// <summary>Records that a command has run. Blocks while this member has promised not to apply it.</summary>
     /// <exception cref="OperationCanceledException">The replica has stopped during a promise.</exception>
     public void Confirm(long index, int ordinal)
     {
@@ -91,7 +102,7 @@ internal sealed class ApplyGate
         }
     }
 
-    /// <summary>Closes the mark, and ends a wait for a decision.</summary>
+    /// <summary>Called when the replica stops. A blocked Confirm then throws.</summary>
     public void Close()
     {
         lock (_lock)

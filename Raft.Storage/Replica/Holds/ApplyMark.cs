@@ -3,7 +3,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Raft.Storage.Holds;
 
-/// <summary>What is known about the deaths of a process in one entry.</summary>
+/// <summary>The signs that a log entry has caused the deaths of the process that was applying it.</summary>
 [Flags]
 internal enum Evidence : long
 {
@@ -21,8 +21,10 @@ internal enum Evidence : long
 }
 
 /// <summary>
-/// Records which command is being applied, so that the next run knows in which one the process has ended. Commands
-/// are identified by their <see cref="EntryPart.Position"/>, which grows in the order of the log.
+/// Detects a crash loop that a committed command causes. The mark records which command is being applied, so that the
+/// next run knows in which one the process has died: the "suspect". After two such deaths the member is "held": it
+/// stops applying before that entry, until it may retry or an operator skips the command. Commands are identified by
+/// their <see cref="EntryPart.Position"/>, which grows in the order of the log.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -53,6 +55,8 @@ internal sealed class ApplyMark
     private SafeFileHandle? _file;
 
     private bool _isSavingEnabled;
+
+    // The current mark, and what was last written to the file.
     private Page _page;
     private Page _saved;
     private volatile Task _backgroundSave = Task.CompletedTask;
@@ -97,7 +101,8 @@ internal sealed class ApplyMark
         long lastKnownIndex = Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect));
         mark._lastAtStart = EntryPart.PositionOf(lastKnownIndex, EntryPart.Whole);
 
-        // Without a suspect that stopped it, a killed run may have applied any command of the log.
+        // The file lags behind the apply loop. So unless it names a suspect, a run that did not stop cleanly may have
+        // applied any command of the log.
         bool wasKilled = mark._page.IsOpen != 0;
         if (wasKilled && mark.Suspect == 0)
             mark._page.MayHavePassed = mark._lastAtStart;
@@ -164,6 +169,7 @@ internal sealed class ApplyMark
             SaveInBackground().Wait(SaveTimeout);
     }
 
+    /// <summary>Saves the mark in the background if it has changed. The time is in monotonic milliseconds.</summary>
     public void OnTick(long now)
     {
         if (now < _nextTickAt)
@@ -201,9 +207,10 @@ internal sealed class ApplyMark
         Save();
     }
 
+    /// <summary>Records the command that has been running for long, or 0 if there is none.</summary>
     public void NoteSlow(long position) => _page.SlowAt = position;
 
-    /// <summary>Records the build and its memory. Returns true if they differ from those of the last run.</summary>
+    /// <summary>Records a hash of the build and the memory size. Returns true if the last run had another.</summary>
     public bool RecordEnvironment(long environment) =>
         Interlocked.Exchange(ref _page.Environment, environment) != environment;
 
@@ -278,6 +285,9 @@ internal sealed class ApplyMark
         }
     }
 
+    /// <summary>
+    /// After the file is read: blames the end of the last run on the command that was running, if any.
+    /// </summary>
     private void CountDeath()
     {
         long position = Running;
@@ -309,6 +319,7 @@ internal sealed class ApplyMark
         _page.Evidence |= evidence;
     }
 
+    /// <summary>Whether this death adds to the suspect's count, instead of starting a new count.</summary>
     private bool RepeatsLastDeath(long position, Evidence evidence)
     {
         if (EntryPart.IndexOf(position) == EntryPart.IndexOf(Suspect))

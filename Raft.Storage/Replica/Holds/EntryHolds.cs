@@ -8,9 +8,9 @@ using Raft.Storage.Links;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// The way past an entry that ends or hangs the process. A member that has died twice in the same entry starts
-/// <i>held</i>: it votes and replicates, but applies only the entries before that one. The operator then lets it try
-/// again, has it load the leader's snapshot, or skips the entry on all members.
+/// Lets a cluster recover from a committed entry that crashes or hangs the process. A member that has died twice in the
+/// same entry starts <i>held</i>: it votes and replicates, but applies only the entries before that one. The operator
+/// then lets it try again, has it load the leader's snapshot, or skips the entry on all members.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -20,8 +20,13 @@ namespace Raft.Storage.LowLevel;
 /// it. A member that meets a skip for an entry that it has applied knows that its state is wrong, and reloads it.
 /// </para>
 /// <para>
-/// Before the leader proposes a skip, it polls the members, and each promises not to apply the entry until the skip is
-/// decided. The members communicate through frames of their own, which need neither a login nor the apply loop.
+/// The members use frames of their own, which need neither a login nor the apply loop. A skip takes these steps:
+/// <code>
+/// 1. Report     A member sends its state to the leader, with the operator's request (a Call).
+/// 2. OnPoll     The leader polls all members. Each promises not to apply the entry for now, and reports.
+/// 3. OnSkip     The leader has committed the skip, which ends the promises. Or:
+///    OnAnswer   The leader has refused, and its next poll ends the promises.
+/// </code>
 /// </para>
 /// <para>
 /// Three things can stop a member before an entry: its deaths there, a request to skip that was stored in its files
@@ -117,6 +122,7 @@ public sealed class EntryHolds
 
     private bool HasPromised => _file.Promise.Index != 0;
 
+    /// <summary>Whether this member depends on the leader's polls, which an untroubled cluster does not send.</summary>
     private bool WantsPolls => _held is not null || HasPromised || _call is not null;
 
     /// <summary>What an entry of the log skips; null for any other entry.</summary>
@@ -384,6 +390,7 @@ public sealed class EntryHolds
         CompactSkippedEntries(server);
     }
 
+    /// <summary>Updates <c>Slow</c>, and notifies the host of a change.</summary>
     private void WatchRunningCommand(RaftServer server)
     {
         // Without a leader, a command may merely be waiting for one.
@@ -462,6 +469,7 @@ public sealed class EntryHolds
         return fatal;
     }
 
+    /// <summary>Scans unapplied entries for skips, up to an index or until a budget of bytes is spent.</summary>
     private void ReadAhead(long through, long budget)
     {
         RaftLog log = _replica.Files!.Log!;
@@ -573,7 +581,8 @@ public sealed class EntryHolds
 
     /// <summary>
     /// Whether this member may try again without the operator: no skip is under way, and all evidence against the entry
-    /// is <c>tolerated</c>. A process that is killed for another reason dies in some entry too, most likely a slow one.
+    /// is <c>tolerated</c>. The deaths alone prove little, because a process that is killed from outside is often in
+    /// the middle of some entry too, most likely a slow one.
     /// </summary>
     private bool MayRetryByItself(Evidence tolerated) => Mark.IsHeld && (Mark.Evidence & ~tolerated) == Evidence.None
         && _call is null && !HasPromised && _file.Requested is null;

@@ -3,7 +3,10 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Raft.Storage.LowLevel;
 
-/// <summary>One of the commands that share a log entry, or the whole entry.</summary>
+/// <summary>
+/// One of the commands that share a log entry, or the whole entry. It names what a member is stuck in, or what an
+/// operator skips.
+/// </summary>
 /// <param name="index">The entry's index.</param>
 /// <param name="ordinal">The command's place in the entry, from 0 to 254; or <see cref="Whole"/>.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -22,7 +25,10 @@ public sealed class EntryPart(long index, int ordinal)
     /// <summary>The command's place in the entry, or <see cref="Whole"/>.</summary>
     public int Ordinal => ordinal;
 
-    /// <summary>Both numbers in one word, which grows in the order of application. 0 stands for no part.</summary>
+    /// <summary>
+    /// The index times 256, plus the ordinal, so that positions compare in log order. In entry 2, command 1 has the
+    /// position 513, and the whole entry ranges from 512 (<c>Start</c>) to 767. 0 stands for no part.
+    /// </summary>
     internal long Position => PositionOf(index, ordinal);
 
     /// <summary>The position of the first command that this includes.</summary>

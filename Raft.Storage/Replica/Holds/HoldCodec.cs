@@ -4,32 +4,42 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Holds;
 
 /// <summary>
-/// The leader's question to all members, which it repeats while any of them is held before an entry, or has promised
-/// not to apply one.
+/// The leader's request for a <c>HoldReport</c> from every member. A member is "held" if it has stopped applying before
+/// an entry that crashes or hangs it. An operator may then have all members skip that entry, but each must first
+/// promise not to apply it. The leader repeats the poll while any member is held or bound by a promise.
 /// </summary>
 /// <param name="Term">The leader's term.</param>
-/// <param name="Round">Grows within the term whenever <paramref name="Promise"/> is set anew.</param>
+/// <param name="Round">Orders the polls. It grows when the leader starts or stops asking for a promise.</param>
 /// <param name="DecidedThrough">Every skip that was proposed before this round is at or before this index, or will
 /// never be committed. A member acts on the poll only once it has seen the log that far.</param>
 /// <param name="Promise">The entry that members must not apply; 0 releases them.</param>
 /// <param name="Applied">The leader's applied index.</param>
 internal readonly record struct HoldPoll(long Term, long Round, long DecidedThrough, long Promise, long Applied);
 
-/// <summary>An operator's request to skip an entry. The default value stands for none.</summary>
+/// <summary>
+/// An operator's request to skip an entry. A forced one goes ahead even if a member is unreachable, or applied the
+/// entry before a restart. The default value stands for none.
+/// </summary>
 internal readonly record struct SkipRequest(long Id, long Index, bool IsForced);
 
-/// <summary>A member's state, for its leader. Positions are those of <see cref="EntryPart.Position"/>.</summary>
+/// <summary>
+/// A member's state, for its leader. An entry can contain several commands, so a command is given by its
+/// <see cref="EntryPart.Position"/>, which packs the entry's index and the command's ordinal into one number.
+/// </summary>
 internal readonly record struct HoldReport
 {
     public required long Term { get; init; }
 
-    /// <summary>The round whose promise the member keeps; 0 if it has none in this term.</summary>
+    /// <summary>The round of the last poll that the member has acted on; 0 if there was none in this term.</summary>
     public required long Round { get; init; }
 
     /// <summary>The last command that its present state includes, whether applied or loaded.</summary>
     public required long Reached { get; init; }
 
-    /// <summary>The last command that it has applied in this run or an earlier one, as far as it knows.</summary>
+    /// <summary>
+    /// The last command that it is known to have applied in any run. This exceeds <c>Reached</c> while a restarted
+    /// member replays its log.
+    /// </summary>
     public required long Passed { get; init; }
 
     /// <summary>The command at which it is held, or which it is applying; otherwise 0.</summary>
@@ -40,12 +50,16 @@ internal readonly record struct HoldReport
     /// <summary>Whether it is held, keeps a promise, or awaits the answer to its request.</summary>
     public required bool WantsPolls { get; init; }
 
+    /// <summary>Whether it asks for the leader's snapshot, to get past the entry without applying it.</summary>
     public required bool WantsSnapshot { get; init; }
 
     public required SkipRequest Request { get; init; }
 }
 
-/// <summary>The leader's answer to a <see cref="SkipRequest"/> that adds no entry to the log.</summary>
+/// <summary>
+/// The leader's reply to a <see cref="SkipRequest"/> that it refuses, or whose command is skipped already.
+/// <c>Member</c> is the node that has caused a refusal, or 0.
+/// </summary>
 internal readonly record struct SkipAnswer(long RequestId, SkipOutcome Outcome, int Member);
 
 /// <summary>

@@ -9,10 +9,12 @@ namespace Raft.Storage.Holds;
 /// under the consensus lock.
 /// </summary>
 /// <remarks>
-/// A held member has stopped applying at an entry. The leader sends polls, and the members answer with reports.
-/// A skip is proposed only after every member has promised not to apply the entry, and has reported that it has not
-/// done so before. The polls keep asking for that promise until the skip is committed or refused. A new leader polls
-/// only after it has committed an entry of its own term, which settles every skip of its predecessors.
+/// A held member has stopped applying before a committed entry that crashes or hangs it. A skip is a later entry that
+/// makes all members omit that entry, or one of its commands. The leader sends polls, and the members answer with
+/// reports. A skip is proposed only after every member has promised not to apply the entry, and has reported that it
+/// has not done so before. A forced skip disregards unreachable members, and what was applied only before a restart.
+/// The polls keep asking for the promise until the skip is committed or refused. A new leader polls only after it has
+/// committed an entry of its own term, which settles every skip of its predecessors.
 /// </remarks>
 internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, IHoldHost host, IPeerLinks links)
 {
@@ -135,7 +137,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
         _round++;
     }
 
-    /// <summary>A member that is too old for polls is never held, so a held leader hands over to it.</summary>
+    /// <summary>
+    /// Polls all members that apply entries, including this one. A member whose release has no polls is never held, so
+    /// a held leader tries to transfer leadership to it instead.
+    /// </summary>
     private void Poll(RaftServer server)
     {
         _isPollWanted = false;
@@ -261,12 +266,14 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
             server.SendSnapshot(member);
     }
 
+    /// <summary>Whether this leader is held, and the other member is not, or only at a later entry.</summary>
     private bool IsHeldEarlierThan(in HoldReport other) =>
         ownHolds.Held is { } held && (!other.IsHeld || EntryPart.IndexOf(other.Current) > held.Index);
 
     private static IEnumerable<int> MembersWithState(RaftServer server) => server.Configuration.Members
         .Where(static member => member.Role != MemberRole.Witness).Select(static member => member.Id);
 
+    /// <summary>The request to skip that is being decided.</summary>
     private sealed class Attempt(int requester, SkipRequest request, long deadline)
     {
         public int Requester => requester;

@@ -5,8 +5,10 @@ using Raft.Core;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// What <see cref="EntryHolds"/> needs from a program. Its methods are called under the consensus lock. The program's
-/// apply loop must call <see cref="ApplyLoop.BeginCommand"/> for each command.
+/// What <see cref="EntryHolds"/> needs from a program to recover from a committed entry that crashes or hangs it. A
+/// member that has died twice in one entry is "held": it stops applying before that entry. An operator can then make
+/// all members skip the entry. The methods are called under the consensus lock. The program's apply loop must call
+/// <see cref="ApplyLoop.BeginCommand"/> for each command.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
@@ -19,7 +21,8 @@ public interface IHoldHost
     byte SkipEntryKind { get; }
 
     /// <summary>
-    /// A hash of the program's build and memory size. A held member tries once more when this has changed.
+    /// A hash of the program's build and memory size. A held member tries the entry once more when this has changed,
+    /// because a fix or more memory may let it succeed.
     /// </summary>
     long Environment { get; }
 
@@ -32,7 +35,10 @@ public interface IHoldHost
     /// <summary>Whether another member runs a release that can skip entries.</summary>
     bool IsSupportedBy(int member);
 
-    /// <summary>Shows a committed entry that is not delivered yet, because an earlier entry may wait for it.</summary>
+    /// <summary>
+    /// Previews a committed entry that the apply loop has not reached. A running command may be waiting for this entry,
+    /// as a long script waits for the leader's decision to continue. Do not apply the entry here.
+    /// </summary>
     void OnLookAhead(in LogEntry entry);
 
     /// <summary><see cref="EntryHolds.Held"/> or <see cref="EntryHolds.Slow"/> has changed.</summary>

@@ -53,8 +53,13 @@ public interface IMembershipHost
     /// <returns>False, without a callback, if no leader is known.</returns>
     bool CatchUp(Action<bool> done);
 
-    /// <summary>On the leader: returns why these members must not become the cluster's voters, or null.</summary>
-    /// <param name="voters">The members as they are before the change. A node that is joining has the id 0.</param>
+    /// <summary>
+    /// Lets the program veto a change of voters on the leader. Returns the reason, or null to allow it.
+    /// </summary>
+    /// <param name="voters">
+    /// The members that would vote after the change. Their properties, such as <c>IsVoter</c>, still have the values
+    /// from before it. A node that is joining has the id 0.
+    /// </param>
     Task<string?> CheckVotersAsync(IReadOnlyList<Member> voters) => Task.FromResult<string?>(null);
 
     /// <summary>Stops the node, because a background task has failed.</summary>

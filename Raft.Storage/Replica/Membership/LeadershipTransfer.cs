@@ -66,7 +66,10 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         return target == server.NodeId ? "invalid node id" : null;
     }
 
-    /// <summary>A transfer that cannot succeed would pause writes, or depose a leader that serves reads.</summary>
+    /// <summary>
+    /// Returns why no successor could be elected now, or null. A member with a stalled disk answers heartbeats, but
+    /// cannot save a vote. A futile transfer would pause writes, or depose a leader that still serves reads.
+    /// </summary>
     private string? CheckDisks(RaftServer server, int target)
     {
         Acknowledgers acknowledgers = context.Replica.Acknowledgers;
@@ -79,6 +82,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         return acknowledgers.CanElect(server) ? null : "no majority acknowledges entries: a disk may have stalled";
     }
 
+    /// <summary>Stops the program's leader-only work first, so that it ends before the successor's begins.</summary>
     private async Task<string?> PauseAndRunAsync(LeaderWork work, int target, TimeSpan catchUpTimeout)
     {
         // Do not interrupt the work for a transfer that cannot begin.
@@ -96,6 +100,9 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         }
     }
 
+    /// <summary>
+    /// Starts the transfer and waits for a new leader. Returns null on success; otherwise the reason.
+    /// </summary>
     private async Task<string?> RunAsync(int target, TimeSpan catchUpTimeout = default)
     {
         Completion<int> elected = new();

@@ -6,7 +6,8 @@ namespace Raft.Storage.Membership;
 /// <summary>
 /// Checks on the leader that voters can safely be removed, demoted or replaced. A majority of the remaining voters must
 /// be able to acknowledge; otherwise nothing could be committed any more, not even an entry that reverts the change.
-/// The host may object too.
+/// The hosting program may object too. <c>gaining</c> and <c>losing</c> are the ids of the members that gain and lose a
+/// vote, and <c>round</c> is the round of heartbeats that was started for this check.
 /// </summary>
 /// <remarks>
 /// A machine that has just failed still looks healthy, and its last replies may be in flight. So only replies to a new
@@ -19,6 +20,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
     private readonly DiskSurvey _disks = new(context.Replica);
     private readonly long _began = Platform.Timestamp;
 
+    /// <summary>Whether one of the voters after the change can be counted on to acknowledge entries.</summary>
     private enum Finding
     {
         /// <summary>Not known yet.</summary>
@@ -28,6 +30,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         BadDisk,
     }
 
+    /// <summary>Checks that one member can lose its vote.</summary>
     /// <returns>The reason to refuse the change. Null if the change is safe, or if this node no longer leads.</returns>
     public static Task<string?> RunAsync(MembershipContext context, int nodeId) => RunAsync(context, [], [nodeId]);
 
@@ -93,8 +96,8 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
 
         if (gaining.Contains(id))
         {
-            // Do not object to a successor that does not answer. Raft itself refuses that change, in a way that lets
-            // the request be repeated.
+            // Count a new voter even if it does not answer. Raft itself then refuses the change, with a result that
+            // makes the sender retry.
             if (!IsInContact(server, peer))
                 return Finding.Acknowledges;
         }
@@ -117,8 +120,8 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         null => Finding.Open,
         DiskState.Healthy => Finding.Acknowledges,
 
-        // A member with a full disk can still commit the change, which makes nothing worse unless a healthy voter
-        // leaves.
+        // A member with a full disk still acknowledges, but writes that add data are refused if the majority depends on
+        // it. So it counts only if no healthy voter leaves, because the change then makes nothing worse.
         DiskState.Full when !losing.Any(voter => IsHealthy(server, voter)) => Finding.Acknowledges,
         _ => Finding.BadDisk,
     };

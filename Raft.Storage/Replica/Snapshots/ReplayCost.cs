@@ -4,19 +4,24 @@ namespace Raft.Storage.Driver;
 /// Decides when the log since the last snapshot would take too long to replay. The log's size does not show that,
 /// because a short entry can take seconds. Without this rule, the time of a restart would grow with the node's age.
 /// </summary>
-/// <remarks><see cref="IsTooHigh"/> may be read by any thread. Only one snapshot is taken at a time.</remarks>
+/// <remarks>
+/// A replay is assumed to take as long as applying the entries did. For example, after a snapshot that took 2 s, the
+/// next is due once the later entries have taken 20 s to apply.
+/// <see cref="IsTooHigh"/> may be read by any thread. Only one snapshot is taken at a time.
+/// </remarks>
 internal sealed class ReplayCost(ApplyLoop loop, TimeProvider time)
 {
-    // The log may take this many times as long as a snapshot, so that snapshots add at most a tenth to the work.
+    // A replay may take this many times as long as a snapshot, so that snapshots add at most a tenth to the work.
     private const int SnapshotFactor = 10;
 
-    // For the cost of a snapshot that this process has loaded, and not written.
+    // Estimates the time to write a snapshot that this process has only loaded, and so could not measure.
     private const double AssumedBytesPerSecond = 32 * 1024 * 1024;
 
     private static readonly TimeSpan MinLimit = TimeSpan.FromSeconds(5);
 
-    // The time of the latest capture, and the apply loop's two running totals then: how long it has spent applying
-    // entries, and how long slices of snapshots have waited for it.
+    // When the latest snapshot began, and two running totals of the apply loop then. InEntries is the time spent
+    // applying entries. A snapshot may be serialized in slices between entries, and SliceDelay is the part of that time
+    // during which a slice had to wait.
     private (long At, TimeSpan InEntries, TimeSpan SliceDelay) _capture;
 
     // The loop's total time in entries at which the next snapshot is due.

@@ -10,8 +10,13 @@ internal enum SnapshotUrgency
     /// <summary>Only to shorten a restart, or at the host's request. It waits like <see cref="InTurn"/>.</summary>
     Optional,
 
-    /// <summary>For the log's size, once the leader permits it (<see cref="SnapshotRotation"/>).</summary>
+    /// <summary>
+    /// The log is too large, but the snapshot can wait for this member's turn. Saving slows a member down, so the
+    /// leader permits one at a time (<see cref="SnapshotRotation"/>).
+    /// </summary>
     InTurn,
+
+    /// <summary>The log is so large that the snapshot must not wait for a turn.</summary>
     Immediate,
 }
 
@@ -107,12 +112,13 @@ internal sealed class SnapshotSchedule(
     public bool MayRetry() => ConsecutiveFailures == 0 || Now > Volatile.Read(ref _retryAt)
         || format.MaxSnapshotBytes < _stateSizeAtFailure / 16 * 15;
 
+    /// <summary>Called periodically. It also lowers the baseline of the log's growth after a compaction.</summary>
     public SnapshotUrgency GetUrgency()
     {
         if (!replica.IsStarted || loop.AppliedIndex <= Volatile.Read(ref _latestIndex))
             return SnapshotUrgency.None;
 
-        // The old snapshot and log of a diverged node may be right, so keep them.
+        // This node's state differs from the majority's. Its old snapshot and log may still be right, so keep them.
         if (replica.Digests.IsDiverged)
             return SnapshotUrgency.None;
 
@@ -158,7 +164,7 @@ internal sealed class SnapshotSchedule(
     private SnapshotUrgency UrgencyBySize(long size)
     {
         // SpaceForLog is the log's share of the disk, and LogLimit is the configured size, capped at that share.
-        // So limit <= urgentSize <= hardLimit.
+        // So limit <= urgentSize <= hardLimit. With a limit of 100 MB on a large disk, they are 100, 150 and 400 MB.
         long limit = replica.Disk.LogLimit;
         if (size <= limit || !MayRetry())
             return SnapshotUrgency.None;
@@ -191,9 +197,9 @@ internal sealed class SnapshotSchedule(
         server => server.IsSendingSnapshot || (size > replica.Disk.LogLimit / 2 && IsReaderLagging()), false);
 
     /// <summary>
-    /// Within a step: whether a reader needs more entries than compaction is likely to keep. The exact bound is in
-    /// bytes: half of the log's limit (<see cref="SnapshotManager.RetainAfter"/>). This method only counts entries, and
-    /// uses a third of those now in the log as a rough estimate of that bound.
+    /// Under the consensus lock: whether a reader needs more entries than compaction is likely to keep. The exact bound
+    /// is in bytes: half of the log's limit (<see cref="SnapshotManager.RetainAfter"/>). This method only counts
+    /// entries, and uses a third of those now in the log as a rough estimate of that bound.
     /// </summary>
     private bool IsReaderLagging()
     {

@@ -5,10 +5,13 @@ using System.Globalization;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// A note of the snapshot file that a node has written last. It lets the node notice that an operator has copied
-/// another one back, and tells a tool the file's name. It is advice only: it is not synced, and may be missing or old.
+/// A small file that describes a node's latest snapshot. It lets the node notice at startup that an operator has copied
+/// a backup over the snapshot, and tells tools the snapshot's file name. It is only a hint: it is not synced, and may
+/// be missing or out of date.
 /// </summary>
-/// <remarks>It has four lines: the cluster id, and the snapshot's last index, time in ticks, and name.</remarks>
+/// <remarks>
+/// It has four lines: the cluster id, and the snapshot's last index, modification time in ticks, and file name.
+/// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
 public static class SnapshotStamp
@@ -33,8 +36,8 @@ public static class SnapshotStamp
         if (lastIndex != stamp.Index)
             return lastIndex < stamp.Index;
 
-        // A copy of the newest snapshot differs only in its time. The stamp was given the snapshot's time, so if its
-        // own has changed too, the whole directory was copied.
+        // A copy of the newest snapshot differs only in its modification time. Write gives both files the same one. If
+        // only the snapshot's has changed, it was copied back. If both have, the whole directory was copied.
         return File.GetLastWriteTimeUtc(Path.Combine(files.Path, FileName)).Ticks == stamp.Ticks
             && File.GetLastWriteTimeUtc(files.Snapshots.Path).Ticks != stamp.Ticks;
     }

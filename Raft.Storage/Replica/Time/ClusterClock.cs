@@ -8,7 +8,7 @@ namespace Raft.Storage.LowLevel;
 /// Cluster time (the timestamp of the latest entry) never decreases. It can therefore be ahead of this leader's wall
 /// clock, if an earlier leader's clock was fast or the clocks were set back. If cluster time then stalled until the
 /// wall clock caught up, nothing would expire and no timer would fire. Instead, cluster time advances at half speed
-/// until the wall clock reaches it.
+/// until the wall clock reaches it. For example, a lead of 10 s is gone after 20 s.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]
@@ -17,9 +17,9 @@ public sealed class ClusterClock
     private readonly Func<long> _wallClock;
     private readonly Func<long> _elapsed;
 
-    // A mark is the point from which cluster time advances at half speed. One that was set as a follower is never used
-    // for an entry's timestamp. It may be ahead of what a later leader has stamped, and time would then jump forward
-    // when this node is elected.
+    // A mark is the point from which cluster time advances at half speed. Each role has its own, and only the leader's
+    // is used for timestamps. A follower's mark may run ahead of what a later leader has stamped, so using it would
+    // make time jump forward when this node is elected.
     private volatile Mark? _ofLeader;
     private volatile Mark? _ofFollower;
     private long _term;
@@ -35,7 +35,10 @@ public sealed class ClusterClock
     /// <summary>The timestamp for a new entry, in Unix milliseconds.</summary>
     public long Now => Advance(_ofLeader, _wallClock());
 
-    /// <summary>Like <see cref="Now"/>, but a follower also considers the entries that it has applied.</summary>
+    /// <summary>
+    /// The current cluster time, as far as this node can tell. On a leader it equals <see cref="Now"/>. On a follower
+    /// it also follows the timestamps of applied entries, if they are ahead of the wall clock.
+    /// </summary>
     public long Estimate => Advance(_ofLeader ?? _ofFollower, _wallClock());
 
     /// <summary>
@@ -64,7 +67,7 @@ public sealed class ClusterClock
     /// <summary>Called periodically on a follower, with the time and the term of the last applied entry.</summary>
     internal void OnFollowerTick(long clusterTime, long term)
     {
-        // A new term replaces the mark even by an earlier one. The old mark has advanced while the log was idle, but a
+        // In a new term, the estimate may have to go back. It has kept advancing while the log was idle, whereas the
         // new leader continues from the time of the last entry.
         long now = _wallClock();
         if (term != _term || clusterTime > Advance(_ofFollower, now))

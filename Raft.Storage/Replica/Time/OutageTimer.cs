@@ -10,11 +10,16 @@ internal sealed class OutageTimer(TimeProvider time)
     private long _sampledAt = time.Milliseconds();
     private bool _hasTimedOut;
 
+    /// <summary>The length of the current outage; zero if there is none.</summary>
     public TimeSpan Elapsed => TimeSpan.FromMilliseconds(Volatile.Read(ref _elapsed));
 
+    /// <summary>Called when a request has timed out. That begins an outage even if a leader is reachable.</summary>
     public void OnTimedOut() => _hasTimedOut = true;
 
-    /// <summary>Ends the outage at the next tick, unless proposals are still overdue: a read needs no disk.</summary>
+    /// <summary>
+    /// Called when a read index is confirmed. The outage ends at the next tick, unless proposals are still overdue. A
+    /// read needs no disk, so its success does not prove that writes can commit.
+    /// </summary>
     public void OnReadConfirmed() => _hasTimedOut = false;
 
     /// <summary>Called when a proposal of this member is committed.</summary>
@@ -25,7 +30,8 @@ internal sealed class OutageTimer(TimeProvider time)
     }
 
     /// <summary>
-    /// Advances the timer. The time that a member with a leader spends applying its backlog does not count.
+    /// Advances the timer. <c>timeout</c> is the request timeout, and a proposal is overdue if it still waits after
+    /// that. The time that a member with a leader spends applying its backlog (<c>isApplyLagging</c>) does not count.
     /// </summary>
     public void OnTick(TimeSpan timeout, bool reachesLeader, bool isAnyOverdue, bool isApplyLagging)
     {

@@ -40,11 +40,14 @@ internal enum PeerFrame : byte
     /// <summary>A member whose state differs from the majority's asks the leader for a snapshot.</summary>
     ReloadWanted = 24,
 
-    /// <summary>Measures how quickly a member answers, and carries the sender's findings.</summary>
+    /// <summary>Measures how quickly a member answers, and carries the sender's findings on slow members.</summary>
     Echo = 25,
     EchoReply = 26,
 
-    /// <summary>The leader asks whether a member is held, or for its promise not to apply an entry.</summary>
+    /// <summary>
+    /// The leader asks whether a member has stopped before an entry that crashes it (is held), or for its promise not
+    /// to apply an entry that an operator wants to skip.
+    /// </summary>
     HoldPoll = 28,
     HoldReport = 29,
 
@@ -102,6 +105,13 @@ internal enum PeerFrame : byte
 /// Some frames also carry the sender's status: its wall clock, its flags, or the "snapshot permit", which names the
 /// node that may save a snapshot now. The Read methods leave the reader at the status, for their caller. They therefore
 /// only peek at the fields of Raft that follow it.
+/// <code>
+/// frame            status                 fields of Raft after the status
+/// VoteReply        wall clock
+/// AppendRequest    snapshot permit        QuietFor, Announced
+/// AppendReply      wall clock, flags      RunId, Lease
+/// ReadIndexReply   the leader's time
+/// </code>
 /// </remarks>
 internal static class PeerCodec
 {

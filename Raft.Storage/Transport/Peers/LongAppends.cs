@@ -12,6 +12,14 @@ namespace Raft.Storage.Links;
 /// leader would send everything again. So until every large append is answered, later appends follow on the lane. For
 /// each append on the lane, the main connection carries a heartbeat instead. That heartbeat names an entry before the
 /// unanswered large appends as its previous entry, so the follower can accept it before they arrive.
+/// For example, if entry 8 is large:
+/// <code>
+/// event                  lane       main connection
+/// Raft sends 8           entry 8    heartbeat after entry 7
+/// Raft sends 9           entry 9    heartbeat after entry 7
+/// both are acknowledged
+/// Raft sends 10                     entry 10
+/// </code>
 /// </para>
 /// <para>
 /// Heartbeats are also sent over the lane. If the acknowledgement of the large append is lost, the reply to such a
@@ -40,7 +48,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     // The last large entry that was sent. None once it is acknowledged or rejected, or the lane is replaced.
     private EntryId _largeAppendEnd;
 
-    // The term in which the peer was told to campaign after the large appends; 0 if it never was.
+    // The term in which TryFollow sent the peer a TimeoutNow, which makes it this leader's successor; 0 if none.
     private long _handedOverIn;
 
     /// <summary>Whether a large append is in flight: sent, not yet answered, and its lane still open.</summary>

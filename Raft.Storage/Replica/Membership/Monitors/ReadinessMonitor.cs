@@ -9,7 +9,8 @@ namespace Raft.Storage.LowLevel;
 /// <param name="Role">The node's role; null outside a cluster.</param>
 /// <param name="NotReadyReason">
 /// Null if the node is ready; otherwise one word: uninitialized, removed, joining, loading, held, electing,
-/// disconnected, stalled, behind or slow.
+/// disconnected, stalled, behind or slow. A held node has stopped before an entry that crashes or hangs it. A stalled
+/// one has a stuck apply loop, one that is behind has yet to catch up, and a slow one serves more slowly than the rest.
 /// </param>
 /// <param name="WasRecentlyReady">
 /// Whether the node was ready within about the last request timeout. A load balancer uses this to keep a node through a
@@ -46,6 +47,8 @@ internal sealed class ReadinessMonitor
     private long _setbacksWhenCaughtUp = NotCaughtUp;
     private volatile bool _isPastStartup;
     private volatile bool _isStalled;
+
+    // For how long the apply loop has run one work item, and for how long it has applied no entry of its backlog.
     private Progress _itemProgress;
     private Progress _entryProgress;
 
@@ -167,7 +170,8 @@ internal sealed class ReadinessMonitor
         ApplyLoop loop = _context.Replica.Loop;
         long applied = loop.AppliedIndex;
 
-        // The two sums are only watched for change. An entry with several commands reports progress after each.
+        // An entry with several commands reports progress after each. Adding the count of these reports makes both sums
+        // change during such an entry, so that it is not taken for a stall. Their values mean nothing.
         long reports = loop.ProgressReports;
         long itemStall = _itemProgress.Sample(loop.RunningItem + reports); // the sum is null while the loop is idle
         bool hasBacklog = applied < server.Cursors.Committed;

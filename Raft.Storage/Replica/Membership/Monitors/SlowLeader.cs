@@ -5,7 +5,8 @@ using Raft.Storage.Limping;
 namespace Raft.Storage.Membership;
 
 /// <summary>
-/// Hands the leadership over when a majority finds this node slow (<see cref="LeaderReplacement"/>).
+/// Transfers leadership when a majority finds that this leader "limps": it responds, but more slowly than the others.
+/// The detector decides when that is due (<see cref="LeaderReplacement"/>), and this class carries it out.
 /// </summary>
 internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer transfer, CancellationToken stopping)
 {
@@ -15,7 +16,7 @@ internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer t
 
     private LimpDetector Detector => context.Replica.Limping;
 
-    /// <summary>Call at each tick.</summary>
+    /// <summary>Call at each tick. Passes the current option to the detector, and starts a transfer if due.</summary>
     public void Check()
     {
         Detector.IsReplacementEnabled = context.Options.ReplacesSlowLeader;
@@ -35,7 +36,7 @@ internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer t
             if (work is not null)
                 await work.PauseAsync().ConfigureAwait(false);
 
-            // New proposals wait while the successor receives the backlog, but not until they time out.
+            // Proposals wait while the successor catches up. It gets half of their timeout, so that they do not expire.
             int successor = Detector.IsHandOverDue ? context.Read(FindSuccessor, 0) : 0;
             if (successor > 0)
                 await transfer.TransferAsync(successor, context.Options.RequestTimeout / 2).ConfigureAwait(false);
@@ -50,8 +51,9 @@ internal sealed class SlowLeader(MembershipContext context, LeadershipTransfer t
     }
 
     /// <summary>
-    /// The best successor, or 0. A correct clock counts first, because a leader with a wrong one would resign again.
-    /// Then the longest log wins.
+    /// The best successor, or 0. It must have lost no data, and must belong to the majority that finds this leader
+    /// slow. A correct clock (offset 0) counts first, because a leader with a wrong one would resign again. Then the
+    /// longest log wins.
     /// </summary>
     private int FindSuccessor(RaftServer server) => server.Status().Peers
         .Where(peer => !peer.IsWiped && !peer.HasForgotten && Detector.IsSuccessor(peer.Id))
