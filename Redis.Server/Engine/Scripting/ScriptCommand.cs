@@ -6,9 +6,13 @@ namespace Redis.Server.Engine.Scripting;
 internal delegate bool ScriptReadPredicate(Scripts scripts, CommandArgs args);
 
 /// <summary>
-/// A command that runs a script, such as EVAL or FCALL. A call that may write goes through the log. A call that is
-/// known to be read-only runs as a read, without a log entry. It is either declared read-only, by an _RO command or
-/// the no-writes flag of a loaded script (<c>isDeclaredRead</c>), or inferred to be (<c>IsInferredRead</c>).
+/// A command that runs a script, such as EVAL or FCALL. Its syntax is <c>name script numkeys [key ...] [arg ...]</c>,
+/// hence the arity -3 and the key count at position 2. A call goes through the log unless it is known to be read-only,
+/// in one of two ways:
+/// <list type="bullet">
+/// <item>Declared (<c>isDeclaredRead</c>): by an _RO command, or by the no-writes flag of a loaded script.</item>
+/// <item>Inferred (<c>IsInferredRead</c>): the script's source shows that it calls only read commands.</item>
+/// </list>
 /// </summary>
 internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHandler handler,
     ScriptReadPredicate isDeclaredRead, KeyFlags keys)
@@ -33,8 +37,9 @@ internal sealed class ScriptCommand(string name, CommandFlags flags, CommandHand
     public bool IsReadStateDependent { get; init; }
 
     /// <summary>
-    /// Whether a declaration exempts this call from CLIENT PAUSE WRITE. The no-writes shebang of an uncached script
-    /// counts too. Such a call is not a read, because it needs a log entry for every replica to cache the script.
+    /// Whether this call may run during CLIENT PAUSE WRITE, which requires that it is declared read-only. That includes
+    /// the first EVAL of a script with "#!lua flags=no-writes", although IsRead is false for it: that call needs a log
+    /// entry, so that every replica caches the script.
     /// </summary>
     public bool RunsDuringWritePause(Scripts scripts, CommandArgs args) =>
         isDeclaredRead(scripts, args) || (Has(CommandTraits.TakesScriptSource) && DeclaresNoWrites(args[1]));

@@ -19,8 +19,9 @@ namespace Redis.Server.Engine.Scripting;
 /// "shortcuts", which are library functions that take fewer instructions.
 /// </para>
 /// <para>
-/// An unmetered engine switches these features before each script. From <see cref="GroupVersion.ScriptCosts"/> on, a
-/// new, "metered" instance takes over, which charges each operation by its cost, and has all three on from the start.
+/// Before <see cref="GroupVersion.ScriptCosts"/>, the engine is "unmetered": it counts all Lua instructions alike, and
+/// switches these features on or off before each script. From that version on, a new, "metered" instance takes over. It
+/// charges each operation by the data that it processes, and has all three features on from the start.
 /// </para>
 /// </remarks>
 internal sealed class ScriptEngine : IDisposable
@@ -63,13 +64,14 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _scriptEnvironment;
     private readonly int _functionEnvironment;
 
-    // Entry points, which run compiled code.
+    // Entry points, which run compiled code: an EVAL script; the top-level code of a library; that code and then one of
+    // its functions; and the same for a library that is reduced to the part that the function needs.
     private readonly int _startScript;
     private readonly int _startLibrary;
     private readonly int _startFunction;
     private readonly int _startPart;
 
-    // Functions that turn a loaded chunk into a callable script.
+    // Functions that pass the translator's helpers to a loaded chunk, which then returns the script as a function.
     private readonly int _instantiate;
     private readonly int _instantiatePortable;
 
@@ -79,6 +81,7 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int _toggleShortcuts;
     private bool _hasShortcuts;
 
+    // The environment for code that the running script compiles with loadstring.
     private int _loadstringEnvironment;
 
     // One Lua table for each situation.
@@ -231,7 +234,8 @@ internal sealed class ScriptEngine : IDisposable
     {
         LuaOutcome outcome = RunLibrary(library, isRequested, _context.Version, out error);
 
-        // The shortcuts change instruction counts, and nothing records whether a restored library first ran with them.
+        // A restored library has kept within the limits before, but nothing records whether it ran with the shortcuts,
+        // which change instruction counts. So if it is stopped now, try the other setting.
         if (!isRequested && outcome == LuaOutcome.Stopped && !IsMetered)
             outcome = RunLibrary(library, isRequested, VersionWithShortcutsToggled, out error);
 
@@ -283,8 +287,8 @@ internal sealed class ScriptEngine : IDisposable
         lua.PushReference(entryPoint);
         lua.PushReference(_math.IsPortable && _portableVariants.TryGetValue(code, out int variant) ? variant : code);
 
-        // An unmetered engine must keep an old flaw: what a function loads gets the environment of scripts, with the
-        // KEYS and ARGV of this node's last script.
+        // In an unmetered engine, code that a function compiles with loadstring gets the environment of EVAL scripts,
+        // with the KEYS and ARGV of this node's last script. That is a flaw, but old log entries must run unchanged.
         _loadstringEnvironment = IsMetered && entryPoint != _startScript ? _functionEnvironment : _scriptEnvironment;
     }
 
@@ -335,7 +339,10 @@ internal sealed class ScriptEngine : IDisposable
         // version on.
         _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.ScriptResultLimit;
         _machine.MeasureBufferLimit = _measureBufferLimit;
-        _machine.StopsByErrors = _hasShortcuts; // only their xpcall runs a script's handler where it can be stopped
+
+        // Stopping a script by raising errors is safe only with the xpcall of Shortcuts.lua. The prelude's xpcall would
+        // run the script's error handler where it cannot be stopped.
+        _machine.StopsByErrors = _hasShortcuts;
         _machine.ChargesActualWork = IsMetered && _context.Version >= GroupVersion.ActualWork;
         _redis.Begin(run);
         _json.Begin();
@@ -384,6 +391,10 @@ internal sealed class ScriptEngine : IDisposable
         lua.Pop();
     }
 
+    /// <summary>
+    /// Runs the entry point that PushEntryPoint has pushed, and writes the reply. The given number of arguments is
+    /// already on the stack, and the tables KEYS and ARGV are added to them.
+    /// </summary>
     private void Execute(LuaThread lua, int arguments, string name, bool isFunction, ScriptRun run, CommandArgs args,
         int keys)
     {
@@ -569,7 +580,7 @@ internal sealed class ScriptEngine : IDisposable
         return 1;
     }
 
-    // The source of a loaded chunk may be its whole text.
+    /// <summary>Charges for locating an error. The chunk name counts, since it may be a whole source text.</summary>
     private void ChargeLocation(LuaLocation? location, int messageLength) =>
         _machine.Spend(LocationCost + ((location?.Source.Length ?? 0) + (long)messageLength) / 2);
 

@@ -36,9 +36,10 @@ internal sealed class Scripts : IDisposable
     public FunctionLibraries Libraries { get; }
 
     /// <summary>
-    /// The Lua engine for the current group version, created on first use. It is replaced when the version crosses
-    /// ScriptCosts, from which on engines are "metered". That invalidates all references to compiled code, so read this
-    /// property before using any such reference.
+    /// The Lua engine for the current group version. Reading this property creates the engine on first use, and
+    /// replaces it when the version crosses ScriptCosts. From that version on, an engine is "metered": it charges each
+    /// operation by its cost. Replacing the engine invalidates all references to compiled code, so read this property
+    /// before using such a reference.
     /// </summary>
     public ScriptEngine Engine
     {
@@ -67,7 +68,10 @@ internal sealed class Scripts : IDisposable
 
     public static Scripts Of(CommandContext context) => context.State.Parts.Get(static owner => new Scripts(owner));
 
-    /// <summary>Compiles the script if necessary. Returns its Lua registry reference, or null on error.</summary>
+    /// <summary>
+    /// Compiles the script if necessary, and sets its IsInferredReadOnly. Returns its Lua registry reference, or null
+    /// on error. This may free the compiled code of other scripts, which are compiled again on their next call.
+    /// </summary>
     public int? Compile(CachedScript script, out string error)
     {
         error = "";
@@ -81,8 +85,8 @@ internal sealed class Scripts : IDisposable
             script.IsInferredReadOnly = script.Compiled is not null
                 && CalledCommands.Analyze(Encoding.Latin1.GetString(code)) is { } called && called.All(IsRead);
 
-            // Limit the compiled code only in a metered engine. In an older one, Lua's addresses can affect a script's
-            // result, so releasing code could be observed.
+            // Keep the scripts' code within a share of a member's memory, by freeing the oldest. An unmetered engine
+            // keeps everything, because there Lua's addresses can affect a script's result.
             if (script.Compiled is not null && engine.IsMetered)
             {
                 _compiled.Add(script);
@@ -94,6 +98,7 @@ internal sealed class Scripts : IDisposable
         return script.Compiled;
     }
 
+    /// <summary>Creates a separate engine, which the caller must dispose. It does not replace Engine.</summary>
     public ScriptEngine CreateEngine(bool isMetered) =>
         new(Context, Monitor, (level, text) => Log(level, text), isMetered);
 

@@ -8,14 +8,22 @@ namespace Redis.Server.Engine.Store;
 /// blocked clients. Database 0 always exists; the others are created on first use.
 /// </summary>
 /// <remarks>
-/// A log entry sees one time, <see cref="Now"/>. That time stands still between entries, so a read also gets the
-/// current time, <see cref="Clock"/>. Each has a copy for expiry checks, which can be switched off:
-/// ExpiryCutoff copies Now, and <see cref="LeaderClock"/> copies Clock.
+/// Keys expire by cluster time, which only log entries advance. A read between two entries also gets the leader's wall
+/// clock, so that it reports a current TTL, and notices keys that should have expired meanwhile:
+/// <code>
+/// property       value                           used for
+/// Now            cluster time                    the time that a log entry sees
+/// ExpiryCutoff   Now, unless SuspendExpiry ran   treating expired keys as absent
+/// Clock          the leader's clock, in a read   TTL and access times
+/// LeaderClock    Clock, in a read's first run    deciding that the read must run again
+/// </code>
+/// For example, at Now = 100 and Clock = 130, a read finds a key that expires at 120, and sets SawExpiredKey. Its reply
+/// is discarded, a new entry advances Now, and the second run finds the key absent.
 /// </remarks>
 internal sealed class Databases
 {
-    // A script or transaction may leave this much garbage in records before they are reused. More would make the
-    // arena defragment itself.
+    // Keys and small values are packed into "records" in large blocks, and freed records are reused only after
+    // EndEntry. A script or transaction may leave this much garbage until then. More would trigger defragmentation.
     private const int MaxGarbageBytes = 256 * 1024;
 
     private const int DefragmentStepBytes = 64 * 1024;
@@ -104,7 +112,7 @@ internal sealed class Databases
     /// </summary>
     public void SuspendExpiry() => ExpiryCutoff = long.MinValue;
 
-    /// <summary>During a read, the current time by the leader's wall clock, as TTL sees it; otherwise 0.</summary>
+    /// <summary>During a read, the leader's wall clock; otherwise 0. Setting it updates AccessSeconds.</summary>
     public long Clock
     {
         get;
@@ -144,7 +152,7 @@ internal sealed class Databases
     /// <summary>Tracks the use of keys for an eviction policy; null if the time of the last access is enough.</summary>
     public KeyUsage? Usage { get; private set; }
 
-    /// <summary><see cref="Usage"/>, if it counts accesses instead of keeping their time.</summary>
+    /// <summary><see cref="Usage"/> under an LFU policy; otherwise null.</summary>
     public KeyUsage? Frequencies => Usage is { Order: EvictionOrder.Lfu } ? Usage : null;
 
     /// <summary>The <see cref="KeyEntry.Usage"/> of a new key.</summary>
@@ -156,7 +164,10 @@ internal sealed class Databases
     /// <summary>CLIENT NO-TOUCH: the running command does not change when keys were last used.</summary>
     public bool IsNoTouch { get; set; }
 
-    /// <summary>Whether values give back spare memory, which shows in MEMORY USAGE.</summary>
+    /// <summary>
+    /// Whether EndEntry trims the unused capacity of modified values. Scripts can see that in MEMORY USAGE, so it is on
+    /// only from GroupVersion.MemoryBudget on.
+    /// </summary>
     public bool ShrinksValues { get; set; }
 
     /// <summary>The observer of all key changes, or null if there is none.</summary>
@@ -306,8 +317,9 @@ internal sealed class Databases
     public void MarkModified(Keyspace keyspace) => _modifiedKeyspaces.Add(keyspace);
 
     /// <summary>
-    /// Updates the memory total between the commands of an entry. If they have left much garbage and
-    /// <paramref name="mayRepack"/> is set, it runs <see cref="EndEntry"/> early, which invalidates looked-up values.
+    /// Brings UsedMemory up to date between the commands of an entry. If they have left more than MaxGarbageBytes and
+    /// <paramref name="mayRepack"/> is set, it also runs <see cref="EndEntry"/> early. Values that the caller has
+    /// looked up are then invalid.
     /// </summary>
     public void Settle(bool mayRepack)
     {
@@ -436,8 +448,8 @@ internal sealed class Databases
     }
 
     /// <summary>
-    /// Removes all watches of a set. This may also be a replicated set, which adds its keys directly to each
-    /// <see cref="Keyspace"/>, and so is not among the Watchers.
+    /// Removes all watches of a set. The set belongs either to a client of this node (IsLocal) or to the replicated
+    /// state, by which all nodes decide an EXEC. Only the first kind counts among the Watchers.
     /// </summary>
     public void Unwatch(WatchSet watches)
     {

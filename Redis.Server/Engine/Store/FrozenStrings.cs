@@ -3,8 +3,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// The long strings that a snapshot in progress has yet to write. They are identified by their buffer and not by their
-/// key, because RENAME or MOVE may give a string another key while the snapshot runs.
+/// The long strings that a snapshot or digest in progress has yet to read. Each is "frozen": a copy-on-write view keeps
+/// its old content while commands such as SETRANGE modify it. They are identified by their buffer and not by their key,
+/// because RENAME or MOVE may give a string another key meanwhile.
 /// </summary>
 internal sealed class FrozenStrings
 {
@@ -17,7 +18,7 @@ internal sealed class FrozenStrings
     public void Clear() => _strings.Clear();
 
     /// <summary>
-    /// Called before a range of a string is modified in place. Copies the old bytes if the snapshot still needs them.
+    /// Call before a range of a string is modified in place. Copies the old bytes if a view still needs them.
     /// </summary>
     public void Save(Span<byte> buffer, int start, int count)
     {

@@ -16,10 +16,20 @@ namespace Redis.Server.Engine.Store;
 /// </list>
 /// </summary>
 /// <remarks>
-/// A key has two sizes. The counted size is for the memory limits, and is the same in all forms. The nominal size is
-/// for MEMORY USAGE, and in a slot it changes only when the log entry ends. Up to release 0.3.0, the values of long
-/// records were in slots. Their nominal size must not differ between releases, because a script can read it. So while a
-/// log entry resizes such a value, the value gets a slot, which keeps the old size until the entry ends.
+/// <para>
+/// After each log entry, call RepackModified and then EndEntry. For example, HSET on a small hash gives it a slot
+/// (ValueForWrite), RepackModified packs it into a larger record, and EndEntry makes the old record reusable.
+/// </para>
+/// <para>
+/// A key has two sizes. Its "counted" size is for the memory limits, and is the same in all three forms. Its "nominal"
+/// size is what MEMORY USAGE reports for a slot or a long record. In a slot, it is updated only when the log entry
+/// ends.
+/// </para>
+/// <para>
+/// Scripts can read MEMORY USAGE, so it must agree with releases up to 0.3.0, which use slots instead of long records.
+/// A long record therefore reports the size that it would have in a slot. And if a log entry resizes its value, the
+/// value gets a slot, which keeps the old nominal size until the entry ends.
+/// </para>
 /// </remarks>
 internal sealed class KeyTable : HashTable<KeyEntry>
 {
@@ -46,7 +56,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     // The number of slots at the start of _modifiedSlots that MeasureModified has already counted.
     private int _measuredCount;
 
-    // Set by the first RepackModified that gives back spare memory, and never cleared.
+    // Whether a new string must fit the old buffer more closely to reuse it (see StoreString). Set by the first
+    // RepackModified that gives back spare memory, and never cleared.
     private bool _keepsBuffersTight;
     private int _countAtLastRepack;
 
@@ -217,6 +228,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
             _outOfLine[moved.OutOfLineIndex].KeyIndex = index;
     }
 
+    /// <summary>Reorders the keys, and updates the index by which each slot refers back to its key.</summary>
     public override void Permute(ReadOnlySpan<int> indexes)
     {
         base.Permute(indexes);
@@ -448,6 +460,10 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return true;
     }
 
+    /// <summary>
+    /// Points the entry to a new record with the name, and with space for the caller to write the value. Returns false
+    /// if the name is too long or the arena is full.
+    /// </summary>
     private bool TryAddRecord(ref KeyEntry entry, ReadOnlySpan<byte> name, RecordKind kind, byte tag, int valueLength)
     {
         if (name.Length > RecordHeader.MaxBytes)
@@ -572,6 +588,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         return CountedSize.OfKey(header.NameLength, header.ValueLength);
     }
 
+    /// <summary>Adds the change of a key's counted size to DataBytes, given its size before the change.</summary>
     private void Recount(in KeyEntry entry, long before)
     {
         if (entry.IsOutOfLine)

@@ -55,7 +55,7 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
 
     private int Minute => (int)(Math.Max(databases.Now, databases.Clock) / 60_000) & ushort.MaxValue;
 
-    /// <summary>The LFU counter, after its decay.</summary>
+    /// <summary>Unpacks the LFU counter from a usage value, and subtracts its decay since the last access.</summary>
     public int CountOf(int usage)
     {
         int minutes = (Minute - (usage >> 8)) & ushort.MaxValue;
@@ -67,7 +67,7 @@ internal sealed class KeyUsage(Databases databases, EvictionOrder order)
     /// <summary>Packs an LFU counter and the current minute into a usage value.</summary>
     public int WithCount(int count) => Minute << 8 | count;
 
-    /// <summary>Returns a key's usage after an access.</summary>
+    /// <summary>Returns a key's usage after an access. A read may also be added to the report.</summary>
     public int OnAccess(int usage, int database, uint hash, bool isWrite)
     {
         // "Least recently modified" ignores reads.

@@ -7,15 +7,20 @@ using static Redis.Server.Engine.Commands.WorkCost;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// Computes how many instructions a script is charged for a command that it calls, besides the charges for the
-/// arguments and the reply. A command that can end early reports its own work (<see cref="CurrentRequest.Work"/>). The
-/// others are charged here, by their arguments and the size of their values. Removing elements is free, because the
-/// charge for adding them covers it.
+/// Converts the work of a redis.call into Lua instructions, so that the instruction limit also stops a script that
+/// loops over expensive commands. The arguments and the reply are charged elsewhere. The cost has three parts:
+/// <list type="bullet">
+/// <item>An estimate from the arguments and the sizes of the values, as for KEYS (InitialCharge).</item>
+/// <item>The work that the handler adds to <see cref="CurrentRequest.Work"/>, if it can end early, as in SINTER.</item>
+/// <item>The size of what the command has stored, as for SETRANGE (OfStoredResult).</item>
+/// </list>
+/// Before GroupVersion.ActualWork, a command that can end early pays for its WorstCase instead of the first two parts.
+/// Removing elements is free, because the charge for adding them covers it.
 /// </summary>
 /// <remarks>
 /// The figures are in instructions, and a divisor is the number of bytes or elements for one instruction. They decide
-/// where a script stops, so a change needs a group version. The named rates, such as SetElement and Lookup, are those
-/// of <c>WorkCost</c>.
+/// where a script stops, so a change needs a group version. <c>WorkCost</c> supplies OfValue (a pass over a whole
+/// value) and the named rates, such as SetElement (adding one to a set) and Registers (a pass over a HyperLogLog).
 /// </remarks>
 internal sealed class CommandCost(CommandContext context)
 {
@@ -115,6 +120,7 @@ internal sealed class CommandCost(CommandContext context)
         return false;
     }
 
+    /// <summary>Fills _keys with the positions of the keys that the command does not overwrite.</summary>
     private void FindSources(Command command, CommandArgs args)
     {
         _keys.Clear();

@@ -10,7 +10,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </summary>
 internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> entryRandom)
 {
-    // The instructions that an exponential or trigonometric function counts as.
+    // What an exponential or trigonometric function counts towards the script's instruction limit (machine.Spend).
     private const int FunctionCost = 10;
 
     // The parameters of POSIX's srand48 and lrand48, which returns the upper 31 of its 48 bits.
@@ -20,12 +20,18 @@ internal sealed class MathLibrary(LuaMachine machine, Func<DeterministicRandom> 
     private const long Rand48Mask = (1L << 48) - 1;
     private const int Rand48DroppedBits = 17;
 
-    // math.random uses the entry's generator until the script calls math.randomseed. That starts Redis's generator,
-    // lrand48, in a "metered" machine (from GroupVersion.ScriptCosts on). In older entries it starts _legacyRandom.
+    // math.random draws from one of three generators:
+    // - entryRandom, until the script calls math.randomseed;
+    // - after that call, Redis's lrand48, from GroupVersion.ScriptCosts on (machine.IsMetered);
+    // - after that call, _legacyRandom, at earlier group versions.
     private readonly DeterministicRandom _legacyRandom = new();
     private bool _isLegacySeeded;
     private long? _rand48State; // null unless it is seeded
 
+    /// <summary>
+    /// The functions from which Prelude.lua builds the libraries that scripts see. "number" serves tonumber, and "bits"
+    /// the bit library.
+    /// </summary>
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
         [("frexp", SplitExponent), ("cosh", CheckedUnary("cosh", Math.Cosh)), ("sinh", CheckedUnary("sinh", Math.Sinh)),
             ("tanh", CheckedUnary("tanh", Math.Tanh)), ("random", Random), ("randomseed", Seed), ("number", ToNumber),

@@ -9,11 +9,15 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// depth-first search with a stack of choices, one for each repetition that could also have another length.
 /// </summary>
 /// <remarks>
-/// Steps count toward the instruction limit, which stops catastrophic backtracking. Old log entries must stop at the
-/// same point, so there are two fixed ways of counting. A "metered" machine (from GroupVersion.ScriptCosts on) counts
-/// each step and the bytes that it reads through <c>Spend</c>, which throws at the limit. An older machine ignores
-/// <c>Spend</c>. It counts a step for an item, for each length tried of '*', '+' and '-', and for 16 bytes of a greedy
-/// run, and sets <c>IsAborted</c> at the limit.
+/// Matching counts toward the script's instruction limit, which stops catastrophic backtracking. A "step" is one item
+/// of the pattern, or one length that is tried for '*', '+' or '-'. Old log entries must stop at the same point when
+/// they are replayed, so there are two ways of counting:
+/// <list type="bullet">
+/// <item>From GroupVersion.ScriptCosts on (<c>machine.IsMetered</c>), <c>Spend</c> counts each step and the bytes that
+/// it reads, and throws at the limit.</item>
+/// <item>In an older machine, <c>Spend</c> does nothing. <c>Charge</c> counts the steps, plus one for 16 bytes that '*'
+/// or '+' match, and the limit sets <c>IsAborted</c>.</item>
+/// </list>
 /// </remarks>
 internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> pattern)
 {
@@ -71,8 +75,8 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     }
 
     /// <summary>
-    /// Returns the range of a capture. If the pattern has no captures, index 0 is the whole match. A position capture,
-    /// "()", yields its 1-based position and the length -1.
+    /// Returns the range of a capture. If the pattern has no captures, index 0 is the whole match, whose start and end
+    /// the caller passes. A position capture, "()", yields its 1-based position and the length -1.
     /// </summary>
     public readonly (int Start, int Length) Capture(int index, int start, int end)
     {
@@ -124,7 +128,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
 
     /// <summary>
     /// Consumes the first length of a repetition, and pushes a choice so that backtracking can try the other lengths,
-    /// up to the last.
+    /// up to the last. On the text "aaa", the pattern "a+" tries the lengths 3 down to 1, and the lazy "a-" 0 up to 3.
     /// </summary>
     private void PushChoice(in PatternItem item, scoped ref ChoiceStack choices, int first, int last)
     {

@@ -14,8 +14,8 @@ internal sealed class ResultBuffer(LuaMachine machine)
 
     private byte[] _buffer = [];
 
-    // The usable part of the buffer. The buffer's size depends on earlier scripts, so from GroupVersion.ScriptCosts on
-    // (a "metered" machine), the usable part is capped at the script's limit.
+    // The length beyond which Write calls Grow, which checks the limit. A pooled array may be longer than that limit,
+    // so from GroupVersion.ScriptCosts on (IsMetered), Grow caps this value at the limit.
     private int _capacity;
 
     public int Length { get; private set; }
@@ -44,7 +44,10 @@ internal sealed class ResultBuffer(LuaMachine machine)
         Length += bytes.Length;
     }
 
-    /// <summary>Pushes the contents as a Lua string and clears the buffer.</summary>
+    /// <summary>
+    /// Pushes the contents as a Lua string and clears the buffer. Throws a LuaErrorException if the string is too long
+    /// (CheckResult), or does not fit into the script's memory (Reserve).
+    /// </summary>
     public void MoveTo(LuaThread lua)
     {
         machine.CheckResult(Length);

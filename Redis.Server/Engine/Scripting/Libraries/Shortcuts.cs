@@ -7,17 +7,20 @@ using Redis.Server.Engine.Scripting.Lua;
 namespace Redis.Server.Engine.Scripting.Libraries;
 
 /// <summary>
-/// Fast paths for the usual cases of library functions that Prelude.lua implements in Lua. A shortcut returns its
-/// number of results: 1, or Declined to make its wrapper in Shortcuts.lua leave the call to the prelude.
+/// Fast paths in C# for the usual cases of library functions. The complete functions are written in Lua, in the
+/// "prelude" (Prelude.lua). A shortcut either pushes its result and returns 1, or returns Declined, and its wrapper in
+/// Shortcuts.lua then calls the prelude's function. For example, math.max(1, 2) is handled here, and math.max(1, 2, 3)
+/// is declined.
 /// </summary>
 /// <remarks>
 /// Which cases take a fast path decides a script's instruction count, so a change needs a group version.
+/// <c>machine.Charge</c> adds to that count, and <c>machine.Spend</c> does so only from GroupVersion.ScriptCosts on.
 /// </remarks>
 internal sealed class Shortcuts(LuaMachine machine)
 {
     private const int Declined = 0;
 
-    // Longer results are left to Lua code, which can pause before it allocates.
+    // Longer results are left to the prelude, where the memory limit can stop the script before it allocates.
     private const int MaxLength = 4096;
 
     // The prelude copies a format's literal text in a few instructions, and the shortcut must not cost more.
@@ -33,6 +36,10 @@ internal sealed class Shortcuts(LuaMachine machine)
     private readonly byte[] _result = new byte[MaxLength + Numbers.MaxDoubleLength];
     private int _resultLength;
 
+    /// <summary>
+    /// The shortcuts, by the function that each replaces. "_G" holds the globals, and "operators" is the metatable of
+    /// strings, which serves arithmetic such as "1" + 2.
+    /// </summary>
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
     [
         ("_G.tostring", ToText),

@@ -33,7 +33,10 @@ internal static unsafe class LuaActivation
         public byte ShortSource; // the first byte of an inline, null-terminated char array
     }
 
-    /// <summary>Returns the chunk name and current line. The line is -1 in a C function.</summary>
+    /// <summary>
+    /// Returns the chunk name and current line, which is -1 in a C function. IsMethodCall and CalledName are left
+    /// unset, because they come from the frame of the called function (IsMethod and NameOf).
+    /// </summary>
     public static LuaLocation Read(byte* activation)
     {
         Layout* layout = (Layout*)activation;
@@ -43,7 +46,8 @@ internal static unsafe class LuaActivation
     }
 
     /// <summary>
-    /// Selects the calling frame, or returns false if there is none. lua_getstack would start from the top each time.
+    /// Points the record to the calling frame for the next lua_getinfo, or returns false if there is none. Walking the
+    /// stack with lua_getstack would take quadratic time, because it starts from the top for each level.
     /// </summary>
     public static bool MoveToCaller(byte* activation)
     {

@@ -4,9 +4,13 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// The memory of one Lua state. From GroupVersion.ScriptCosts on, Lua's allocator is <see cref="WorkMeter"/>, which
-/// takes its blocks from here with Allocate, Resize and Free. Earlier group versions use
-/// UnmeteredAllocator. All the charging and pausing in this class, described below, serves only those.
+/// Supplies the native memory of one Lua state. Its role depends on the group version:
+/// <list type="bullet">
+/// <item>From GroupVersion.ScriptCosts on, Lua's allocator is <see cref="WorkMeter"/>, which enforces a script's limits
+/// itself, and takes its blocks from Allocate, Resize and Free.</item>
+/// <item>Before that version, Lua's allocator is UnmeteredAllocator, which also charges and pauses the script. The
+/// remarks, Charged, PendingBytes, IsPauseDue, PauseForVerdict and IsOverLimit concern only this case.</item>
+/// </list>
 /// </summary>
 /// <remarks>
 /// <para>
@@ -142,7 +146,10 @@ internal sealed unsafe class LuaHeap : IDisposable
     /// <summary>Returns whether the script exceeds its memory limit, counting uncollected garbage.</summary>
     public Func<bool> IsOverLimit { get; set; } = () => false;
 
-    /// <summary>Called with the size of the coming growth, about once a megabyte. It must not throw.</summary>
+    /// <summary>
+    /// Warns the node that the heap is about to grow by up to this many bytes. It is called about once for each
+    /// megabyte of growth, and must not throw.
+    /// </summary>
     public Action<long>? OnGrowing { get; set; }
 
     /// <summary>Allocates a block for an object with the given type tag, or for other data if that is 0.</summary>
@@ -220,6 +227,17 @@ internal sealed unsafe class LuaHeap : IDisposable
         return TryAdmitHugeString(state, size);
     }
 
+    /// <summary>
+    /// Returns whether a huge string may be allocated. If a pause is due, the attempts go as follows:
+    /// <code>
+    /// attempt           condition          returns       next attempt
+    /// First             over the limit     false         AfterCollection
+    /// First             verdict: go on     true          First
+    /// First             verdict: stop      false         Refused
+    /// AfterCollection   any                the verdict   First
+    /// Refused           any                false         First
+    /// </code>
+    /// </summary>
     private static bool TryAdmitHugeString(State* state, nuint size)
     {
         Attempt attempt = state->Attempt;

@@ -1,9 +1,13 @@
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// The addresses of native functions and of metamethod names in one Lua state. This class can also disable a
-/// metamethod. Lua looks up each metamethod by a name in its internal array tmname, so replacing that name hides the
-/// metamethod in every table.
+/// Gives WorkMeter, which limits a script's work, what Lua's C API does not offer:
+/// <list type="bullet">
+/// <item>The addresses of built-in functions and metamethod names, to recognize expensive instructions.</item>
+/// <item>The coroutines that are running, to stop all of them.</item>
+/// <item>A way to disable a metamethod. Lua looks up each one by a name in its internal array tmname, so replacing that
+/// name hides the metamethod in every table. The constructor disables __mode for good.</item>
+/// </list>
 /// </summary>
 internal sealed unsafe class LuaInternals
 {
@@ -14,6 +18,7 @@ internal sealed unsafe class LuaInternals
     // tmname lies within this many pointers from the start of global_State.
     private const int SearchedFields = 64;
 
+    // The array tmname, the address of the string that replaces a hidden name, and the C code of coroutine.resume.
     private readonly long* _names;
     private readonly long _noName;
     private readonly nint _resume;
@@ -66,12 +71,14 @@ internal sealed unsafe class LuaInternals
         }
     }
 
+    // The interned strings "__index", "__newindex" and "__call".
     public LuaSlot IndexName { get; }
 
     public LuaSlot NewIndexName { get; }
 
     public LuaSlot CallName { get; }
 
+    // The addresses of the C code of next, rawget, rawset and rawequal.
     public nint Next { get; }
 
     public nint RawGet { get; }
@@ -80,7 +87,10 @@ internal sealed unsafe class LuaInternals
 
     public nint RawEqual { get; }
 
-    /// <summary>While __call is hidden, calling a table fails with "attempt to call".</summary>
+    /// <summary>
+    /// Disables or restores __call. While it is hidden, calling a table fails with "attempt to call". That ends an
+    /// endless chain of __call, which Lua would follow within a single instruction.
+    /// </summary>
     public void HideCallHandlers(bool isHidden) => _names[Call] = isHidden ? _noName : CallName.Bits;
 
     /// <summary>The coroutine of a thread or of a function from coroutine.wrap; null for any other value.</summary>

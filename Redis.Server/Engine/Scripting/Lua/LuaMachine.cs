@@ -37,14 +37,19 @@ internal enum LuaOutcome
 /// </para>
 /// <para>
 /// From GroupVersion.ScriptCosts on, the machine is "metered": it leaves all counting to its <see cref="WorkMeter"/>.
-/// An unmetered machine serves older log entries with the counters of this class, whose way of counting must not
-/// change. So Charge counts in both kinds of machine, and Spend only in a metered one.
+/// An "unmetered" machine serves older log entries. It has limits too, but uses the counters of this class, whose way
+/// of counting must not change. A managed function therefore has two ways to report its work:
+/// <code>
+/// method   counts in                if the script must stop
+/// Charge   both kinds of machine    returns false
+/// Spend    a metered machine only   throws
+/// </code>
 /// </para>
 /// <para>
-/// A Lua error must not unwind through managed frames. A managed function therefore returns its error, after
-/// ErrorSentinel, and a wrapper written in Lua raises it. A "direct" function needs no wrapper, and
-/// <see cref="RaiseOnReturn"/> raises its error. For the same reason, the heap may refuse an allocation (CanRefuse)
-/// only while Lua code runs.
+/// A Lua error is a longjmp, which must not cross managed frames. A managed function that fails therefore returns two
+/// values, ErrorSentinel and the error, and a wrapper written in Lua raises the error. A "direct" function has no
+/// wrapper, and <see cref="RaiseOnReturn"/> makes Lua raise its error. A failed allocation is a Lua error too, so the
+/// heap may refuse one (CanRefuse) only while Lua code runs.
 /// </para>
 /// </remarks>
 internal sealed unsafe class LuaMachine : IDisposable
@@ -143,7 +148,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     /// </summary>
     public bool IsOutOfMemory => _meter is { IsOutOfMemory: true };
 
-    /// <summary>Set while a script compiles a chunk (<see cref="WorkMeter.IsCompiling"/>).</summary>
+    /// <summary>Set while a script compiles a chunk with loadstring, whose allocations the meter ignores.</summary>
     public bool IsCompiling
     {
         get => _meter is { IsCompiling: true };
@@ -400,7 +405,10 @@ internal sealed unsafe class LuaMachine : IDisposable
         return 1;
     }
 
-    /// <summary>Pops the prelude's functions for '%' and '^' (<see cref="WorkMeter.Operators"/>).</summary>
+    /// <summary>
+    /// Pops the Lua functions that implement '%' and '^', and gives their addresses to the meter, which charges less
+    /// for their instructions (<see cref="WorkMeter.Operators"/>).
+    /// </summary>
     public void TakeOperators(LuaThread lua)
     {
         _meter!.Operators = (lua.State->At(-2)->Bits, lua.State->At(-1)->Bits);

@@ -3,10 +3,16 @@ using System.Runtime.InteropServices;
 
 namespace Redis.Server.Engine.Scripting.Lua;
 
-/// <summary>Checks the types of this file, which are laid out as in lobject.h of Lua 5.4 (64-bit).</summary>
+/// <summary>
+/// The structs of this file mirror private ones of Lua 5.4 (lobject.h and lstate.h, 64-bit), so that the server can
+/// estimate an instruction's cost from its operands. This class checks that the native library has the same layout.
+/// </summary>
 internal static unsafe class LuaObjects
 {
-    /// <summary>Lets Lua create one object of each type, and looks for their contents. Needs the libraries.</summary>
+    /// <summary>
+    /// Lets Lua create objects with known contents, and returns whether the structs read those contents. Lua's standard
+    /// libraries must be open.
+    /// </summary>
     public static bool MatchLibrary(LuaThread lua)
     {
         ReadOnlySpan<byte> code = """
@@ -49,11 +55,12 @@ internal static unsafe class LuaObjects
     }
 }
 
-/// <summary>A table.</summary>
+/// <summary>A table: an array part for the keys from 1 up, and a hash part of "nodes" for all others.</summary>
 [StructLayout(LayoutKind.Explicit)]
 internal readonly unsafe struct LuaTable
 {
-    // Set while the array's limit is only a hint for '#'. Its size is then the next power of two.
+    // A bit of _flags. While it is set, _arrayLimit is only a hint for Lua's length operator, and the real size of the
+    // array part is the next power of two.
     private const int HasHint = 128;
 
     [FieldOffset(10)]

@@ -4,8 +4,9 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine.Scripting.Lua;
 
 /// <summary>
-/// Counts a script's work and memory, and runs Lua's collector (<see cref="Formats.GroupVersion.ScriptCosts"/>).
-/// Every count follows from the script's own steps, so all nodes collect, pause and stop at the same points.
+/// Enforces a script's limits on work and memory, from <see cref="Formats.GroupVersion.ScriptCosts"/> on. It is Lua's
+/// allocator, serves its instruction-count hook, and runs its garbage collector. Every count follows from the script's
+/// own steps, so all nodes collect, pause and stop at the same points.
 /// </summary>
 /// <remarks>
 /// <para>
@@ -15,11 +16,14 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// more rarely "pauses": the script then waits until the leader has decided whether it may continue.
 /// </para>
 /// <para>
-/// A script can see a collection: it turns removed keys into dead ones, so a key that is set again lands elsewhere.
-/// Lua's own schedule, which depends on earlier scripts, is therefore off. Each block ends with the number of the
-/// script that allocated it, which separates the running script's memory from all other. Whether a short string or a
-/// CallInfo needs a block depends on earlier scripts, so these are left out of IsOutOfMemory, on which
-/// all nodes agree. They show only in IsLocalHeapOverLimit, by which the leader decides at a pause.
+/// A garbage collection can change the order of pairs(): a key that was removed before it and is set again after it may
+/// land elsewhere in its table. Lua's own schedule of collections depends on earlier scripts, and is therefore off.
+/// </para>
+/// <para>
+/// All scripts share one heap, so each allocated block ends with its "owner": the number of the script that allocated
+/// it. The running script's blocks decide IsOutOfMemory, on which all nodes agree. Short strings and call frames
+/// (CallInfo) are left out, because Lua may reuse those of earlier scripts. They show only in IsLocalHeapOverLimit, by
+/// which the leader decides at a pause.
 /// </para>
 /// <para>For each script, call BeginArguments, BeginRun, EndRun and Reset, in that order.</para>
 /// </remarks>
@@ -63,6 +67,8 @@ internal sealed unsafe class WorkMeter : IDisposable
 
     // Every script begins with a stack of this many slots, so that it grows at the same points on all nodes.
     private const int InitialSlots = 250;
+
+    // EndLongCallChain ends a chain of __call metamethods that has at least this many links.
     private const int MaxCallHandlers = 16;
     private const int MaxNestedCoroutines = 200; // LUAI_MAXCCALLS
 
@@ -167,6 +173,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     /// <summary>Call before the arguments of a script are pushed.</summary>
     public void BeginArguments() => _newBlockOwner = Uncounted;
 
+    /// <summary>Resets the counters, and sets the script's limits in instructions and bytes.</summary>
     public void BeginRun(long instructions, long memory)
     {
         // Without BeginArguments, this is setup code, whose blocks belong to the state.
@@ -201,7 +208,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         return !IsStopping && !IsOutOfMemory;
     }
 
-    /// <summary>Gives the script thread its initial stack, and collects as Lua would have done meanwhile.</summary>
+    /// <summary>Restores the initial stack of the script thread, and collects garbage if enough has built up.</summary>
     public void Reset(bool hasReturned)
     {
         LuaThread script = new((nint)_script);
@@ -301,8 +308,9 @@ internal sealed unsafe class WorkMeter : IDisposable
     }
 
     /// <summary>
-    /// Each coroutine counts its own instructions, and most end before a hook. So the first hook comes early at random
-    /// and stands for a whole interval, which is right on average.
+    /// Schedules the first hook of a coroutine. Each coroutine has its own countdown, so a short one would never be
+    /// charged. Its first hook therefore comes at a random point of the interval, but charges all of it. For example,
+    /// with an interval of 1,000, one in ten coroutines of 100 instructions is charged 1,000.
     /// </summary>
     public void OnNewCoroutine(LuaStack* thread)
     {
