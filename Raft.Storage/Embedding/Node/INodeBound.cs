@@ -3,20 +3,29 @@ using Raft.Core;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// A state machine that has its own methods for proposing and reading. It therefore needs a reference to the node that
-/// runs it.
+/// The additional calls that a node makes to the library's typed state machines, RaftStateMachine and RaftDictionary.
+/// These have their own methods for proposing and reading, and so are bound to the node that runs them. They also
+/// serialize the program's objects, and so can tell whether a command or a state can be stored.
 /// </summary>
+/// <remarks>A node calls Reset, Bind and, if it is new, CheckInitialState, before it applies any entry.</remarks>
 internal interface INodeBound<TResult> : IVersionedEntries
 {
     /// <summary>
-    /// What a snapshot would fail to restore, according to the latest check; null if nothing. Read by any thread.
+    /// Describes the part of the state that a snapshot would fail to restore, according to the latest check; null if
+    /// there is none. Unlike FindSnapshotLoss, it runs no check. Read by any thread.
     /// </summary>
     string? SnapshotLoss => null;
 
-    /// <summary>The type that decides the form of a digest.</summary>
+    /// <summary>
+    /// The type of the state. Nodes of a test cluster compare their digests (hashes of the state) only if it is the
+    /// same.
+    /// </summary>
     Type StateType => GetType();
 
-    /// <summary>The timer that the latest entry has fired; null if it fired none. Read on the apply loop.</summary>
+    /// <summary>
+    /// The timer (a command that Apply has scheduled for later) that the latest entry has fired; null if it fired none.
+    /// Read on the apply loop, so that watchers get that command.
+    /// </summary>
     FiredTimer? Fired => null;
 
     /// <summary>Returns to the initial state if an earlier node has used the instance. Called before Bind.</summary>
@@ -34,8 +43,9 @@ internal interface INodeBound<TResult> : IVersionedEntries
     void CheckPayload(ReadOnlyMemory<byte> payload);
 
     /// <summary>
-    /// Returns a function that writes a backup, if that differs from a snapshot. It may run on another thread if the
-    /// state machine has <see cref="IStateMachine{TResult}.Capture"/>.
+    /// Returns a function that writes a backup; null to write it like a snapshot. The two can differ during an upgrade,
+    /// when snapshots must keep the format that older members read. The function may run on another thread if the state
+    /// machine has <see cref="IStateMachine{TResult}.Capture"/>.
     /// </summary>
     Action<Stream>? CaptureBackup() => null;
 
@@ -62,9 +72,10 @@ internal interface INodeBound<TResult> : IVersionedEntries
     Action<Stream>? CaptureTestDigest() => null;
 
     /// <summary>
-    /// Captures a digest for the test cluster that does not depend on the build from whose snapshot the state was
-    /// restored. Null if the state machine's other digests already have that property, or if there is none.
+    /// Captures a digest with which the test cluster checks a deploy: a state restored from the old build's snapshot
+    /// must match a replay of the log by the new build. The digest therefore must not depend on which build wrote the
+    /// snapshot. Null makes the test cluster use the other digests.
     /// </summary>
-    /// <param name="coversAllFields">Whether to digest all stored fields, which may include unmarked caches.</param>
+    /// <param name="coversAllFields">Whether to include private fields, which may be mere caches.</param>
     Action<Stream>? CaptureDeployDigest(bool coversAllFields) => null;
 }

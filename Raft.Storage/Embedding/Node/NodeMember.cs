@@ -10,6 +10,12 @@ namespace Raft.Storage.Node;
 /// Hosts the replica of a <see cref="RaftNode{TResult}"/>. It passes committed entries and confirmed reads to the apply
 /// loop, fails refused or lost requests, and handles the frames that are specific to RaftNode.
 /// </summary>
+/// <remarks>
+/// A step is one input to Raft, which runs under the consensus lock. A waiter is the request of a caller on this node.
+/// A request can be withdrawn until TryBegin is called. Refuse tells it that it had no effect, and Lose that its
+/// outcome is unknown. Protocol.Required is the version of the library's wire protocol that all members speak, and so
+/// decides which features may be used.
+/// </remarks>
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
@@ -415,7 +421,7 @@ internal sealed class NodeMember
         };
     }
 
-    /// <summary><see cref="HasRecovered"/> for a caller within a step.</summary>
+    /// <summary>Updates and returns <see cref="HasRecovered"/>, for a caller within a step.</summary>
     public bool CheckRecovery(RaftServer server)
     {
         if (_hasRecovered)

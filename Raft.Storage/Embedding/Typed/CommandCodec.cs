@@ -6,8 +6,15 @@ namespace Raft.Storage.Typed;
 
 /// <summary>The first byte of an entry of a <see cref="RaftStateMachine{TState, TCommand, TResult}"/>.</summary>
 /// <remarks>
-/// An entry is a command, or a tick that fires a timer. Each has three generations: plain (release 0.3.0), legacy
-/// (0.4.0), and image (since 0.5.0), which is the exact JSON of an object graph. A timer stores a command of its own.
+/// An entry is a command, or a tick that fires a timer. A timer holds a command that Apply has scheduled for later.
+/// Each kind has three generations. All stay readable, and each is proposed only if all members speak its protocol:
+/// <code>
+/// generation  release  protocol  first byte                a command's JSON
+/// plain       0.3.0    any       PlainCommand, PlainTick   System.Text.Json with the program's options
+/// legacy      0.4.0    4         Command, Tick             the same, as LegacyFormat extends it
+/// image       0.5.0    5         ImageCommand, ImageTick   an exact copy of the object graph
+/// </code>
+/// An entry is skipped if an operator lists it in RaftNodeOptions.SkippedEntries.
 /// </remarks>
 internal static class TypedEntry
 {
@@ -62,6 +69,7 @@ internal sealed class CommandCodec<TCommand>(
     /// <summary>False for a custom serializer, which writes the same bytes in all generations.</summary>
     private bool UsesJson => _codec.Image is not null;
 
+    /// <summary>Encodes an image if the cluster reads images or is about to, and otherwise an older form.</summary>
     /// <exception cref="SerializationException">The command would not arrive as it is.</exception>
     public byte[] Encode(TCommand command, NodeMember member)
     {
@@ -108,6 +116,7 @@ internal sealed class CommandCodec<TCommand>(
         }
     }
 
+    /// <summary>Reads the command of an entry that is not a tick.</summary>
     /// <exception cref="SerializationException">The entry holds no command that this build can read.</exception>
     public TCommand Decode(ReadOnlyMemory<byte> entry)
     {
@@ -181,8 +190,9 @@ internal sealed class CommandCodec<TCommand>(
     }
 
     /// <summary>
-    /// Accepts or refuses the timer as the release that wrote the entry did. If that release accepted a timer that
-    /// loses data, the loss is only logged.
+    /// Encodes a timer that a plain or legacy entry sets. A replay must decide as the entry's release did. So if
+    /// WriteTimer finds that the command loses data, a legacy entry refuses the timer, and a plain entry sets it. Any
+    /// loss in a timer that is set is only logged.
     /// </summary>
     private byte[] EncodeLegacyTimer(string name, TCommand command, int entryProtocol, int clusterProtocol)
     {

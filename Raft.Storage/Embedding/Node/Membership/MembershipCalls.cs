@@ -3,11 +3,20 @@ using Raft.Storage.Membership;
 
 namespace Raft.Storage.Node;
 
-/// <summary>Runs the calls of a <see cref="RaftNode{TResult}"/> that concern the members or the leader.</summary>
+/// <summary>
+/// Implements the public methods of a <see cref="RaftNode{TResult}"/> that concern the members or the leader.
+/// </summary>
 /// <remarks>
-/// A node that stops first waits for the calls that have entered <c>drain</c>. A leader that steps down first waits for
-/// its leader work, the program's tasks that run only on the leader. If such a task makes a call that ends the
-/// leadership, ExemptCaller keeps it from waiting for itself.
+/// <code>
+/// member     this node's Raft replica; its Step runs a callback under the consensus lock
+/// cluster    carries out membership changes and transfers of leadership
+/// requests   the queue of this node's proposals and reads
+/// drain      counts the calls in flight, for which the node's disposal waits
+/// failures   creates exceptions: Unavailable if nothing was done, OutcomeUnknown if something may have been
+/// stopping   cancelled when the node stops
+/// </code>
+/// Before a planned step-down, a leader waits for Leadership.Work, the program's tasks that run only on the leader. If
+/// such a task makes a call that ends the leadership, ExemptCaller keeps it from waiting for itself.
 /// </remarks>
 internal sealed class MembershipCalls<TResult>(
     RaftNode<TResult> node, RaftNodeOptions options, NodeMember member, ClusterMembership cluster,
@@ -17,11 +26,16 @@ internal sealed class MembershipCalls<TResult>(
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(10);
 
+    /// <summary>
+    /// Waits until this node is elected and has applied all entries of earlier leaders. It starts no election, and has
+    /// no timeout. If the node is deposed while it catches up, the wait begins again.
+    /// </summary>
     public async Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken)
     {
         node.EnsureRunning();
         while (true)
         {
+            // Wait until the node leads or stops. Outside the simulator, Share returns the task itself.
             Task<RaftLeadership> elected = member.Leadership.Leadership;
             await Task.WhenAny(elected, Platform.Share(node.Completion)).WaitAsync(cancellationToken)
                 .ConfigureAwait(false);
@@ -30,7 +44,8 @@ internal sealed class MembershipCalls<TResult>(
 
             RaftLeadership leadership = await elected.ConfigureAwait(false);
 
-            // The entries of earlier leaders precede the first one of this term (Raft paper, section 8).
+            // Once an entry of this term is applied, so are all entries of earlier leaders (Raft paper, section 8). If
+            // none is applied yet, a read barrier waits for that.
             if (member.Replica.Loop.LastApplied.Term >= leadership.Term
                 || await TryCatchUpAsync(leadership, cancellationToken).ConfigureAwait(false))
             {
@@ -39,6 +54,7 @@ internal sealed class MembershipCalls<TResult>(
         }
     }
 
+    /// <summary>Transfers leadership to another voter. Returns at once if this node does not lead.</summary>
     public async Task HandOverAsync(CancellationToken cancellationToken)
     {
         using CallDrain.Scope call = drain.Enter();
@@ -68,6 +84,7 @@ internal sealed class MembershipCalls<TResult>(
         throw failures.Unavailable("no other member took over", isTransient: hasOtherVoter);
     }
 
+    /// <summary>Removes this node from the cluster, and then stops it.</summary>
     public async Task LeaveAsync(CancellationToken cancellationToken)
     {
         node.EnsureRunning();
@@ -90,6 +107,10 @@ internal sealed class MembershipCalls<TResult>(
         member.Fail(exception: null); // an orderly stop
     }
 
+    /// <summary>
+    /// Makes this node the only member, after the majority is lost for good. The loop forces that configuration once,
+    /// and then polls until the node has elected itself and applied its whole log.
+    /// </summary>
     public async Task RecoverAloneAsync(CancellationToken cancellationToken)
     {
         using CallDrain.Scope call = drain.Enter();
@@ -105,6 +126,8 @@ internal sealed class MembershipCalls<TResult>(
                 {
                     hasBegun = true;
                     member.Replica.Digests.WarnIfDiverged();
+
+                    // Programs use terms as fencing tokens, so skip all that the lost members may have reached.
                     long termAboveLostOnes =
                         RestoredTerms.After(member.State.Term, node.TimeProvider, member.Protocol.Required);
                     server.RecoverAlone(termAboveLostOnes);
@@ -166,7 +189,8 @@ internal sealed class MembershipCalls<TResult>(
         ChangeAsync(new(MembershipChange.Remove, nodeId), $"The removal of node {nodeId}", cancellationToken);
 
     /// <summary>
-    /// Sends a request to the leader until it succeeds, is refused for good, or the timeout has passed.
+    /// Sends a request to the leader until it succeeds, is refused for good, or the timeout has passed. The subject
+    /// names the change in error messages, such as "The removal of node 2".
     /// </summary>
     public Task ChangeAsync(MembershipRequest request, string subject, CancellationToken cancellationToken) =>
         SendAsync(request, subject, cancellationToken).OnThreadPool(); // the reply arrives on the socket loop

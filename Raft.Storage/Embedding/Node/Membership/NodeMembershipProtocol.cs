@@ -33,6 +33,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
 
     private static readonly MembershipFrame StateRequest = new(MembershipChange.Remove, "", 0);
 
+    /// <summary>False, because these frames cannot request a change of a member's address.</summary>
     public bool CanRequestMove => false;
 
     public async Task<BootstrapState> GetBootstrapStateAsync(string address, CancellationToken cancellationToken)
@@ -153,6 +154,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         };
     }
 
+    // A frame has one text and one number. A join puts the new node's address and protocol version there, and any other
+    // request the cluster id and the id of the member to change.
     private MembershipFrame ToFrame(MembershipRequest request) => request.Change == MembershipChange.Join
         ? new(request.Change, request.Address, member.Protocol.Announced, request.ClusterName, request.Role)
         : new(request.Change, member.Identity.ClusterId, request.NodeId, Role: request.Role);
@@ -243,6 +246,8 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         if (protocol.GetRefusalReason(joinerProtocol) is { } reason)
             return new(NodeReply.Refused, $"the joining node is refused: {reason}");
 
+        // The application version numbers the embedding program's logic, and Offer is the newest that the joining node
+        // can apply. Offer is 0 in its first request, which it repeats with the real value after VersionRequired.
         int minApplicationVersion =
             member.Inspect(server => member.Upgrades.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
         if (question.Offer < minApplicationVersion && question.Role != MemberRole.Witness)

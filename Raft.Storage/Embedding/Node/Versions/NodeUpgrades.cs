@@ -21,10 +21,20 @@ internal enum EntryFit
 }
 
 /// <summary>
-/// A node's part in rolling upgrades, of both the library's protocol and the application's version. A node's offer is
-/// the newest application version that its build can apply. Methods that take a server are called under the consensus
-/// lock. Inspect takes that lock itself, and returns its argument "otherwise" while Raft is not running.
+/// A node's part in rolling upgrades: it keeps entries out of the log until all members can apply them.
 /// </summary>
+/// <remarks>
+/// Two numbers rise during upgrades:
+/// <list type="bullet">
+/// <item>The protocol numbers this library's formats. This node speaks Protocol.Announced, and every member speaks at
+/// least Protocol.Required. options.Version and the constants of NodeCodec are protocols too.</item>
+/// <item>The application version numbers the embedding program's logic. A node's offer (options.ApplicationVersion) is
+/// the newest that its build can apply. A log entry makes a version active once all members with data offer it. A node
+/// that starts with a new offer defers reads and proposals until then, or until ReleaseCalls.</item>
+/// </list>
+/// Methods that take a server are called under the consensus lock. Step and Inspect take that lock themselves, and
+/// Inspect returns its argument "otherwise" while Raft is not running.
+/// </remarks>
 internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, ILogger logger)
 {
     private readonly ClusterProtocol _protocol = new(options.Version, member.Network, logger);
@@ -102,6 +112,7 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
         }
     }
 
+    /// <summary>Called after each input to Raft, to notice a new leader or the end of the replay.</summary>
     public void OnStepCompleted(RaftServer server)
     {
         if (options.ApplicationVersion == 0 || Versions is not { } versions)
@@ -141,14 +152,16 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
     }
 
     /// <summary>
-    /// Checks an entry that may be too new for the cluster. The entry waits only for an upgrade that is imminent,
-    /// because later proposals wait with it. Otherwise it is converted, or refused.
+    /// Checks an entry that may be too new for the cluster's protocol. The entry waits only for an upgrade that is
+    /// imminent, because later proposals wait with it. Otherwise this method replaces the request's entry with an older
+    /// form, or fails the request if there is none.
     /// </summary>
     public EntryFit Fit(RaftServer server, ReadOnlyMemory<byte> entry, Request request)
     {
         if (Protocol.Required >= NodeCodec.Version)
             return EntryFit.Allowed;
 
+        // The state machine's payload follows the header of the idempotency token, if there is one.
         int payloadAt = entry.Length - TokenEntry.PayloadLength(entry.Span);
         if (!_protocol.AllowsEscapes && TokenEntry.IsEscaped(entry.Span))
             return EntryFit.AwaitsUpgrade;
@@ -188,6 +201,8 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
             otherwise: Protocol.Announced < version);
     }
 
+    // A node that started with an empty log may belong to a cluster that is still forming. The last argument is then
+    // the number of voters to expect.
     private bool IsUpgradeImminent(RaftServer server) =>
         _protocol.IsUpgradeImminent(server, member.IsBootstrapping, member.IsNew ? options.Members.Count : 0);
 }

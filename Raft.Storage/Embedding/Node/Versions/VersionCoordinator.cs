@@ -4,11 +4,19 @@ using Raft.Core;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// The leader's part of the application version (<see cref="VersionState"/>): it appends the lowest version that the
-/// members with data offer, once that exceeds the active one. A member's offer is the newest version that its build can
-/// apply. Used under the consensus lock.
+/// Decides when the leader raises the application version (<see cref="VersionState"/>), which numbers the embedding
+/// program's logic. No member may get entries that its build cannot apply, so the leader appends only a version that
+/// all members with data offer. A member's offer is the newest version that its build can apply: with offers of 3, 3
+/// and 2, an active version of 1 rises to 2. Used under the consensus lock.
 /// </summary>
 /// <remarks>
+/// <code>
+/// options.ApplicationVersion         this node's offer
+/// options.OldestApplicationVersion   the oldest version whose code this build still has
+/// ProposedIn(server)                 appended by this leader, but perhaps not committed yet
+/// state.Required                     known to be committed, even from before a restart
+/// state.Active                       applied; below Required while a restarted node replays its log
+/// </code>
 /// A member names its offer in the handshake, and the offer counts only while that connection is open and the member
 /// replies. A member that is down therefore holds the version back, because it may return with any build. One that
 /// restarts with a lower offer just as the entry is appended stops when it reaches the entry.
@@ -18,7 +26,7 @@ namespace Raft.Storage.Node;
 /// </para>
 /// </remarks>
 /// <param name="options">The node's settings.</param>
-/// <param name="state">This node's versions: Active is applied, and Required is known to be committed.</param>
+/// <param name="state">This node's committed and applied versions.</param>
 /// <param name="offerOf">What a member offers; null while this node has no connection to it.</param>
 /// <param name="reports">Tell which members have replayed their logs.</param>
 /// <param name="logger">Gets the reason why the version cannot be raised yet.</param>
@@ -39,8 +47,9 @@ internal sealed class VersionCoordinator(
     public VersionReports Reports => reports;
 
     /// <summary>
-    /// Whether reads and proposals wait, because this node has just started with a new version and may be about to
-    /// raise it. When all nodes are restarted at once, the first call thus sees the new version.
+    /// Whether calls (reads and proposals) wait, because this node has just started with a new offer, and may be
+    /// elected and raise the version. When all nodes are restarted at once, the leader's first call thus sees the new
+    /// version. The wait ends once the offer is applied, or at ReleaseCalls.
     /// </summary>
     public bool DefersCalls => !_hasReleasedCalls && options.ApplicationVersion > state.Required;
 
@@ -60,9 +69,12 @@ internal sealed class VersionCoordinator(
     /// <summary>What a joining node must offer. That includes a version that this leader has just appended.</summary>
     public int RequiredToJoin(RaftServer server) => Math.Max(state.Required, ProposedIn(server));
 
-    /// <summary>On a leader: the version to append now; 0 if there is none.</summary>
+    /// <summary>
+    /// On a leader: the version to append now; 0 if there is none. This is not a pure query: if a member holds the
+    /// version back, it logs why and calls ReleaseCalls, at once or after a short wait for that member's replay.
+    /// </summary>
     /// <param name="server">This node's server.</param>
-    /// <param name="protocol">The protocol that all members speak.</param>
+    /// <param name="protocol">The version of the library's wire protocol that all members speak.</param>
     /// <param name="isNewCluster">Whether the log has no command yet, so that there is nothing to replay.</param>
     public int FindNext(RaftServer server, int protocol, bool isNewCluster = false)
     {
@@ -87,7 +99,7 @@ internal sealed class VersionCoordinator(
             common = Math.Min(common, offered);
         }
 
-        // The connection to a machine that has lost its power stays open for a while.
+        // A silent member's offer does not count: the connection to a machine without power stays open for a while.
         TimeSpan limit = server.Options.ElectionTimeout + server.Options.IdleHeartbeatInterval;
         foreach (PeerStatus peer in server.Status().Peers)
         {
@@ -99,9 +111,13 @@ internal sealed class VersionCoordinator(
         return mayRaise ? common : 0;
     }
 
-    /// <summary>Ends <see cref="DefersCalls"/> for good, because this node will not raise the version soon.</summary>
+    /// <summary>
+    /// Ends <see cref="DefersCalls"/> for good, because this node will not raise the version soon. On a follower,
+    /// NodeUpgrades calls this as soon as a leader is known.
+    /// </summary>
     public void ReleaseCalls() => _hasReleasedCalls = true;
 
+    /// <summary>Records that the result of FindNext was appended, so that this term does not repeat it.</summary>
     public void OnProposed(RaftServer server, int version)
     {
         _proposed = (server.Term, version);

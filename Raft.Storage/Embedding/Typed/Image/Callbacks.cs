@@ -5,7 +5,10 @@ using System.Text.Json.Serialization;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>The serialization callbacks of a type: System.Text.Json's interfaces, or else the attributes.</summary>
+/// <summary>
+/// The methods of a program's class that run before and after its objects are serialized or deserialized. Each comes
+/// from an interface such as IJsonOnDeserialized, or else has an attribute such as [OnDeserialized].
+/// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "The manual recommends the interfaces.")]
 internal sealed record Callbacks(
     Action<object>? OnSerializing, Action<object>? OnSerialized, Action<object>? OnDeserializing,
@@ -32,14 +35,14 @@ internal sealed record Callbacks(
     /// second time. So the stored values are compared before and after the call, and must be equal.
     /// </remarks>
     /// <param name="target">The object.</param>
-    /// <param name="shape">Its shape.</param>
-    /// <param name="catalog">The shapes of its members.</param>
+    /// <param name="shape">Describes how its class is stored.</param>
+    /// <param name="catalog">Has such a description for every type.</param>
     /// <param name="lacksMembers">Whether the class has gained members, which the callback may have to fill.</param>
     /// <exception cref="SerializationException">Such a method has failed, or has changed stored values.</exception>
     public void Complete(object target, ObjectShape shape, ShapeCatalog catalog, bool lacksMembers)
     {
         // The check is skipped if the callback may change values on purpose (it is the interface's, or has new members
-        // to fill), if the program is older than the check, or if the class comes from a package.
+        // to fill), if the program was compiled for a release before 0.7.0, or if the class comes from a package.
         if (target is IJsonOnDeserialized || lacksMembers || catalog.CompiledFor < Releases.CheckedCallbacks
             || shape.Package is { IsForeign: true })
         {
@@ -47,6 +50,7 @@ internal sealed record Callbacks(
             return;
         }
 
+        // A row is the JSON of one object's stored values. If it cannot be written, nothing is compared.
         ReadOnlyMemory<byte>? stored = DigestWriter.TryWriteRow(catalog, target, shape);
         try
         {

@@ -5,16 +5,27 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Collects the signs that an image (a serialized value) was written by a build with other types. They are checked at
-/// the end, because the check needs the writer's <see cref="ImageNotes"/>, which an <see cref="ImageReader"/> reads
-/// last.
+/// Keeps an image (a serialized value) from silently losing data or changing its meaning, when a build with other types
+/// reads it. The <see cref="ImageReader"/> reports each suspicious value to an Add method, and calls Verify at the end.
+/// Only then does it have the <see cref="ImageNotes"/>, the writer's hints about its own types.
 /// </summary>
+/// <remarks>
+/// <code>
+/// AddUnknown     The image has a field that the class lacks. That is harmless if the writer never set it.
+/// AddOtherKind   A set was stored without a comparer, say, but its field's initializer has one. That is harmless
+///                if the writing program had assigned such a set itself, and not if the initializer has changed.
+/// AddAliased     An enum has an alias, such as Latest = V3. That is harmless unless it stood for V2 when stored.
+/// </code>
+/// If Verify throws, the ImageAdapter rewrites the image for this build's types, and it is read once more. A shape
+/// describes how a type is stored, a slot is a stored field, and a holder is the class that has the field.
+/// </remarks>
 internal sealed class ChangeCheck(ImageFormat format)
 {
     private Dictionary<(ObjectShape Holder, string Name), bool>? _unknown; // true if any value is not zero
     private HashSet<(Slot Slot, Shape Shape)>? _otherKinds; // collections that differ from their initializers
     private HashSet<ScalarShape>? _aliased;
 
+    /// <summary>The error for a stored field that this build's class lacks, with advice.</summary>
     public static SerializationException Lacks(ObjectShape shape, string name) => new(
         $"The data has a field '{name}', which {shape.Type.DisplayName()} lacks. " + RemedyFor(shape, name));
 

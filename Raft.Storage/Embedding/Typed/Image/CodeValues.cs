@@ -8,6 +8,12 @@ namespace Raft.Storage.Typed;
 /// where the program creates equivalent code: in the constructor of the object that holds the value, or in the initial
 /// state. The catalog gives each type's shape, which describes how its values appear in an image.
 /// </summary>
+/// <remarks>
+/// For example, a field is initialized with a SortedSet whose comparer is a lambda. The image has the set's elements,
+/// and the origin "constructor" in place of the comparer. The reader runs the constructor of the field's class (the
+/// holder) to get that comparer. The writer tries IsMadeByConstructor first, and otherwise searches the state machine's
+/// initial state for code with an equal KeyOf.
+/// </remarks>
 internal static class CodeValues
 {
     /// <summary>
@@ -30,6 +36,8 @@ internal static class CodeValues
         // gets only the holder's immutable values, because it could change the others.
         object prototype = initializers.Prototype(Array.ConvertAll(initializers.ValuesOf(holder),
             value => value is not null && catalog.Of(value.GetType()).IsDeeplyImmutable ? value : null));
+
+        // The code is either the field's value or the comparer of that value. Take the same from the prototype.
         object? made = slot.Field.GetValue(prototype);
         object? madeCode = slot.Field.GetValue(holder) == code ? made : ComparerOf(made, catalog);
         return AreEquivalent(code, madeCode, depth: 0);

@@ -12,6 +12,11 @@ namespace Raft.Storage.Typed;
 /// around the values. The fast path never refuses an image: on any difference it leaves the image to the
 /// <see cref="ImageReader"/>. Thread-safe.
 /// </summary>
+/// <remarks>
+/// That text is a template, which Learn creates for each type. For <c>[{"$type":"Add","Key":"a","By":2}]</c>, it has
+/// the head <c>[{"$type":"Add",</c> and the labels <c>"Key":</c> and <c>,"By":</c>. An image has no "$type" if its
+/// class is the declared one (root). A shape describes how a type is stored, and its slots are the stored fields.
+/// </remarks>
 internal sealed class FlatReader(ShapeCatalog catalog, Place root)
 {
     private const int MaxTypes = 64;
@@ -57,6 +62,8 @@ internal sealed class FlatReader(ShapeCatalog catalog, Place root)
         _templates = [.. _templates, new Template(head.ToArray(), flat, labels)];
     }
 
+    // A flat object is complete once its fields are set. An enum with aliases (several names for one value) is left to
+    // the image reader, which checks that they have kept their values.
     private static bool IsFlat(ObjectShape shape) =>
         shape is { Collection: null, NeedsConstructor: false, Callbacks: null }
         && Array.TrueForAll(shape.Slots, slot => slot.Shape is ScalarShape { Aliases: [] } || IsBytes(slot));

@@ -1,6 +1,9 @@
 namespace Raft.Storage.Typed;
 
-/// <summary>A collection that others already refer to, and whose elements have been read.</summary>
+/// <summary>
+/// A collection that is being deserialized. Its elements (Content) have been read but not added yet, and other objects
+/// may already refer to it. The shape knows how to build a collection of its type.
+/// </summary>
 internal sealed class PendingCollection(CollectionShape shape, object shell, CollectionContent content)
 {
     /// <summary>The instance that the others refer to. It is empty until it is built.</summary>
@@ -8,13 +11,20 @@ internal sealed class PendingCollection(CollectionShape shape, object shell, Col
 
     public CollectionContent Content { get; set; } = content;
 
-    /// <summary>Whether its keys or its comparer may be incomplete until the whole image is read.</summary>
+    /// <summary>
+    /// Whether Build must wait until all objects are read, because its keys or its comparer may be incomplete.
+    /// </summary>
     public bool IsOpen { get; init; }
 
+    /// <summary>Builds a new collection, and overwrites the shell with it. It can be called again.</summary>
     public void Build() => shape.Move(shape.Build(Content), shell);
 }
 
-/// <summary>The work that an <see cref="ImageReader"/> defers until all objects exist.</summary>
+/// <summary>
+/// The last step of deserializing an object graph. In a cycle, a set may be read before the fields of its keys are, and
+/// would then hash them wrongly. The <see cref="ImageReader"/> therefore registers such collections and the
+/// OnDeserialized callbacks here, and calls Run once all objects exist.
+/// </summary>
 internal sealed class GraphCompletion(ShapeCatalog catalog)
 {
     private readonly List<PendingCollection> _pending = [];
@@ -23,9 +33,13 @@ internal sealed class GraphCompletion(ShapeCatalog catalog)
 
     public void Add(PendingCollection collection) => _pending.Add(collection);
 
+    /// <summary>
+    /// Defers an object's OnDeserialized. lacksMembers means that its class has gained members since it was stored.
+    /// </summary>
     public void AddCallback(object target, ObjectShape shape, bool lacksMembers) =>
         _callbacks.Add((target, shape, lacksMembers));
 
+    /// <summary>Marks an object as a collection's key, whose callback must run before the final build.</summary>
     public void AddKey(object key) => (_keys ??= new(ReferenceEqualityComparer.Instance)).Add(key);
 
     /// <summary>

@@ -7,11 +7,16 @@ using System.Runtime.Serialization;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// The fields in which a class caches GetHashCode. Hash codes of strings differ between processes, so a restored key
-/// with its stored hash code would never be found again. Such fields are not stored, and a restore gives them their
-/// initial values. That loses nothing even if the detection is wrong: no other code can see them, and a writer checks
-/// that a restore would compute the same values.
+/// Finds the fields in which a class caches GetHashCode, as in <c>_hash ??= Name.GetHashCode()</c>. Hash codes of
+/// strings differ between processes, so a restored key with its stored hash code would never be found again. The
+/// serializer therefore omits such fields, and a restore gives them their initial values.
 /// </summary>
+/// <remarks>
+/// Find guesses the fields from the class's IL; MethodBodies.Trace lists a method's calls and field accesses in order.
+/// Two checks keep a wrong guess from losing data. The fields are omitted only if no other code reads them (IsHidden),
+/// and for each object that is written, Check tests that a restore would compute the same values. A shape describes how
+/// a type is stored, and an image is a serialized object graph.
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal static class HashCaches
@@ -111,6 +116,7 @@ internal static class HashCaches
         foreach (FieldInfo field in shape.Type.AllFields())
             field.SetValue(original, field.GetValue(value));
 
+        // Imitate a restore: run a constructor, and then set the stored fields, which do not include the caches.
         object rebuilt = shape.Initializers.Prototype([.. shape.Initializers.ValuesOf(value).Select(argumentFor)]);
         Initializers.MoveContent(shape, value, rebuilt);
         return original.GetHashCode() == rebuilt.GetHashCode()
@@ -143,6 +149,7 @@ internal static class HashCaches
         .Where(level => !level.IsFramework())
         .SelectMany(level => level.GetMembers(TypeFacts.Declared | BindingFlags.Static)).OfType<MethodBase>();
 
+    // Whether a call may give another hash code in another process. Among scalars, only strings count as such.
     private static bool DependsOnProcess(MemberInfo member) => member.DeclaringType == typeof(HashCode)
         || (member is MethodInfo { Name: nameof(GetHashCode), DeclaringType: { } owner }
             && (owner == typeof(string) || !owner.IsScalar()));

@@ -6,9 +6,14 @@ using System.Runtime.Serialization;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// The part of a hash table that decides where later elements appear in its order of iteration. No public member shows
-/// it, so this class alone uses the collections' private fields. If a runtime lacks one, the collection is refused.
+/// Saves and restores a hash table's layout: the internal numbers that decide where later elements appear in its order
+/// of iteration. A node that has restored a snapshot must iterate in the same order as the other nodes.
 /// </summary>
+/// <remarks>
+/// For example, add a, b and c to a HashSet, and remove a. The next element reuses slot 0, and so comes first, whereas
+/// it would come last in a set rebuilt from b and c. The layout [0] records that free slot. No public member shows the
+/// layout, so this class alone uses the collections' private fields. If a runtime lacks one, the collection is refused.
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2080", Justification = Kept)]

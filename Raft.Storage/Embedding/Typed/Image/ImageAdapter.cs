@@ -6,16 +6,24 @@ using static Raft.Storage.Typed.StoredGraph;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Rewrites an image (a value in the ImageFormat) that another build wrote, so that it fits this build's types. It runs
-/// after the <see cref="ImageReader"/> has refused it. Values are kept. A collection's class, comparer and layout, and
-/// sharing, are dropped where they no longer fit. What cannot be adapted is copied, so that the reader refuses it with
-/// the member's name.
+/// Rewrites an image (the JSON of an object graph) that another build wrote, so that it fits this build's types. For
+/// example, a member that was a LinkedList may now be an array. It runs after the <see cref="ImageReader"/> has refused
+/// the image, and the reader then gets the new one. Values are kept. A collection's class, comparer and layout (array
+/// bounds or free hash slots), and the sharing of objects, are dropped where they no longer fit. What cannot be adapted
+/// is copied, so that the reader refuses it with the member's name.
 /// </summary>
 /// <remarks>
-/// A shape says how this build stores a type. A place is where a value is declared, and a slot is a place that is a
-/// field. Follow resolves a stored reference, and Bare takes a value out of the JSON object that holds its metadata.
-/// Unwrap also steps into wrappers such as a ReadOnlyCollection. A sequence is any type that can be built from the
-/// elements of another collection. A collection shape's Value is null unless its elements are pairs.
+/// <code>
+/// shape      how this build stores a type: as its fields (ObjectShape), its elements (CollectionShape), the
+///            arguments that create it (PartsShape), by a JsonConverter (ConvertedShape), or not (RefusedShape)
+/// place      where a value is declared: the root, an element, or a field, which is also called a slot
+/// sequence   any type that can be built from the elements of another collection, which ContentOf describes
+/// Member     gets a value's metadata, such as "$type" for ImageFormat.Type; null if it is absent
+/// Follow     resolves {"$ref":1} to the object with "$id":1
+/// Bare       strips the metadata: {"$id":1,"$value":[2]} becomes [2]
+/// Unwrap     follows a reference, and steps into wrappers such as a ReadOnlyCollection
+/// </code>
+/// A collection shape's Key is the place of its elements or keys, and its Value is null unless the elements are pairs.
 /// </remarks>
 internal sealed class ImageAdapter(
     ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json, Func<string, bool> warn)
@@ -469,6 +477,7 @@ internal sealed class ImageAdapter(
         long.TryParse(text, CultureInfo.InvariantCulture, out long number)
         && number.ToString(CultureInfo.InvariantCulture) == text;
 
+    // Hands an object to the reader in memory. The new image holds only its index in Passed.
     private void Pass(JsonEncodedText name, object value)
     {
         json.WriteNumber(name, Passed.Count);
