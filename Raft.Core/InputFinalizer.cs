@@ -14,7 +14,8 @@ internal sealed class InputFinalizer(
     FollowerReads followerReads,
     StateMachineFeed feed)
 {
-    // The leadership, term and leader as last seen, for detecting a change.
+    // What HandleLeaderChange saw last. Leadership is a new object for each term that this server leads, and null
+    // otherwise. A leader id of 0 means that none is known.
     private Leadership? _leadership;
     private (long Term, int Leader) _followed = (state.Term, state.Leader);
 
@@ -50,6 +51,10 @@ internal sealed class InputFinalizer(
         state.BecomeFollower(state.Term, 0, reason);
     }
 
+    /// <summary>
+    /// The leader's part of FinishInput: commits, confirms reads, and continues membership changes and a leadership
+    /// transfer.
+    /// </summary>
     private void Lead(Leadership leadership)
     {
         replication.AdvanceCommit();
@@ -62,7 +67,8 @@ internal sealed class InputFinalizer(
         leaderReads.AnswerFollowers();
         replication.SendCommitIndexToReaders();
 
-        // A heartbeat also announces how far its receiver may commit without waiting for the leader.
+        // A follower that forms a majority with the leader may commit an entry as soon as both have synced it. If it
+        // waits for news of the leader's sync, send that in a heartbeat now.
         foreach (Peer peer in leadership.Peers)
         {
             if (FollowerCommit.IsDue(state, peer))

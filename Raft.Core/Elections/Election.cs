@@ -6,8 +6,17 @@ namespace Raft.Core;
 /// voter grants no votes while it is in contact with a leader (leader stickiness; thesis, section 4.2.3).
 /// </summary>
 /// <remarks>
-/// An idle leader may announce a longer heartbeat interval (quiescence), and its followers then extend their election
-/// timeout. Any sign that the leader has failed cancels that extension. A leader id or vote of 0 means none.
+/// The main transitions are these:
+/// <code>
+/// follower         the election deadline passes      pre-candidate (PreVote)
+/// follower         the leader sends TimeoutNow       candidate (Campaign)
+/// pre-candidate    a majority grants the pre-vote    candidate (Campaign)
+/// candidate        a majority grants the vote        leader (Win)
+/// candidate        the election deadline passes      pre-candidate; late votes can still elect it
+/// </code>
+/// To "schedule a campaign" is to move that deadline, at which Periodic starts a pre-vote. An idle leader may announce
+/// a longer heartbeat interval (quiescence), and its followers then extend their election timeout. Any sign that the
+/// leader has failed cancels that extension (ProbeIdleLeader). A leader id or vote of 0 means none.
 /// </remarks>
 internal sealed class Election
 {
@@ -192,7 +201,8 @@ internal sealed class Election
         }
         else if (!IsSticky && HasRefused(from) && request.LastEntry < _state.Log.Last && _state.MayCampaign)
         {
-            // The sender no longer sticks to a leader, and has the older log, so it has no reason to refuse again.
+            // The sender refused our pre-vote although its log is older, probably because it still heard the leader.
+            // Its own request shows that it has now lost the leader too, so ask again.
             PreVote("a voter that refused has also lost the leader");
         }
     }
@@ -257,8 +267,9 @@ internal sealed class Election
     }
 
     /// <summary>
-    /// A vote waits for the voter's disk, which may take longer than any timeout. It stays valid for its term, so it
-    /// can win an election that has timed out. A server that is still a candidate wins in CountReplyIfCurrent.
+    /// Counts a vote even if its election has timed out, provided that no leader of the term is known (IsCampaignOpen).
+    /// A voter must sync its vote first, so with slow disks every election could otherwise time out. A server that is
+    /// still a candidate wins in CountReplyIfCurrent instead.
     /// </summary>
     private void CountTowardsLateWin(int from)
     {

@@ -5,10 +5,14 @@ namespace Raft.Core;
 /// <summary>The leader's volatile state, created anew for each term that it leads (Raft paper, figure 2).</summary>
 /// <remarks>
 /// Every AppendEntries and InstallSnapshot request carries the current round number, which the reply echoes. A reply
-/// with round N therefore proves that the peer followed this leader after round N began. Reads, leases, flow control
-/// and quiescence (fewer heartbeats while the cluster is idle) all rely on this. BeginRound starts a broadcast round,
-/// which every voter is asked to answer. MarkRound only gives the next requests a new number. A round of either kind
-/// is confirmed once a majority has echoed its number or a later one.
+/// with round N therefore proves that the peer followed this leader after round N began. The number advances in two
+/// ways:
+/// <code>
+/// BeginRound    a "broadcast" round, which is sent to all voters at once; for reads and leases
+/// MarkRound     a "marked" round, which causes no message; to recognize one peer's reply to the next request
+/// </code>
+/// A round of either kind is "confirmed" once a majority has echoed its number or a later one. For example, with five
+/// voters, if the leader is at round 9 and its peers have echoed 9, 7, 4 and 4, round 7 is confirmed.
 /// </remarks>
 internal sealed class Leadership
 {
@@ -59,10 +63,10 @@ internal sealed class Leadership
 
     public TimeSpan LastBroadcastBegan { get; private set; }
 
-    /// <summary>Time of the last read or write.</summary>
+    /// <summary>Time of the last read or write. A leader that stays unused may send fewer heartbeats.</summary>
     public TimeSpan LastUsed { get; set; }
 
-    /// <summary>How many reads and followers' read requests have arrived in this term.</summary>
+    /// <summary>How many reads and followers' read requests have arrived in this term; used by MayBeginRound.</summary>
     public long Reads { get; set; }
 
     /// <summary>
@@ -223,7 +227,10 @@ internal sealed class Leadership
         }
     }
 
-    /// <summary>Whether nothing was read or written during the last <paramref name="time"/>.</summary>
+    /// <summary>
+    /// Whether nothing was read or written during the last <paramref name="time"/>. A last index that RecordLastIndex
+    /// has not seen yet counts as a write at this moment.
+    /// </summary>
     public bool IsUnused(long lastIndex, TimeSpan now, TimeSpan time) =>
         lastIndex == _recordedLastIndex && now - LastUsed >= time;
 
@@ -255,8 +262,9 @@ internal sealed class Leadership
             ? _roundBegan[ConfirmedRound % RememberedRounds] : null;
 
     /// <summary>
-    /// Returns for how long after the confirmed round began a majority has promised to elect nobody else. The leader's
-    /// own election timeout is the upper limit. Promises from earlier rounds can never count again, and are discarded.
+    /// Returns for how long after the confirmed round began a majority has promised to elect nobody else, but at most
+    /// "own", the leader's election timeout. As a side effect, clears the peers' promises from earlier rounds, which
+    /// can never count again.
     /// </summary>
     public TimeSpan LeaseDuration(TimeSpan own)
     {
@@ -288,6 +296,7 @@ internal sealed class Leadership
     /// <summary>The latest time T such that a majority of the voters has responded at or after T.</summary>
     public TimeSpan QuorumContact(TimeSpan now) => new(QuorumValue(now.Ticks, static peer => peer.LastContact.Ticks));
 
+    /// <summary>How many reads have arrived since a round began.</summary>
     private long ReadsSince(long round) => Reads - _readsBeforeRound[round % RememberedRounds];
 
     private int MaxDepthOfVotersThatAnswered(long round)
@@ -311,6 +320,7 @@ internal sealed class Leadership
         return _isJoint ? Math.Min(agreed, QuorumValueWithout(MemberVote.Incoming, own, reached)) : agreed;
     }
 
+    /// <summary>The same for one set of voters: the new set excludes Outgoing, and the old set Incoming.</summary>
     private long QuorumValueWithout(MemberVote excluded, long own, Func<Peer, long> reached)
     {
         int count = 0;

@@ -6,8 +6,10 @@ namespace Raft.Core;
 /// Second, the state machine must be given every entry that was committed before the read arrived.
 /// </summary>
 /// <remarks>
-/// The leader announces entries that a follower may commit before the leader does (see FollowerCommit), so a
-/// read index at first covers them. It is lowered to the commit index once replies show that no follower was ahead.
+/// A follower may commit entries before the leader does, if the leader has "announced" that it has synced them (see
+/// FollowerCommit). Suppose that the commit index is 5, and 7 was announced. A follower's client may have seen 7, so a
+/// new read gets the read index 7. If replies to a later round show that no follower was beyond 5, the index is
+/// "lowered" to 5, and the read need not wait for 6 and 7.
 /// </remarks>
 internal sealed class LeaderReads(RaftState state)
 {
@@ -102,7 +104,10 @@ internal sealed class LeaderReads(RaftState state)
         SendLoweredIndexes();
     }
 
-    /// <summary>Drops the provisional batches that the commit index now satisfies, and corrects their answer.</summary>
+    /// <summary>
+    /// Sends a second reply for each provisional batch whose read index can be lowered. A batch whose original index
+    /// has been committed meanwhile needs none, and is dropped.
+    /// </summary>
     private void SendLoweredIndexes()
     {
         while (_provisional.Count > 0 && CurrentIndexOf(_provisional[0]) <= state.Committed)
@@ -154,13 +159,15 @@ internal sealed class LeaderReads(RaftState state)
         return any;
     }
 
+    /// <summary>The batch's read index, lowered to the commit index if no follower can have been ahead.</summary>
     private long CurrentIndexOf(in Batch batch) =>
         batch.Index > state.Committed && FollowerCommit.IsCommitIndexCurrent(state, batch.FirstRoundAfter)
             ? state.Committed : batch.Index;
 
     /// <summary>
-    /// A read request does not identify the follower's disk, so the follower itself must check that it was not wiped.
-    /// It can do so only if the configuration at the read index has the id of that disk (StoreId).
+    /// Whether the configuration at an index lists the peer as a voter, with the id of its disk (StoreId). A voter
+    /// whose disk was wiped must not count towards a majority, but a read request carries no StoreId. The follower
+    /// therefore compares its own id with that configuration before it serves the reads.
     /// </summary>
     private bool IsVoterAt(long index, Peer peer) =>
         state.Configurations.At(index).Find(peer.Id) is { IsVoter: true } voter && voter.StoreId == peer.StoreId;

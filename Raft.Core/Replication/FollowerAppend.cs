@@ -4,6 +4,7 @@ namespace Raft.Core;
 /// The follower's side of AppendEntries (Raft paper, figure 2). An entry is acknowledged only once it is durable. The
 /// leader's commit index is adopted only as far as this log is verified to match the leader's.
 /// </summary>
+/// <remarks>The run id is a random number in each acknowledgement, by which the leader notices a restart.</remarks>
 internal sealed class FollowerAppend(RaftState state, long runId)
 {
     // The term to which the following fields belong. They are reset in a new term.
@@ -15,7 +16,8 @@ internal sealed class FollowerAppend(RaftState state, long runId)
     // The highest index acknowledged to the leader.
     private long _acknowledged;
 
-    // The highest index that the leader has announced as durable (see FollowerCommit).
+    // The highest index that the leader has announced as durable in its own log. It does so only if it forms a majority
+    // with this server, which may then commit up to there after its own sync (FollowerCommit.Advance).
     private long _announced;
 
     // The leader numbers its heartbeats in rounds. Replies echo the round, which confirms its leadership for reads.

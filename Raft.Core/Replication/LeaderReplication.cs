@@ -2,15 +2,19 @@ namespace Raft.Core;
 
 /// <summary>
 /// The leader's side of AppendEntries: replicates the log, commits the entries that are durable on a majority, and
-/// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2). Every
-/// message carries a round number, which the reply echoes, so the leader knows which message was answered. A witness is
-/// a voter that stores entry ids without payloads. An idle leader asks its peers to quiesce, that is, to accept a
-/// longer heartbeat interval (QuietFor in the request, IsQuiet in the reply).
+/// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2).
 /// </summary>
 /// <remarks>
-/// To mark a round is to advance its number without asking the voters to confirm it. A peer is probed, one
-/// request at a time, until the leader knows where their logs match. A peer's Depth is the number of
-/// requests that are worth sending to it per round trip.
+/// This file uses these terms:
+/// <code>
+/// round         a number in each request, which the reply echoes, so the leader knows what was answered
+/// MarkRound     advances that number without sending anything, to recognize the reply to the next request
+/// probe         the single request in flight while the leader searches for where a peer's log matches
+/// Depth         how many requests are worth sending to a peer per round trip; above 1 on a slow link
+/// witness       a voter that stores no payloads; it gets only what the up-to-date voters have synced (Limit)
+/// quiescence    a longer heartbeat interval, which an idle leader requests (QuietFor) and a peer accepts (IsQuiet)
+/// announce      to send the leader's synced index, so that a follower can commit without another round trip
+/// </code>
 /// </remarks>
 internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshots, WitnessReplication witnesses)
 {
@@ -279,8 +283,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Sends the commit index, as far as the peer has been sent the entries. Leaves AwaitsCommitIndex set if the call
-    /// must be repeated: after a probe or a snapshot, or while committed entries remain to be sent ahead of a sync.
+    /// Sends the commit index, capped at the last entry that the peer was sent. Sets AwaitsCommitIndex, so that the
+    /// call is repeated later, if the peer is not in the state Replicate or if SendAheadOfSync has more to send.
     /// </summary>
     private void SendCommitIndex(Peer peer)
     {
@@ -300,8 +304,9 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Sends committed entries that would otherwise wait until the peer has synced the earlier ones. Only one such
-    /// request is on the link at a time: it has a round of its own, which the peer echoes on receipt.
+    /// Lets a peer with a slow disk apply committed entries promptly, by sending them beyond the limit on requests in
+    /// flight. Only one such request is on the link at a time: it has a round of its own, which the peer echoes on
+    /// receipt, before its sync.
     /// </summary>
     private void SendAheadOfSync(Peer peer)
     {
@@ -356,8 +361,9 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         && (peer.InFlight < state.Options.MaxAppendsInFlight || FitsFullMessage(peer));
 
     /// <summary>
-    /// Whether a full message fits beside the bytes in flight. Many small messages must not queue more bytes on a link
-    /// than the full messages that <see cref="RaftOptions.MaxAppendsInFlight"/> allows.
+    /// Whether one more message of the maximum size fits the byte budget, which is
+    /// <see cref="RaftOptions.MaxAppendsInFlight"/> such messages. Pipelining may exceed that count with small
+    /// messages, but must not queue more bytes on the link.
     /// </summary>
     private bool FitsFullMessage(Peer peer)
     {

@@ -2,10 +2,11 @@ namespace Raft.Core;
 
 /// <summary>The leader's view of another member: its replication progress and liveness.</summary>
 /// <remarks>
-/// Every request carries a round number, which the reply echoes; catch-up rounds are unrelated to these. A store id is
-/// the random id of a member's data directory, and changes when its disk is wiped. A peer is quiescent when it has
-/// agreed to the longer heartbeat interval of an idle cluster. To announce an index is to let the peer commit it
-/// early, that is, before the leader.
+/// Every request carries an increasing "round" number. The reply echoes it, which shows how recent the reply is.
+/// Catch-up rounds are unrelated to these. A "store id" is the random id of a member's data directory, and changes when
+/// its disk is wiped. A peer is "quiescent" when it has agreed to the longer heartbeat interval of an idle cluster. The
+/// leader "announces" its own synced index to a peer with which it forms a majority. Once it has synced too, that
+/// peer commits the index, before the leader does.
 /// </remarks>
 /// <param name="member">The member in the configuration.</param>
 /// <param name="next">The initial next index.</param>
@@ -44,7 +45,11 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public bool IsWiped { get; private set; }
 
-    /// <summary>A peer is probed, one request at a time, until the leader knows where their logs match.</summary>
+    /// <summary>
+    /// Probe sends one request at a time, until an acknowledgement shows where the logs match. Replicate then streams
+    /// entries, until a rejection or a closed connection leads back to Probe. Snapshot is for a peer that needs
+    /// compacted entries, and is followed by Probe once the snapshot is installed.
+    /// </summary>
     public PeerState State { get; private set; } = PeerState.Probe;
 
     /// <summary>The highest index known to be durable on the peer (matchIndex).</summary>
@@ -105,7 +110,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public long ReadIndex { get; set; }
 
-    /// <summary>The index that the host has asked to announce to the peer (<see cref="FollowerCommit"/>).</summary>
+    /// <summary>The index up to which the peer's forwarded proposals wait for an announcement.</summary>
     public long AwaitedIndex { get; set; }
 
     /// <summary>The index that the last request announced; 0 if it announced none.</summary>
@@ -131,10 +136,13 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// </summary>
     public int Depth { get; set; }
 
-    /// <summary>How far committed entries may be sent ahead of the peer's syncs; 0 for not at all.</summary>
+    /// <summary>
+    /// A peer with a slow disk may be sent committed entries beyond the usual limit on requests in flight ("ahead of
+    /// its syncs"), so that it can apply them. That stops at this many unacknowledged bytes; 0 disables it.
+    /// </summary>
     public long MaxUnsyncedBytes { get; set; }
 
-    /// <summary>The round of the last request that was sent ahead of the peer's syncs.</summary>
+    /// <summary>The round of the last request sent ahead of the peer's syncs. The next waits for its echo.</summary>
     public long AheadOfSyncRound { get; set; }
 
     /// <summary>The limit on bytes in flight to the peer.</summary>
@@ -192,6 +200,7 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         AnsweredRound = Math.Max(AnsweredRound, round);
     }
 
+    /// <summary>Records a reply's lease, and detects a restart of the peer by a change of its run id.</summary>
     public void RecordLeaseAndRun(in AppendReply reply)
     {
         if (reply.Round >= Lease.Round)
@@ -210,10 +219,14 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     /// <summary>
-    /// Whether the peer may have committed beyond the leader's commit index before a round began. Until it has
-    /// acknowledged in that round, it may have committed anything that was announced to it. That acknowledgement covers
-    /// all early commits of its current run, so only the announcements before its last restart remain in doubt.
+    /// Whether the peer may have committed beyond the leader's commit index before a round began. If so, reads must
+    /// wait for the announced entries.
     /// </summary>
+    /// <remarks>
+    /// Suppose that 7 was announced, and the leader has committed 5. If the peer acknowledges only 5 in this round, it
+    /// cannot have committed 7 earlier. But a restarted peer has forgotten what it committed, so announcements from
+    /// before its last restart remain in doubt.
+    /// </remarks>
     public bool MayHaveCommittedBeyond(long committed, long round)
     {
         bool hasAcknowledgedInRound = _acknowledgedRound >= round;

@@ -1,13 +1,20 @@
 namespace Raft.Core;
 
 /// <summary>
-/// Decides whether entries or reads are sent before the earlier ones are answered. A link's depth is the number of
-/// messages that are worth sending in one round trip (<see cref="RaftServer.SetPipelineDepth"/>).
+/// Decides whether entries or reads are sent before the earlier ones are answered. On a slow link, that saves them from
+/// waiting for another message's round trip. A link's "depth" is the number of messages that are worth sending in one
+/// round trip (<see cref="RaftServer.SetPipelineDepth"/>).
 /// </summary>
 /// <remarks>
-/// Up to that many messages leave at once. A further one must carry its share, which is the items in flight divided by
-/// the depth. Steady load is thus spread evenly over the round trip without a timer, and only the tail of a burst waits
-/// for a reply. A plain limit on messages would be used up by the first few items of each burst.
+/// The depth is not a hard limit, because the first few items (entries or reads) of each burst would use it up. Beyond
+/// the depth, a message must instead be large enough. For example, with a depth of 4:
+/// <code>
+/// unanswered messages    another message is sent
+/// 0 to 3                 at once
+/// 4 to 11                if it carries its "share": a quarter as many items as are in flight
+/// 12 or more             not until replies arrive
+/// </code>
+/// Steady load is thus spread evenly over the round trip without a timer, and only the tail of a burst waits.
 /// </remarks>
 internal static class Pipelining
 {
@@ -16,6 +23,7 @@ internal static class Pipelining
     /// <summary>The limit on messages in flight, as a multiple of the depth. A stalled peer gets no more.</summary>
     public const int Headroom = 3;
 
+    /// <summary>Whether another message may be sent while earlier ones are unanswered.</summary>
     /// <param name="depth">The link's depth; below 2, nothing is pipelined.</param>
     /// <param name="messages">The unanswered messages.</param>
     /// <param name="inFlight">The entries or reads in these messages.</param>

@@ -8,6 +8,10 @@ namespace Raft.Storage;
 #endif
 
 /// <summary>Writes fields in sequence into a span that is large enough. Numbers are little-endian.</summary>
+/// <remarks>
+/// A writer never advances. Each call returns a new one for the remaining bytes, so chain the calls:
+/// <c>new ByteWriter(bytes).Put(term).Put(index).End()</c>.
+/// </remarks>
 internal readonly ref struct ByteWriter(Span<byte> rest)
 {
     private readonly Span<byte> _rest = rest;

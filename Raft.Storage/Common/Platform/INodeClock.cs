@@ -5,7 +5,10 @@ namespace Raft.Storage.LowLevel;
 /// </summary>
 internal interface INodeClock : IDisposable
 {
-    /// <summary>Recomputes the interval, because the next tick may be due earlier.</summary>
+    /// <summary>
+    /// Ends the current wait, because the next tick may be due earlier than planned. The clock either ticks at once, or
+    /// waits for a newly computed interval.
+    /// </summary>
     void Wake();
 }
 
@@ -36,7 +39,10 @@ internal sealed class TimerClock : INodeClock
     }
 }
 
-/// <summary>A clock in the time of <see cref="Platform"/>, on threads that the nodes of a process share.</summary>
+/// <summary>
+/// A clock that ticks on threads which all nodes of the process share, so that an idle node needs no thread. It follows
+/// real time, or simulated time in a simulation.
+/// </summary>
 internal sealed class SharedClock : INodeClock
 {
     private readonly Func<TimeSpan> _interval;

@@ -23,10 +23,16 @@ internal interface ISimulatedPlatform
     /// <summary>The process's cache of the simulated name servers' answers.</summary>
     NameCache Names { get; }
 
-    /// <summary>The content of the file raft.applying (see ApplyMark), which is written but never synced.</summary>
+    /// <summary>
+    /// Stands in for the file raft.applying, in which a node notes the command that it is applying, so that a restart
+    /// can tell which command crashed it (see ApplyMark).
+    /// </summary>
     byte[]? MarkFile => null;
 
-    /// <summary>The size from which an append uses a link's second connection; null for the usual size.</summary>
+    /// <summary>
+    /// The size from which an AppendEntries uses a second connection, so that it delays no heartbeat; null for the
+    /// production value.
+    /// </summary>
     int? LongAppendBytes => null;
 
     /// <summary>
@@ -58,7 +64,7 @@ internal interface ISimulatedPlatform
 
     Task Delay(TimeSpan delay, CancellationToken cancellation);
 
-    /// <inheritdoc cref="SocketLoop.TryDefer"/>
+    /// <summary>Defers work to the end of the event-loop iteration. If false, the caller must do it now.</summary>
     bool TryDefer(IDeferredWork work);
 
     /// <summary>Accepts connections on a port until the result is disposed.</summary>

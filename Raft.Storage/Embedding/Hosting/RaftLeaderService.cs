@@ -41,7 +41,8 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
                 // A linearizable read returns only after the entries of earlier terms are applied here.
                 await node.ReadAsync(static () => true, ended.Token).ConfigureAwait(false);
 
-                // Through Work, the node cancels and awaits the work before a transfer. A test double has no Work.
+                // leadership.Work registers the work with the node. Before a planned transfer, the node then cancels
+                // "ended" and waits for the work to return. Work is null if the node is a test double.
                 Task work = leadership.Work?.RunAsync(WorkAsync, ended) ?? WorkAsync();
                 await work.ConfigureAwait(false);
 
@@ -58,7 +59,8 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
                 await Platform.Delay(RetryPause, ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
-            // Both functions also check a token that "ended" is linked to, because "ended" is cancelled a moment later.
+            // Cancellation reaches the linked source "ended" only a moment after the original token. The two functions
+            // below therefore check leadership.Ended directly as well.
             bool HasEnded() => leadership.Ended.IsCancellationRequested || stoppingToken.IsCancellationRequested
                 || ended.IsCancellationRequested;
 

@@ -4,16 +4,20 @@ using Microsoft.Extensions.Logging;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Remembers which entries the state machine has refused, and stops a new build that decides otherwise during its
-/// replay. A stricter parser would drop acknowledged commands, and a higher limit would apply refused ones. The replay
-/// cannot simply skip a refused entry, because Apply may have changed the state before it threw. Used by the apply
-/// loop, and by the node's disposal once the loop has stopped.
+/// Stops a node whose new build, while it replays the log after a restart, accepts or refuses other entries than the
+/// earlier run did. A stricter parser would otherwise drop acknowledged commands, and a higher limit would apply
+/// refused ones. An entry is "refused" if Apply throws an exception that fails only that command. The replay must still
+/// run such an entry, because Apply may have changed the state before it threw.
 /// </summary>
 /// <remarks>
-/// The file is written when the node stops, so accepted proposals pay nothing for it. It has a CRC-32C, the store id,
-/// the last applied index and the refused indexes; the index of an entry that the operator has skipped is stored
-/// negated. Each later refusal is appended without a sync, as its index and a check value. After a crash the file is
-/// still true, but may cover fewer entries.
+/// Only refused entries, and those that the operator has skipped, are listed. For example, _through = 9 and _refused =
+/// {4, -7} mean that entry 4 was refused, 7 was skipped, and all others up to 9 were applied. The file has two parts:
+/// <code>
+/// written as a whole    CRC-32C, id of the data directory (store id), _through, the listed indexes
+/// appended later        an index and a check value for each further refusal
+/// </code>
+/// _through advances only when the node stops, so accepted entries cost no write. Nothing is synced, so after a crash
+/// the file may cover fewer entries. Used by the apply loop, and by the node's disposal once the loop has stopped.
 /// </remarks>
 internal sealed class RefusalRecord
 {
@@ -66,6 +70,7 @@ internal sealed class RefusalRecord
 
     private string Path => _files.Directory.PathOf(FileName);
 
+    /// <summary>Checks an entry that Apply has accepted against the earlier runs.</summary>
     /// <exception cref="InvalidOperationException">An earlier run has refused the entry.</exception>
     public void OnAccepted(long index)
     {
@@ -78,6 +83,7 @@ internal sealed class RefusalRecord
         }
     }
 
+    /// <summary>Checks an entry that Apply has refused against the earlier runs, and records it.</summary>
     /// <param name="index">The entry.</param>
     /// <param name="refusal">The state machine's exception.</param>
     /// <param name="mayWrite">False if the node has stopped, or its state has diverged.</param>
@@ -123,6 +129,7 @@ internal sealed class RefusalRecord
         _refused.Add(-index);
     }
 
+    /// <summary>Called when the node stops. Records that all unlisted entries up to the index were applied.</summary>
     public void Save(long appliedIndex)
     {
         if (appliedIndex <= _through)
@@ -153,6 +160,7 @@ internal sealed class RefusalRecord
 
     private bool WasApplied(long index) => index <= _through && !_refused.Contains(index) && !_refused.Contains(-index);
 
+    /// <summary>Rewrites the file. Drops the indexes that the snapshot covers, which are never replayed.</summary>
     private void WriteAll()
     {
         long compacted = _files.Snapshots.Id.Last.Index;

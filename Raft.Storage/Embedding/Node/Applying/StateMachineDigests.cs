@@ -36,7 +36,10 @@ internal sealed class StateMachineDigests<TResult>(
         return BinaryPrimitives.ReadUInt128LittleEndian(hash.Hash);
     }
 
-    /// <summary>Calls <paramref name="done"/> with the digest, or with null if none could be computed.</summary>
+    /// <summary>
+    /// Captures the state now, and calls <paramref name="done"/> with its digest from another thread. Passes null,
+    /// possibly before returning, if no digest could be computed.
+    /// </summary>
     public void Compute(Action<ComputedDigest?> done)
     {
         long began = Platform.Timestamp;
@@ -45,6 +48,7 @@ internal sealed class StateMachineDigests<TResult>(
         Try(() =>
         {
             Action<Stream>? captured = getBlockedReason() is null ? machine.CaptureDigest() : null;
+            // Only digests of the same version are compared. Tests set the salt to keep their builds apart.
             version = machine.DigestVersion ^ options.DigestSalt;
 
             // Assigned last, so that it stays null if the state machine throws above.

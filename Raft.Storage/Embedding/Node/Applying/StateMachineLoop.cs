@@ -23,10 +23,16 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// that a slow entry delays no heartbeat.
 /// </summary>
 /// <remarks>
-/// A read's caller continues on the thread pool. So if the loop is idle and gets only reads, a thread of the pool runs
-/// them ("inline"), and then continues the last caller itself, which saves a thread switch. The reads keep their place
-/// in the queue, and the loop stays idle until that thread begins, so a starved pool delays no entry.
-/// To lose a request is to answer that its outcome is unknown.
+/// The base class owns the queue, and calls Execute for each item. If the loop is idle and gets only reads, a thread of
+/// the pool runs them instead ("inline"). That thread then runs the continuation of the last read's caller, which saves
+/// a thread switch. If an entry arrives before that thread begins, the loop's own thread runs the reads too, so a
+/// starved pool delays no entry. Other terms:
+/// <code>
+/// durable    a state machine that keeps its state in a database of its own, and so needs no replay
+/// typed      a RaftStateMachine or RaftDictionary, whose commands and state the library serializes
+/// Gate       knows the entries that the operator has chosen to skip
+/// Lose       answers a request with "outcome unknown"
+/// </code>
 /// </remarks>
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, IThreadPoolWorkItem
 {
@@ -83,6 +89,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
     public StateMachineWatchdog Watchdog { get; }
 
+    /// <summary>The cluster's application version, which selects the rules by which entries are applied.</summary>
     public VersionState Version { get; }
 
     public StateMachineSnapshots<TResult> Snapshots { get; }
@@ -95,7 +102,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         HasKeptState = _durable?.CheckpointIndex > 0;
     }
 
-    /// <summary>Called before the first entry. A state machine with a database of its own replays nothing.</summary>
+    /// <summary>Called after Open and before the first entry. Sets up the checks for replaying the log.</summary>
     public void PrepareReplay(ReplicaFiles files)
     {
         Version.Open(files); // again, because damaged files may have been replaced since Open
@@ -127,10 +134,14 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     }
 
     /// <summary>
-    /// Decides which proposals may be retried after an installed snapshot has hidden their outcome. Retrying one that
-    /// has taken effect only fetches its stored result. Retrying any other applies it, which must not happen after a
-    /// later call has taken effect. Unless keepPlace is set, retries queue after later calls.
+    /// Keeps retries from reordering this node's proposals, given oldest first, after an installed snapshot has hidden
+    /// their outcome.
     /// </summary>
+    /// <remarks>
+    /// Suppose that A, B and C were proposed, and the snapshot has a result only for B's idempotency token. B may be
+    /// retried, which only fetches that result. A may not, because it would take effect after B. C may be retried only
+    /// if keepPlace is true, which means that retries are sent before any newer proposals.
+    /// </remarks>
     public void ForbidOutOfOrderRetries(IEnumerable<Request> proposals, bool keepPlace)
     {
         bool isOvertaken = !keepPlace;
@@ -143,6 +154,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
     }
 
+    /// <summary>Only a token without a stored result shows that a proposal has not taken effect.</summary>
     private bool MayHaveTakenEffect(Request proposal) =>
         !proposal.HasToken || !TokenEntry.TryRead(proposal.Entry, out Guid token, out _) || _results.Contains(token);
 
@@ -320,7 +332,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
         else
         {
-            Version.EnsureNotRetired(entry.Index);
+            Version.EnsureNotRetired(entry.Index); // throws if this build has dropped the active version's code
             try
             {
                 ApplyByMachine(entry, waiter);

@@ -5,8 +5,8 @@ using Raft.Core;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// A timer that an entry has fired, with its serialized command. The entry's payload holds neither the name nor the
-/// command.
+/// A typed state machine can schedule a command under a name (a timer), and a later entry fires it. That entry's
+/// payload holds neither the name nor the serialized command, so subscribers get them through this record.
 /// </summary>
 internal readonly record struct FiredTimer(string Name, byte[] Command);
 
@@ -54,7 +54,8 @@ internal sealed class Watchers<TResult>(long maxPendingBytes = 256 * 1024 * 1024
 
         subscription.ObserveCancellation();
 
-        // The subscription has the caller's token already. The one below is replaced by the enumerator's own.
+        // The subscription has the caller's token already. None is a placeholder, which [EnumeratorCancellation]
+        // replaces with the token that the reader passes to WithCancellation.
         return subscription.ReadAllAsync(convert, CancellationToken.None);
     }
 

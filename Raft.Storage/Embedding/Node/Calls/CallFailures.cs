@@ -7,6 +7,11 @@ internal sealed class CallFailures<TResult>(
     RaftNodeOptions options, NodeMember member, ClusterMembership cluster, StateMachineLoop<TResult> loop,
     Func<bool> isDisposed)
 {
+    /// <summary>
+    /// The exception for a proposal or read that will not be retried. A local read (IsLocal) needs no majority. But
+    /// after a restart it needs the earlier state, either kept in the state machine's own database (HasKeptState) or
+    /// replayed from the log (HasRecovered).
+    /// </summary>
     public Exception Describe(Request request) => request switch
     {
         { IsLocal: true } when !loop.HasKeptState && !member.HasRecovered =>
@@ -32,6 +37,7 @@ internal sealed class CallFailures<TResult>(
         return RaftUnavailableException.Permanent($"This node has stopped: {reason}", cause);
     }
 
+    /// <summary>For a call that had no effect. The reason continues a sentence such as "Within 10 s ...".</summary>
     public RaftUnavailableException Unavailable(string reason, bool isTransient = true)
     {
         if (member.Ended.IsCompleted || isDisposed())
@@ -41,6 +47,7 @@ internal sealed class CallFailures<TResult>(
         return new RaftUnavailableException(message) { IsTransient = isTransient };
     }
 
+    /// <summary>For a call that may still take effect. The subject, such as "The entry", begins the message.</summary>
     public RaftOutcomeUnknownException OutcomeUnknown(string subject) => new(
         $"{subject} was begun but not confirmed: it may take effect, now or later, or not. "
         + (member.Ended.IsCompleted ? Stopped().Message : Diagnosis()),

@@ -28,10 +28,19 @@ internal enum Verdict
 /// any lock: the caller's continuation runs later, on the thread pool.
 /// </summary>
 /// <remarks>
-/// An attempt has two independent states. Its phase decides whether it may still take effect (TryBegin against
-/// TryWithdraw), and its verdict what the caller is told. Successful requests are reused for other calls, which a
-/// late answer would reach. So only a node that is stopping may answer after a success. The methods are thread-safe.
-/// The <see cref="RequestQueue"/> sets the properties under its lock; Refuse, TryRepeat and ForbidRetry each set one.
+/// An attempt has two independent states, each of which is decided by the first thread to change it:
+/// <code>
+/// phase      Waiting to Begun        TryBegin: the proposal is appended or forwarded, or the read function starts
+///            Waiting to Withdrawn    TryWithdraw: a timeout or cancellation came first, so it never takes effect
+/// verdict    Pending to Done         Complete or TryRead
+///            Pending to Failed       Fail
+///            Pending to Refused      Refuse
+///            Pending to Unknown      Lose
+/// </code>
+/// After the answer, Execute completes the caller's task, or the queue calls Reset and retries. A successful request is
+/// pooled and reused, so a late answer would reach an unrelated call. Only a stopping node, which fails all calls
+/// anyway, may answer that late. The methods are thread-safe. The <see cref="RequestQueue"/> sets the properties under
+/// its lock, except where a method here does.
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
@@ -78,7 +87,7 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>The entry's array, if it is from the <see cref="BufferPool"/>. Raft never refers to it.</summary>
     public byte[]? Buffer { get; set; }
 
-    /// <summary>The idle requests of this class, which the request joins after a successful call.</summary>
+    /// <summary>The pool to which this object returns after a successful call.</summary>
     public Stack<Request>? Pool { get; init; }
 
     /// <summary>Whether the entry has an idempotency token that permits a retry after an unknown outcome.</summary>
@@ -100,8 +109,8 @@ internal abstract class Request : IThreadPoolWorkItem
     public bool TryWithdraw() => Interlocked.CompareExchange(ref _phase, Withdrawn, Waiting) != Begun;
 
     /// <summary>
-    /// Called by the forwarder before it resends a proposal that may have been applied already. Records that doubt,
-    /// and returns whether the proposal may be resent.
+    /// Called before a proposal that may have been applied already is resent to the leader. Sets MayBeApplied, and
+    /// returns whether resending is safe.
     /// </summary>
     public bool TryRepeat()
     {
@@ -122,9 +131,10 @@ internal abstract class Request : IThreadPoolWorkItem
         }
     }
 
-    /// <summary>Answers that the attempt's outcome is unknown. ReadRequest spares a read that is running.</summary>
+    /// <summary>Answers that the outcome is unknown. Does nothing to a read whose function has started.</summary>
     public virtual void Lose() => LoseEvenIfRunning();
 
+    /// <summary>Like Lose, but also ends the wait for a running read, as a cancellation must.</summary>
     public void LoseEvenIfRunning()
     {
         if (TryAnswer(Verdict.Unknown))
@@ -141,7 +151,10 @@ internal abstract class Request : IThreadPoolWorkItem
         Interlocked.Exchange(ref _verdict, Verdict.Pending);
     }
 
-    /// <summary>Runs the read function. Called between entries, with exclusive access to the state machine.</summary>
+    /// <summary>
+    /// Runs the read function between entries, with exclusive access to the state machine. Unlike the other answers, a
+    /// success does not schedule Execute, so that the apply loop can choose the thread for it.
+    /// </summary>
     /// <returns>Whether a result awaits delivery. If so, call <see cref="Schedule"/> or Execute.</returns>
     public virtual bool TryRead() => throw new NotSupportedException();
 
