@@ -45,7 +45,7 @@ public sealed class TransportReader
     private readonly Transport _transport;
     private readonly EpollTransport? _epoll;
     private int _minCapacity = InitialCapacity; // of the next buffer
-    private int _maxReusedCapacity = 64 * 1024;
+    private int _maxReusedCapacity = 64 * 1024; // after a larger buffer, the next is of _minCapacity again
     private bool _readsPeerFrames; // or else a client's requests
     private byte[] _buffer = [];
 
@@ -56,8 +56,10 @@ public sealed class TransportReader
     private int _end;
     private SequencePosition? _segmentEnd;
 
-    // A read leaves its bytes for Accept in one of three places: in the pipe or, with epoll, in a buffer that the read
-    // has rented, or directly in _buffer.
+    // A read leaves its bytes for Accept in one of three places:
+    //   _receivedFromPipe   without epoll;
+    //   _rentedByRead       with epoll, if a client's read would otherwise hold a large buffer while it waits;
+    //   _buffer[_end..]     with epoll in all other cases, which _readsIntoBuffer marks.
     private ReadOnlySequence<byte> _receivedFromPipe;
     private byte[]? _rentedByRead;
     private bool _readsIntoBuffer;
@@ -224,7 +226,10 @@ public sealed class TransportReader
     private int CapacityForNextMessage() =>
         _buffer.Length > _maxReusedCapacity ? _minCapacity : Math.Max(_buffer.Length, _minCapacity);
 
-    /// <summary>A client holds only the smallest buffer, and none if it receives into the pipe.</summary>
+    /// <summary>
+    /// Whether an idle connection may keep a buffer of this size. A link to another node always may. Clients can be
+    /// many, so they keep only the smallest buffer, and none if they receive into the pipe.
+    /// </summary>
     private bool MayHoldBetweenMessages(int capacity) =>
         _readsPeerFrames || (_epoll is not null && capacity == InitialCapacity);
 

@@ -9,8 +9,9 @@ using Raft.Storage.Links;
 namespace Raft.Storage.LowLevel;
 
 /// <summary>
-/// Runs both sides of a TLS handshake in memory. That applies every check that a real peer would apply, including
-/// those of the system's TLS library, such as its minimum key size.
+/// Tests whether peers would accept a certificate before the node begins to use it, by running both sides of a TLS
+/// handshake in memory. That applies every check that a real peer would apply, including those of the system's TLS
+/// library, such as its minimum key size.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 [Experimental(LowLevelApi.Id)]

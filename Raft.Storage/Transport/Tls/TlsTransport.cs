@@ -28,8 +28,8 @@ internal sealed class TlsTransport(SocketTransport socket, SslStream stream) : T
     private readonly int _maxWriteBytes = stream.IsServer ? RecordBytes : int.MaxValue;
     private bool _isSending;
     private bool _isClosed; // for sending; set by Shutdown and ShutdownSend too
-    private bool _isNotifying;
-    private bool _closesAfterNotify;
+    private bool _isNotifying; // close_notify is being sent
+    private bool _closesAfterNotify; // Close was called, so the socket is released after close_notify
     private volatile bool _stopsReceiving; // Shutdown was called, so receiving ends after close_notify
 
     public override PipeReader Input { get; } = CreateInput(stream);

@@ -8,8 +8,16 @@ namespace Redis.Server.Engine.Acl;
 /// represents one byte.
 /// </summary>
 /// <remarks>
-/// Several methods take <c>isStored</c>, which is true if the text will be parsed again; the key pattern %RW~* is then
-/// not shortened to ~*. The <c>describe</c> parameter turns a selector's commands into rules.
+/// All forms consist of ACL rules, such as <c>on nopass ~app:* -@all +get (~log:* -@all +set)</c>. A selector is one
+/// set of permissions: the root selector has no parentheses, and each further one has its own.
+/// <code>
+/// List                    the reply of ACL LIST
+/// Line                    a line of an aclfile or configuration file
+/// Rules, PortableRules    log entries, snapshots and messages between nodes
+/// Permissions             comparing users, however their rules were written
+/// </code>
+/// <c>isStored</c> is true if the text will be parsed again. The key pattern %RW~* is then not shortened to ~*, after
+/// which the parser would reject further patterns. <c>describe</c> turns a selector's commands into rules.
 /// </remarks>
 internal static class AclText
 {

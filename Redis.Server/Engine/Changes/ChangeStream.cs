@@ -6,18 +6,19 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Changes;
 
 /// <summary>
-/// Appends the selected key events to an ordinary stream in database 0, in the log entry that causes them. The rules of
-/// this class affect the result of applying an entry, so changing them needs a new group version. docs/changes.md lists
-/// the rules.
+/// Records keyspace notifications in an ordinary stream in database 0, so that consumers can read them later without
+/// missing any unnoticed. An event is appended by the log entry that causes it. The rules of this class
+/// (docs/changes.md) therefore affect replicated state, and changing them needs a new group version.
 /// </summary>
 /// <remarks>
 /// <para>
-/// The second part of an event's id counts the events, and is kept here, so that it outlives the stream. Whatever is
-/// lost therefore leaves a gap in these numbers, and whatever cannot be recorded is replaced by an event "reset".
+/// An event's id is "time-number". The number counts all events, even across a deletion of the stream, so a gap shows a
+/// consumer that events were trimmed or deleted. Changes that cannot be recorded key by key, such as FLUSHALL, are
+/// replaced by one event "reset", which tells consumers that any key may have changed.
 /// </para>
 /// <para>
-/// An event arises in the middle of a command, which may hold indexes of keys, or be working on the stream itself. So
-/// events are collected, and appended at the end of the request, or between two commands if there are many.
+/// An event arises in the middle of a command, which may hold positions in the key table, or be working on the stream
+/// itself. So events are collected, and appended at the end of the request, or between two commands if there are many.
 /// </para>
 /// </remarks>
 internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, ISnapshotPart
@@ -71,11 +72,11 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     /// <summary>Whether a key is the stream, which is never evicted.</summary>
     public bool IsPinned(Keyspace keyspace, ReadOnlySpan<byte> key) => IsRecording && IsStream(keyspace.Number, key);
 
-    /// <summary>How many of the keys in a policy's scope are pinned. Thread-safe.</summary>
+    /// <summary>1 if the stream is among the keys that an eviction policy covers; otherwise 0. Thread-safe.</summary>
     public int CountPinned(EvictionScope scope) =>
         IsRecording && (scope == EvictionScope.AllKeys || _keyHasExpiry) ? 1 : 0;
 
-    /// <summary>Called by an entry that sets the group's options.</summary>
+    /// <summary>Called by an entry that sets the group's options. Null turns the stream off.</summary>
     public void Configure(ChangeStreamOptions? options)
     {
         ChangeStreamOptions? former = _options;
@@ -92,6 +93,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             return;
         }
 
+        // The stream is turned on or off, or moves to another key. The old key gets "stop", and the new one "start".
         Reset("stop"u8);
         AppendPending();
         IsStalled = _keyHasExpiry = false;
@@ -103,6 +105,15 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
 
     /// <summary>
     /// Adds the event "reset", if the stream is on: any key may have changed without an event, even the stream's own.
+    /// Consumers see the cause:
+    /// <code>
+    /// start, stop     Recording in this key begins or ends.
+    /// selection       Other event classes or key patterns are recorded from now on.
+    /// flush, swapdb   Whole databases have changed.
+    /// copy            The data was restored, imported or recovered.
+    /// size            The events, or the name of a key, were too large to record.
+    /// stream          The stream itself was deleted or changed.
+    /// </code>
     /// </summary>
     public void Reset(ReadOnlySpan<byte> cause)
     {
@@ -219,7 +230,10 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     {
     }
 
-    /// <summary>Commands call <see cref="Reset"/> instead, because loading a snapshot flushes too.</summary>
+    /// <summary>
+    /// Does nothing, because loading a snapshot also flushes, on one node only. FLUSHDB and FLUSHALL call <c>Reset</c>
+    /// themselves.
+    /// </summary>
     public void OnFlushed()
     {
     }

@@ -3,16 +3,21 @@ using System.Buffers.Binary;
 namespace Redis.Server.Engine.Changes;
 
 /// <summary>
-/// The events that the <see cref="ChangeStream"/> has collected and not yet appended. They lie in one array after the
-/// names of their fields, so that each can be read as the arguments of an XADD without a copy.
+/// Buffers the keyspace events of a request until the <see cref="ChangeStream"/> appends them to its Redis stream. Each
+/// event is read as the fields and values of an XADD. A "reset" tells consumers that they may have missed changes:
+/// <code>
+/// an ordinary event   db 0   key user:1   event set
+/// a reset             db -1  key ""       event reset   cause flush
+/// </code>
 /// </summary>
 /// <remarks>
-/// An event is the lengths of its database number (1 byte), name (1) and key (4), and then these three as text. A
-/// reset has an empty name, and its cause in place of the key.
+/// A command's arguments must be ranges of one array. To avoid a copy, the buffer therefore begins with the constant
+/// words (<c>Names</c>), and the events follow. Each has the lengths of its database number (1 byte), name (1) and key
+/// (4), and then these three as text. A reset is stored with an empty name, and with its cause in place of the key.
 /// </remarks>
 internal sealed class PendingChanges
 {
-    /// <summary>The most fields and values of an event.</summary>
+    /// <summary>The most words that <c>ReadNext</c> returns: the four fields of a reset and their values.</summary>
     public const int MaxWords = 8;
 
     private const int HeaderBytes = 2 + sizeof(int);
@@ -61,7 +66,9 @@ internal sealed class PendingChanges
         HasReset = true;
     }
 
-    /// <summary>Finds the fields and values of the next event, and returns their number; 0 after the last.</summary>
+    /// <summary>
+    /// Fills in the ranges of the next event's fields and values, and returns their number; 0 after the last event.
+    /// </summary>
     public int ReadNext(Span<ArgRange> words)
     {
         if (_readAt == _end)

@@ -33,8 +33,8 @@ internal sealed class CommandContext
     public DataOptions Options { get; set; } = new();
 
     /// <summary>
-    /// The <see cref="GroupVersion"/>: the feature level of all members. A new group starts at the oldest version, and
-    /// a log entry raises the version. A node therefore replaces this default with the oldest version.
+    /// The group version: the feature level that all members support. A node begins by setting it to the oldest
+    /// version, and log entries raise it.
     /// </summary>
     public int Version { get; set; } = GroupVersion.Newest;
 
@@ -47,6 +47,7 @@ internal sealed class CommandContext
     /// <summary>The memory that the data and the running command may use.</summary>
     public MemoryBudget Budget { get; }
 
+    /// <summary>The caller, limits and flags of the running request.</summary>
     public ref CurrentRequest Request => ref _request;
 
     /// <summary>The only way from a command to this node's subscribers, client tracking and statistics.</summary>
@@ -62,13 +63,19 @@ internal sealed class CommandContext
     public bool UsesRedis88Replies => Version >= GroupVersion.Redis88 && !Reply.UsesRedis70Format;
 
     /// <summary>
-    /// Cluster time in milliseconds since the Unix epoch: the timestamp that the leader gave the entry being applied. A
-    /// read sees the timestamp of the last applied entry.
+    /// Cluster time in milliseconds since the Unix epoch: the timestamp that the leader gave the entry being applied
+    /// or, during a read, the last applied entry.
     /// </summary>
+    /// <remarks>
+    /// A read also gets the leader's present time, as <c>Step.LeaderClockNow</c>, from which commands such as TTL
+    /// count. If it meets a key that expired between the two times, it is repeated after an entry has advanced cluster
+    /// time.
+    /// </remarks>
     public long Now => Databases.Now;
 
     /// <summary>
-    /// Keys that expire before this time count as expired (<see cref="Databases.ExpiryCutoff"/>).
+    /// Keys that expire before this time count as expired. It equals <c>Now</c>, except that no key expires for a
+    /// command from an upstream Redis, which sends its own deletions.
     /// </summary>
     public long ExpiryCutoff => Databases.ExpiryCutoff;
 
@@ -79,8 +86,8 @@ internal sealed class CommandContext
     }
 
     /// <summary>
-    /// Runs a data command, and records its effects if <see cref="EngineStep.Effects"/> is set. It cannot be refused
-    /// for memory: commands of clients and scripts go through <see cref="MemoryBudget.Run"/>.
+    /// Runs a command's handler, and records its changes if Redis replicas or a slot migration need them. This method
+    /// checks no memory limit, so commands of clients and scripts must go through <c>Budget.Run</c> instead.
     /// </summary>
     public void Run(Command command, in CommandArgs args)
     {
@@ -90,7 +97,8 @@ internal sealed class CommandContext
         else
             command.Handler!(this, args);
 
-        // An overwritten key also loses the elements that are reserved for blocked clients.
+        // An element that was popped for a blocked client is put back if that client turns out to be gone. It must not
+        // return to a key that this command has overwritten.
         if (Databases.ChangedKeys != changes && command.IsWrite)
             ReservedKeys.Of(this)?.OnChangedBy(command, args);
     }

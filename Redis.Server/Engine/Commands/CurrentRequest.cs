@@ -44,8 +44,8 @@ internal struct CurrentRequest()
     public WatchSet? Watches { get; set; }
 
     /// <summary>
-    /// Set for reads on a follower, which are never proposed as entries. They may still wait for another entry to
-    /// advance cluster time.
+    /// Whether a read must not be proposed as an entry in order to store its result (see <c>NeedsWriteBack</c>). Set
+    /// for reads on a follower. They may still wait for another entry to advance cluster time.
     /// </summary>
     public bool SkipsWriteBack { get; set; }
 

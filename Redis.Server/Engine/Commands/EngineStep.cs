@@ -3,12 +3,20 @@ using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>One step of the engine: a log entry, with the waiters and expiries that it triggers, or a read.</summary>
+/// <summary>
+/// Begins and ends each step of the engine, and gives its commands their time and random numbers. A step is a read, or
+/// one request of a log entry together with the blocked commands (waiters) and expiries that it triggers.
+/// </summary>
 /// <remarks>
-/// Times are in milliseconds. <c>Now</c> is cluster time, which only entries advance. <c>Databases.Clock</c> is the
-/// leader's wall clock during a read, and otherwise 0. <c>LeaderClockNow</c> is the later of the two.
-/// <c>Databases.LeaderClock</c> equals Clock during a read's first run, and is otherwise 0. It serves to detect keys
-/// that have expired since Now.
+/// Only entries advance cluster time, so during a read it may lag behind the leader's wall clock. These are the times
+/// that a step sees, in milliseconds:
+/// <code>
+///                         in an entry     in a read                       used for
+/// context.Now             its timestamp   the last entry's timestamp      expiring keys (cluster time)
+/// Databases.Clock         0               the leader's wall clock         LeaderClockNow
+/// LeaderClockNow          its timestamp   the later of those two          TTL, TIME and idle times
+/// Databases.LeaderClock   0               Clock, or 0 if it is repeated   detecting keys that expired since Now
+/// </code>
 /// </remarks>
 internal sealed class EngineStep(CommandContext context)
 {
@@ -26,7 +34,10 @@ internal sealed class EngineStep(CommandContext context)
     /// <summary>The entry being applied; for a read, the last applied one.</summary>
     public EntryPosition Entry { get; private set; }
 
-    /// <summary>Changes with each entry, also with one that is applied again after an earlier snapshot.</summary>
+    /// <summary>
+    /// Counts the entries, so that a script can tell whether a new one has begun. Unlike the log index, the count never
+    /// repeats, even if an entry is applied again after an earlier snapshot was loaded.
+    /// </summary>
     public long EntriesBegun { get; private set; }
 
     /// <summary>The last value of TIME that this node has generated for a read; 0 if there was none.</summary>
@@ -50,8 +61,8 @@ internal sealed class EngineStep(CommandContext context)
     public long LeaderClockNow => Math.Max(context.Now, _databases.Clock);
 
     /// <summary>
-    /// Whether the running read may be proposed as a log entry. True only on its first run (see <see
-    /// cref="WillRunAgain"/>), and only on the leader, because reads on a follower set SkipsWriteBack.
+    /// Whether the running read may be proposed as a log entry in order to store its result, as PFCOUNT caches its
+    /// estimate. True only on the leader, and only if the read is not being repeated.
     /// </summary>
     public bool MayWriteBack => IsFirstRunOfRead && !context.Request.SkipsWriteBack;
 
@@ -80,15 +91,16 @@ internal sealed class EngineStep(CommandContext context)
     }
 
     /// <summary>
-    /// Random numbers that affect only the reply. Nodes draw different amounts of them: most build no reply, and each
-    /// drops an overlong one at a point that depends on its buffers. So they must not come from <see cref="Random"/>,
-    /// or the entry's later commands would get different numbers on different nodes.
+    /// Random numbers that affect only the reply, as in SRANDMEMBER. Nodes draw different amounts of them: those
+    /// without the client usually build no reply, and a node drops an overlong reply at a point that depends on its
+    /// buffers. If they came from <c>Random</c>, the entry's later commands would get different numbers on different
+    /// nodes.
     /// </summary>
     public DeterministicRandom RandomForReply
     {
         get
         {
-            // Forking began in the same group version as the memory budget.
+            // This rule has nothing to do with the memory budget, but belongs to the same group version.
             if (context.Version >= GroupVersion.MemoryBudget)
                 return Random.Fork(); // advances the entry's generator once, however much the reply draws
 
@@ -101,7 +113,7 @@ internal sealed class EngineStep(CommandContext context)
     }
 
     /// <summary>The value of TIME in a script or a transaction. As in Redis, it stands still within the step.</summary>
-    /// <param name="clockOfRead">Supplies the value, if this is a read's first call.</param>
+    /// <param name="clockOfRead">The node's clock, for a transaction that only reads. An entry ignores it.</param>
     public long GetMicroseconds(Func<long>? clockOfRead = null)
     {
         if (context.Version < GroupVersion.ScriptMicroseconds)

@@ -1,8 +1,9 @@
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// What a command can tell its node. No method returns anything, because a command that saw its node's subscribers,
-/// client tracking or statistics would make the replicas diverge. This base class ignores everything.
+/// The callbacks by which a command notifies the node that it runs on. No method returns anything, because a command
+/// that saw its node's subscribers, client tracking or statistics would make the replicas diverge. This base class
+/// ignores every call, and <c>LocalObservers</c> implements them.
 /// </summary>
 internal class NodeObservers
 {
@@ -12,41 +13,61 @@ internal class NodeObservers
     /// <summary>Delivers a message, and replies with the number of receivers in the whole group.</summary>
     public virtual void PublishAndReply(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isSharded) { }
 
-    /// <summary>Replies with an error that may quote an ACL rule.</summary>
+    /// <summary>
+    /// Replies with an error about an ACL rule. Passwords are hashed before a rule enters the log, so only the client's
+    /// node can quote the rule as it was typed.
+    /// </summary>
     public virtual void ReplyRuleError(string error) { }
 
     /// <summary>Adds an entry to the ACL log, if the client is connected to this node.</summary>
     public virtual void OnDenied(AclReason reason, AclContext where, string what) { }
 
-    /// <summary>Called after a synchronous FLUSHDB or FLUSHALL, before its reply.</summary>
+    /// <summary>
+    /// Called after a synchronous FLUSHDB or FLUSHALL, so that a tracking client gets its invalidations before the
+    /// reply.
+    /// </summary>
     public virtual void OnFlushed() { }
 
     /// <summary>Called before commands allocate, about once a megabyte, so that the node can free memory.</summary>
     public virtual void OnAllocating(long bytes) { }
 
-    /// <summary>The same for Lua's memory, which is outside the managed heap. It must not throw.</summary>
+    /// <summary>
+    /// Like <c>OnAllocating</c>, for Lua's memory, which is outside the managed heap. It must not throw.
+    /// </summary>
     public virtual void OnScriptAllocating(long bytes) { }
 
-    /// <summary>Called with new memory that a command may leave unwritten, such as the gap of SETRANGE.</summary>
+    /// <summary>
+    /// Called with new memory that a command may leave unwritten, such as the gap of SETRANGE. The node may touch those
+    /// pages, so that they count towards the process's resident size at once.
+    /// </summary>
     public virtual void OnZerosAllocated(Span<byte> zeros) { }
 
-    /// <summary>Called after an entry that leaves the data above maxmemory, with keys to evict.</summary>
+    /// <summary>Called after an entry if the data exceeds maxmemory and some keys can be evicted.</summary>
     public virtual void OnEvictionDue() { }
 
     /// <summary>
-    /// Invalidates the keys that clients cache, and ends the shard subscriptions, in slots that this group gives away.
+    /// Called when hash slots move between shard groups. Both predicates take a slot. If any slot has just left this
+    /// group or begins to leave it (<c>departs</c>), client-side caches are invalidated. Shard subscriptions end in the
+    /// slots that this group does not serve (<c>isElsewhere</c>).
     /// </summary>
     public virtual void OnSlotsChanged(Func<int, bool> departs, Func<int, bool> isElsewhere) { }
 
-    /// <summary>Called before a command of a script, or else of an upstream Redis.</summary>
+    /// <summary>
+    /// Starts timing a command that a script calls or, if <c>isInScript</c> is false, that an upstream Redis has sent.
+    /// </summary>
     public virtual void OnCalling(bool isInScript) { }
 
-    /// <summary>Called after the command that <see cref="OnCalling"/> announced.</summary>
+    /// <summary>
+    /// Reports the command that <c>OnCalling</c> announced to statistics, MONITOR and client tracking.
+    /// </summary>
     public virtual void OnCalled(Command command, CommandArgs args, ReadOnlySpan<byte> reply, bool isInScript) { }
 
     /// <summary>Counts a script's call that was rejected before execution.</summary>
     public virtual void OnCallRejected(Command? command, ReadOnlySpan<byte> error) { }
 
-    /// <summary>Counts a blocked command that ended with an error.</summary>
+    /// <summary>
+    /// Counts a blocked command that ended with an error. <c>isRefused</c> means that it was not allowed to run, as
+    /// when its user has lost the permission. A command that is refused for lack of memory is counted in that way too.
+    /// </summary>
     public virtual void OnBlockedCommandFailed(Command command, bool isRefused) { }
 }

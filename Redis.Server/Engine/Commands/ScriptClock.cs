@@ -13,6 +13,11 @@ namespace Redis.Server.Engine.Commands;
 /// Scripts rely on two more properties of a real clock. An id generator may have only a few hundred ids for each
 /// millisecond, and loop when they are used up, so consecutive values lie several microseconds apart. Other scripts
 /// use the last two digits as a random number, so the values get a pseudo-random offset.
+/// <para>
+/// Every <c>now</c> is in milliseconds, and every value of TIME in microseconds. With now = 7, a node's first read gets
+/// a value from 7000 to 7099, the first logged request one from 7200 to 7899, and each further request 5 or 6 more.
+/// Until all members support <c>SpacedScriptTime</c>, reads begin at 7000, and logged requests get 7100, 7101, ….
+/// </para>
 /// </remarks>
 internal sealed class ScriptClock : ISnapshotPart
 {
@@ -28,8 +33,8 @@ internal sealed class ScriptClock : ISnapshotPart
     private const int EntryJitter = 700;
     private const int ReadJitter = 100;
 
-    // A burst spills into the next few milliseconds. A value further ahead has come with an imported file, from a
-    // cluster with another time, and must not separate TIME from the clock that expires keys.
+    // A burst of requests can push TIME ahead of the entries' timestamps, but not this far. A value further ahead was
+    // imported from a cluster with another time. It is ignored, so that TIME stays near the clock that expires keys.
     private const long MaxMicrosecondsAhead = 1_000_000;
 
     private long _latest;

@@ -10,21 +10,31 @@ namespace Redis.Server.Engine.Commands;
 /// </param>
 /// <param name="Memory">The bytes of Lua memory allowed beyond the amount in use when the script starts.</param>
 /// <param name="IsOutOfMemory">Whether the data exceeded maxmemory when the request was accepted.</param>
+/// <remarks>
+/// An entry that has no header with limits gets the defaults. The default number of instructions depends on the group
+/// version (the feature level that all members support), because older entries must keep their results:
+/// <code>
+/// the entry         before ScriptCosts    from ScriptCosts on
+/// has no header     200 million           1 billion
+/// states a limit    that limit            that limit
+/// </code>
+/// </remarks>
 internal readonly record struct ScriptLimits(long Instructions, long Memory, bool IsOutOfMemory)
 {
     public const long DefaultInstructions = 1_000_000_000;
 
     public const long DefaultMemory = 256L << 20;
 
+    /// <summary>The limits of an entry that states none.</summary>
     public static ScriptLimits Default { get; } = new(DefaultInstructions, DefaultMemory, false);
 
     /// <summary>
-    /// Whether an entry states the default values explicitly. The flag makes these limits unequal to
-    /// <see cref="Default"/>, so that they are not lowered in an older group version.
+    /// Whether the entry's header states limits that happen to equal the defaults. Only the record's generated equality
+    /// reads this flag: it makes the limits unequal to <c>Default</c>, so that <c>In</c> does not lower them.
     /// </summary>
     public bool IsStated { get; init; }
 
-    /// <summary>The limits that hold in a group version. Earlier releases had a lower default.</summary>
+    /// <summary>The limits to enforce in a group version, as in the table above.</summary>
     public ScriptLimits In(int version) =>
         version < GroupVersion.ScriptCosts && this == Default ? this with { Instructions = 200_000_000 } : this;
 }

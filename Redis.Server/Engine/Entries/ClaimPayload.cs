@@ -4,11 +4,14 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Entries;
 
 /// <summary>
-/// An element that is popped for a blocked client (a waiter) is first held as a <see cref="Store.Reservation"/>. With
-/// this log entry, a node claims the reservations of its clients that still wait, and releases the others. Layout: kind
-/// (1 byte), the term in which the node checked its clients (8), and for each reservation the term and index of its
-/// waiter (16) and whether it is claimed (1).
+/// The log entry that completes or undoes the pops of blocked commands (waiters), such as BLPOP. Only a client's own
+/// node knows whether the client is still connected, so a popped element is at first only reserved. With this entry,
+/// that node claims the element, and the client gets its reply, or releases it, and it returns to its key.
 /// </summary>
+/// <remarks>
+/// Layout: kind (1 byte), the term in which the node checked its clients (8), and for each reservation the term and
+/// index of the blocked command's entry (16) and whether it is claimed (1).
+/// </remarks>
 internal static class ClaimPayload
 {
     private const int HeaderSize = 1 + sizeof(long);

@@ -28,10 +28,13 @@ internal static class EntryPayload
     /// <summary>Unblocks a client after a timeout, CLIENT UNBLOCK or a disconnect.</summary>
     public const byte Unblock = 3;
 
-    /// <summary>Claims or releases elements that are reserved for waiters (<see cref="ClaimPayload"/>).</summary>
+    /// <summary>Delivers or puts back elements popped for blocked clients (<see cref="ClaimPayload"/>).</summary>
     public const byte Claim = 43;
 
-    /// <summary>Wraps a pop whose client speaks RESP3, so that other nodes can build its reply. No fields.</summary>
+    /// <summary>
+    /// Wraps a pop, such as LPOP, whose client speaks RESP3. Other nodes build and keep its reply, in case the client's
+    /// node receives the entry only as part of a snapshot. The header is this byte alone.
+    /// </summary>
     public const byte Resp3 = 82;
 
     /// <summary>New values of the replicated options that affect data (<c>DataOptionsProposer</c>).</summary>

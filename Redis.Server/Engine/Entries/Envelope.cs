@@ -20,7 +20,10 @@ internal readonly ref struct Envelope
 
     public readonly RequestUser User;
 
-    /// <summary>Whether it is a pop of a client that speaks RESP3.</summary>
+    /// <summary>
+    /// Whether the request is a pop, such as LPOP, whose client speaks RESP3. Other nodes build and keep the reply to a
+    /// pop, in case the client's node receives the entry only as part of a snapshot.
+    /// </summary>
     public readonly bool IsResp3;
 
     /// <summary>

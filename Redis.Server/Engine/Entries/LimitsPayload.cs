@@ -36,7 +36,8 @@ internal static class LimitsPayload
         ScriptLimits limits = new(Instructions: reader.Long(), Memory: reader.Long(), IsOutOfMemory: payload[1] != 0);
         payload = payload[HeaderSize..];
 
-        // Older group versions lower the default limits, but not if the entry states them.
+        // In older group versions, an entry without this header gets fewer instructions than ScriptLimits.Default has.
+        // IsStated keeps a header with exactly the default values from being mistaken for a missing one.
         return limits with { IsStated = limits == ScriptLimits.Default };
     }
 }

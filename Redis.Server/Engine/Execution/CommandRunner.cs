@@ -79,7 +79,10 @@ internal sealed class CommandRunner
     /// </summary>
     public bool IsUndecided { get; private set; }
 
-    /// <summary>Counts the applied claims and reports of subscribers, for INFO. It is not replicated state.</summary>
+    /// <summary>
+    /// Counts, for INFO, the applied entries that settle blocked clients' pops or report numbers of subscribers. It is
+    /// not replicated state.
+    /// </summary>
     public long BookkeepingEntries { get; set; }
 
     /// <summary>
@@ -172,7 +175,10 @@ internal sealed class CommandRunner
         EndApply();
     }
 
-    /// <summary>The first half of <see cref="Apply"/>, which runs the request.</summary>
+    /// <summary>
+    /// The first half of <see cref="Apply"/>, which runs the request. If the command blocks, the caller can register
+    /// its client before the second half, which may already serve the command.
+    /// </summary>
     public void BeginApply(
         in PreparedRequest request, EntryPosition entry, long time, EngineClient? client, int ordinal)
     {
@@ -252,7 +258,7 @@ internal sealed class CommandRunner
         return !isRunAgain;
     }
 
-    /// <summary>Runs one data command outside of any entry.</summary>
+    /// <summary>Runs one data command on this node only, bypassing the log.</summary>
     public void RunLocally(Command command, CommandArgs args, int database, EntryPosition at, long clusterTime)
     {
         CurrentRequest outer = _context.Request;
@@ -280,7 +286,9 @@ internal sealed class CommandRunner
         return parser.Args(payload).From(first).ToList();
     }
 
-    /// <summary>Runs one data command of the current request.</summary>
+    /// <summary>
+    /// Runs one data command of the current request, and reports it to statistics and client tracking.
+    /// </summary>
     /// <remarks>A transaction passes the bytes that the memory budget has already admitted for it.</remarks>
     public void RunMeasured(Command command, in CommandArgs args, EngineClient? client, long admittedBytes = 0)
     {
@@ -542,8 +550,9 @@ internal sealed class CommandRunner
 
     private bool LacksMemoryWithToken(in PreparedRequest request)
     {
-        // A full node cannot refuse such a request on arrival, because it may be a duplicate. It sets this flag in the
-        // entry instead, and UpdateIsFull sets it too.
+        // Despite its place in ScriptLimits, this flag serves any request with a token. A node above maxmemory cannot
+        // refuse such a request on arrival, because it may be a retry that only needs its stored reply. So it sets the
+        // flag in the entry. UpdateIsFull also sets it if the data exceeds maxmemory now.
         bool isOrWasFull = _context.Request.ScriptLimits.IsOutOfMemory;
         if (isOrWasFull && IsRefusedWhenFull(request))
             return true;
@@ -584,7 +593,10 @@ internal sealed class CommandRunner
             _context.Request.ScriptLimits = _context.Request.ScriptLimits with { IsOutOfMemory = true };
     }
 
-    /// <summary>False for a script, which is judged when it runs, by the flag that UpdateIsFull sets.</summary>
+    /// <summary>
+    /// Whether the request has a command that is refused above maxmemory. Scripts do not count: they check
+    /// <c>ScriptLimits.IsOutOfMemory</c> themselves when they run.
+    /// </summary>
     private bool IsRefusedWhenFull(in PreparedRequest request) => request.Command is { } command
         ? _isRefusedWhenFull(command)
         : _commands.Any(request.Payload.Span, _isRefusedWhenFull);

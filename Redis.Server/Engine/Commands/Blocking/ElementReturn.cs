@@ -5,7 +5,10 @@ using static Redis.Server.Engine.Store.TakenElements;
 
 namespace Redis.Server.Engine.Commands;
 
-/// <summary>Puts back elements that were popped (reserved) for a blocked client, but never claimed.</summary>
+/// <summary>
+/// Undoes the pop of a blocked command such as BLPOP. The command pops on every node as soon as its key has data, but
+/// only the client's node knows whether the client is still connected. If it is not, the elements would be lost.
+/// </summary>
 internal static class ElementReturn
 {
     /// <summary>
@@ -38,14 +41,17 @@ internal static class ElementReturn
 
     private static void Push(TakenElements taken, CommandContext context)
     {
-        // If the key is gone, the push creates it anew, without its former expiry.
+        // Expiry is -1 if the key had none. If the key is gone, as after the pop of its last element, the push creates
+        // it anew, and its expiry must be set again.
         bool isExpiringKeyGone = taken.Expiry >= 0 && context.Keyspace.Peek(taken.Key).IsNone;
 
-        // In older group versions, expired elements are dropped only if their key is gone.
+        // Elements expire with their key. Until all members support ReservedKeys, they are still put back if a key of
+        // that name exists.
         if (taken.HasExpiredAt(context.Now) && (isExpiringKeyGone || context.Version >= GroupVersion.ReservedKeys))
             return;
 
-        // NX keeps the score of a member that was added again meanwhile.
+        // Words holds pairs of score and member, or list elements in the order of their pops, which is reversed to
+        // restore the list. NX keeps the score of a member that was added again meanwhile.
         string push = taken.Source == ElementSource.ListHead ? "LPUSH" : "RPUSH";
         if (taken.Source == ElementSource.SortedSet)
             Run(context, [Word("ZADD"), taken.Key, Word("NX"), .. taken.Words]);
@@ -61,6 +67,7 @@ internal static class ElementReturn
     /// </summary>
     private static void RewindGroup(TakenElements taken, CommandContext context)
     {
+        // The two previous values are the group's last delivered id and its count of read entries, before the read.
         if (taken.Words is not [var name, var consumer, var previousId, var previousCount, .. var ids])
             return;
 

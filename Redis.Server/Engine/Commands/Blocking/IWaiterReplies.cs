@@ -7,6 +7,16 @@ namespace Redis.Server.Engine.Commands;
 /// Delivers the deferred replies of blocked commands ("waiters"), such as BLPOP. Called on the apply thread of every
 /// node, even if the client is connected to another node.
 /// </summary>
+/// <remarks>
+/// A reply is written after <c>Begin</c>, and one of three calls follows:
+/// <code>
+/// End              The reply is final.
+/// OnStillBlocked   The command found no data, so there is no reply yet.
+/// OnReserved       The command has popped elements, which are put back if the client turns out to be gone.
+/// </code>
+/// In the last case, the client's node proposes another entry. It claims the elements if the client still waits
+/// (<c>OnClaimed</c>), and otherwise releases them (<c>OnInterrupted</c>).
+/// </remarks>
 internal interface IWaiterReplies
 {
     /// <summary>
@@ -16,14 +26,15 @@ internal interface IWaiterReplies
     /// </summary>
     RespWriter Begin(EntryPosition waiter);
 
-    /// <summary>Called before the error reply when a waiter is rejected instead of being served.</summary>
+    /// <summary>Called before the error reply when a waiter's user has lost the permission for its command.</summary>
     void OnRefused(BlockedClient waiter)
     {
     }
 
     /// <summary>
-    /// The waiter was removed without a reply because its client's node was presumed dead. If the client is in fact
-    /// connected to this node, this node can propose the command again.
+    /// The waiter was removed without a reply, because its client or the client's node was presumed gone, or its
+    /// reserved elements were released. If the client still waits at this node, this node can propose the command
+    /// again.
     /// </summary>
     void OnInterrupted(BlockedClient waiter)
     {

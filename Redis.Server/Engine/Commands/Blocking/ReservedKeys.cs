@@ -4,20 +4,24 @@ using Redis.Server.Engine.Store;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// Reserved elements were popped for a blocked client, and are put back if that client does not claim them. This type
-/// applies deletions, renames and expiries of their key to them, so that they return to where they would have been. A
-/// key whose last element is reserved does not exist. A command on it replies as for a missing key, but still affects
-/// the reserved elements.
+/// Applies the deletions, renames and expiries of a key to its reserved elements. An element is reserved from when it
+/// is popped for a blocked client until that client's node confirms that the client still waits. If the client is gone,
+/// the element is put back, and must end up where it would be had it never been popped.
 /// </summary>
+/// <remarks>
+/// For example, the only element of list A is reserved, so A does not exist. DEL A then replies 0, but must still
+/// discard the element, or putting it back would create A again.
+/// </remarks>
 internal readonly struct ReservedKeys(CommandContext context)
 {
-    /// <summary>The reserved keys; null if there are none, or the group version is too old for this.</summary>
+    /// <summary>Returns null if no element is reserved, or if not all members support these rules yet.</summary>
     public static ReservedKeys? Of(CommandContext context) =>
         context.Databases.Blocked.Reservations.Count > 0 && context.Version >= GroupVersion.ReservedKeys
             ? new ReservedKeys(context) : null;
 
     private Reservations Reservations => context.Databases.Blocked.Reservations;
 
+    /// <summary>Discards the key's reserved elements. An update to null means that they are never put back.</summary>
     public void OnDeleted(int database, ReadOnlySpan<byte> key) => Reservations.Update(database, key, static _ => null);
 
     /// <summary>
@@ -39,13 +43,14 @@ internal readonly struct ReservedKeys(CommandContext context)
         }
     }
 
-    /// <summary>A key of the selected database has a new name or database.</summary>
+    /// <summary>Called when RENAME or MOVE gives a key of the selected database a new name or database.</summary>
     public void OnMoved(ReadOnlySpan<byte> key, int database, ReadOnlySpan<byte> name)
     {
         byte[] target = name.ToArray();
         Reservations.Update(context.Keyspace.Number, key, taken => taken with { Database = database, Key = target });
     }
 
+    /// <summary>Called when SWAPDB exchanges two databases.</summary>
     public void OnSwapped(int first, int second) => Reservations.Update(taken =>
     {
         if (taken.Database == first)
@@ -56,7 +61,7 @@ internal readonly struct ReservedKeys(CommandContext context)
     /// <summary>Sets the expiry of a key in the selected database, or removes it with -1.</summary>
     /// <param name="key">The key.</param>
     /// <param name="at">The new expiry.</param>
-    /// <param name="mayReplace">Whether the present expiry may be replaced; null to replace any.</param>
+    /// <param name="mayReplace">Tests the present expiry for EXPIRE's NX, XX, GT or LT; null to replace any.</param>
     public void OnExpirySet(ReadOnlySpan<byte> key, long at, Predicate<long>? mayReplace = null)
     {
         long now = context.Now;
@@ -70,8 +75,8 @@ internal readonly struct ReservedKeys(CommandContext context)
     }
 
     /// <summary>
-    /// False for fast commands and string commands, which saves searching their keys. If one overwrites a key with a
-    /// string, nothing can be put back into that key anyway.
+    /// Whether the command may overwrite a key with a collection, as ZUNIONSTORE does. Fast commands and string
+    /// commands store at most a string, into which nothing can be put back anyway, so their keys need not be searched.
     /// </summary>
     private static bool MayStoreCollection(Command command) =>
         !command.Has(CommandFlags.Fast) && (command.Categories & AclCategories.String) == 0;

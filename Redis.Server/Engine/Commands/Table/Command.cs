@@ -244,7 +244,10 @@ internal class Command
     /// <summary>Whether the command goes through the Raft log.</summary>
     public bool EntersLog => (Flags & (CommandFlags.Write | CommandFlags.Logged)) != 0;
 
-    /// <summary>Selects the pops: the calls whose reply may be the only copy of what they remove.</summary>
+    /// <summary>
+    /// Selects the pops: the calls whose reply may be the only copy of what they remove, such as LPOP or GETDEL. The
+    /// server takes extra care not to lose such a reply in an outage. Null if the command never pops.
+    /// </summary>
     public CallPredicate? PopsIf { get; init; }
 
     public bool Pops(in CommandArgs args) => PopsIf?.Invoke(args) == true;
@@ -252,7 +255,10 @@ internal class Command
     /// <summary>Selects the calls of a blocking command that may block; null if all may.</summary>
     public CallPredicate? WaitsIf { get; init; }
 
-    /// <summary>Set for a blocking command that the passing of time can serve, without a write.</summary>
+    /// <summary>
+    /// Set for a blocking command that can become ready without a write, as XREADGROUP with CLAIM does once a pending
+    /// entry has been idle for long enough.
+    /// </summary>
     public WakeTime? WakesAt { get; init; }
 
     /// <summary>
@@ -276,6 +282,9 @@ internal class Command
     /// <summary>Whether <paramref name="count"/> arguments, the name included, are allowed.</summary>
     public bool Accepts(int count) => Arity >= 0 ? count == Arity : count >= -Arity;
 
+    /// <summary>
+    /// A command pops if it both returns and deletes data of a key. Any script that writes may do so.
+    /// </summary>
     private bool PopsByDefault()
     {
         bool isWritingScript = MayWrite && (_declaredCategories & AclCategories.Scripting) != 0;

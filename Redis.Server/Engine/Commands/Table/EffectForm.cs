@@ -3,85 +3,96 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Commands;
 
 /// <summary>
-/// How a command is rewritten for an external Redis replica or another shard group. The result must be the same on any
-/// Redis 7.0 or later, so it contains no random choice, blocking or relative time.
+/// How an executed command is rewritten for an external Redis replica or another shard group. The result must be the
+/// same on any Redis 7.0 or later, so it contains no random choice, blocking or relative time. Each command declares
+/// its form in the command table, and <c>EffectRecorder</c> does the rewriting. The commands named here are examples.
 /// </summary>
 internal enum EffectForm
 {
     /// <summary>
-    /// Not replicated by the recorder: the command changes no data, or reports its own effects through
-    /// <see cref="IEffects"/>.
+    /// The command itself is not sent: it changes no data, or reports its own effects, as XCLAIM does.
     /// </summary>
     None,
 
-    /// <summary>Verbatim, if it changed a key.</summary>
+    /// <summary>The command is sent as it is, if it changed a key. This is the default for writes.</summary>
     Verbatim,
 
-    /// <summary>Verbatim, even if no key was reported as changed, as with PUBLISH or FUNCTION LOAD.</summary>
+    /// <summary>PUBLISH or FUNCTION LOAD is sent as it is, although it changes no key.</summary>
     AlwaysVerbatim,
 
-    /// <summary>SET with the resulting value.</summary>
+    /// <summary>SETEX or INCRBYFLOAT becomes SET with the resulting value and absolute expiry.</summary>
     String,
 
-    /// <summary>SET of the key that was changed, which need not be the first argument.</summary>
+    /// <summary>PFCOUNT becomes SET of the key in which it has cached its estimate.</summary>
     ChangedString,
 
-    /// <summary>SET of each key.</summary>
+    /// <summary>MSETEX becomes one SET for each key.</summary>
     Strings,
 
-    /// <summary>Verbatim, or SET for an operation that Redis 7.0 lacks.</summary>
+    /// <summary>BITOP is sent as it is, or as SET of the result if Redis 7.0 lacks the operation.</summary>
     BitOp,
 
-    /// <summary>Verbatim, or RESTORE for an aggregate that Redis 7.0 lacks.</summary>
+    /// <summary>ZUNIONSTORE is sent as it is, or as RESTORE of the result if Redis 7.0 lacks the aggregate.</summary>
     SortedSetStore,
 
-    /// <summary>PEXPIREAT, PERSIST or DEL.</summary>
+    /// <summary>EXPIRE or GETEX becomes PEXPIREAT, PERSIST or DEL, by the resulting state of the key.</summary>
     Expiry,
 
-    /// <summary>HSET with the resulting value.</summary>
+    /// <summary>HINCRBYFLOAT becomes HSET with the resulting value.</summary>
     Field,
 
-    /// <summary>SREM of the members that were popped.</summary>
+    /// <summary>SPOP becomes SREM of the members that were popped.</summary>
     PoppedMembers,
 
-    /// <summary>HDEL of the deleted fields, and the expiry times of the remaining fields.</summary>
+    /// <summary>
+    /// HEXPIRE or HGETEX becomes HDEL for each deleted field, and the resulting expiry for the others.
+    /// </summary>
     FieldExpiries,
 
-    /// <summary>Like FieldExpiries, from <see cref="GroupVersion.RedisTieOrder"/> on. Nothing before.</summary>
+    /// <summary>
+    /// HPERSIST is treated like <c>FieldExpiries</c>. It is not sent until all members support
+    /// <see cref="GroupVersion.RedisTieOrder"/>.
+    /// </summary>
     Persisted,
 
-    /// <summary>HSET of the fields that were set, or HDEL.</summary>
+    /// <summary>HSETEX becomes HSET and the expiry of each field, or HDEL if the field has expired at once.</summary>
     FieldValues,
 
-    /// <summary>RESTORE with an absolute expiry.</summary>
+    /// <summary>RESTORE is sent with an absolute expiry.</summary>
     Restored,
 
-    /// <summary>RESTORE or DEL of the destination. Verbatim before <see cref="GroupVersion.RedisTieOrder"/>.</summary>
+    /// <summary>
+    /// SORT … STORE or GEOSEARCHSTORE becomes RESTORE or DEL of the destination. It is sent as it is until all members
+    /// support <see cref="GroupVersion.RedisTieOrder"/>.
+    /// </summary>
     Stored,
 
-    /// <summary>A non-blocking pop from the key that was served.</summary>
+    /// <summary>BLPOP becomes LPOP of the key that it popped from.</summary>
     Pop,
 
-    /// <summary>The non-blocking form of a move between two lists.</summary>
+    /// <summary>BLMOVE becomes LMOVE.</summary>
     Move,
 
-    /// <summary>A non-blocking multi-pop from the key that was served.</summary>
+    /// <summary>BLMPOP becomes LMPOP of the key that it popped from.</summary>
     PopMany,
 
-    /// <summary>XADD with the id that was assigned.</summary>
+    /// <summary>XADD is sent with the id that was assigned.</summary>
     StreamEntry,
 
-    /// <summary>XTRIM to the resulting length, or XDEL if the removed entries were not the oldest.</summary>
+    /// <summary>
+    /// XTRIM is sent with the resulting length, or as XDEL if the removed entries may not be the oldest.
+    /// </summary>
     StreamLength,
 
-    /// <summary>XDEL of the removed entries.</summary>
+    /// <summary>XDELEX or XACKDEL becomes XDEL of the removed entries.</summary>
     StreamRemovals,
 
-    /// <summary>XGROUP with the group's resulting id.</summary>
+    /// <summary>XGROUP CREATE or SETID is sent with the consumer group's resulting id, in place of "$".</summary>
     Group,
 
     /// <summary>
-    /// The stream's resulting deduplication limits (XCFGSET), and for XIDMPRECORD also the recorded idempotency id.
+    /// XCFGSET or XIDMPRECORD becomes a script that sets the stream's deduplication state, if the replica supports
+    /// that.
     /// </summary>
     Producers,
 }
