@@ -20,11 +20,14 @@ internal static class EngineState
     {
         CommandContext context = new() { Table = table ?? new CommandTable(ReplicatedCommands.Rows) };
 
-        // Parts.Get stores the given users, so that ReplicatedUsers.Of finds them.
+        // Parts holds one instance of each type, which Get creates on first use. The given users must therefore be
+        // registered before the first call of ReplicatedUsers.Of, which would create an empty set.
         if (users is not null)
             context.State.Parts.Get(_ => users);
 
         ReplicatedUsers.Of(context).EntryTime = () => context.Now;
+
+        // A snapshot holds this state besides the keys.
         context.State.SnapshotParts =
         [
             new ReservationsPart(context),
@@ -33,6 +36,9 @@ internal static class EngineState
             context.State.ReplicatedWatches, context.Databases.RecentChanges, SubscriberCounts.Of(context),
             context.Budget.Members, context.State.ScriptClock, context.State.Changes,
         ];
+
+        // These entries are not client requests. Each kind has a function that applies it, and one that tells whether
+        // an entry is quick enough to be applied on a network thread.
         context.State.EntryKinds.Add(
             EntryPayload.Subscribers, new EntryKind(SubscriberCounts.Of(context).Apply, SubscribersPayload.IsQuick));
         context.State.EntryKinds.Add(EntryPayload.Eviction,

@@ -9,7 +9,7 @@ namespace Redis.Server.Engine.Execution;
 /// <summary>
 /// Before a batch of requests runs, loads the hash table slots of their keys and idempotency tokens (RAFT.ONCE) into
 /// the processor's cache. A lookup spends most of its time on cache misses, and prefetching overlaps the misses of
-/// several lookups.
+/// several lookups. Call Note for each read and NoteEntry for each log entry of the batch, and then Fetch once.
 /// </summary>
 internal sealed class KeyPrefetcher(CommandContext context)
 {
@@ -42,7 +42,7 @@ internal sealed class KeyPrefetcher(CommandContext context)
 
     /// <summary>
     /// Queues a payload's key and token for prefetching. Call it at most <see cref="Prefetch.MaxKeys"/> times before
-    /// each <see cref="Fetch"/>.
+    /// each <see cref="Fetch"/>. The token's hash is cached under the entry's position, which is default for a read.
     /// </summary>
     public void Note(ReadOnlySpan<byte> payload, EntryPosition entry)
     {
@@ -57,7 +57,7 @@ internal sealed class KeyPrefetcher(CommandContext context)
         if (database < 0)
             return; // an invalid entry that release 0.2.0 could write; it accesses no key
 
-        _keyspace ??= context.Databases[database]; // usually all requests use the same database
+        _keyspace ??= context.Databases[database]; // only the first request's database is prefetched
         if (_keyspace.Number != database)
             return;
 

@@ -6,14 +6,17 @@ using Redis.Server.Engine.Tracking;
 namespace Redis.Server.Engine.Execution;
 
 /// <summary>
-/// This node's subscribers, client tracking and statistics. Commands see only the base class, whose methods return
-/// nothing, so this node-local state cannot influence the replicated data.
+/// Passes the events of running commands to this node's subscribers, client tracking, statistics and memory management.
+/// Commands see only the base class, whose methods return nothing, so this node-local state cannot influence the
+/// replicated data.
 /// </summary>
 internal sealed class LocalObservers(CommandContext context) : NodeObservers
 {
     private readonly SubscriberCounts _counts = SubscriberCounts.Of(context);
+
+    // When the running command began: one that a script calls, and one replicated from an upstream Redis (the source).
     private long _scriptCallStart;
-    private long _sourceCallStart; // of a command from an upstream Redis
+    private long _sourceCallStart;
 
     public Channels Channels { get; } = new();
 
@@ -28,19 +31,19 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     /// <summary>Shows the running script's calls to MONITOR clients; null if there are none.</summary>
     public IScriptCallObserver? CallObserver { get; set; }
 
-    /// <inheritdoc cref="NodeObservers.OnAllocating"/>
+    /// <summary>Called with a size in bytes before commands allocate, so that the node can free memory.</summary>
     public Action<long>? Allocating { get; set; }
 
-    /// <inheritdoc cref="NodeObservers.OnScriptAllocating"/>
+    /// <summary>The same for Lua's memory, which is outside the managed heap. It must not throw.</summary>
     public Action<long>? ScriptAllocating { get; set; }
 
-    /// <inheritdoc cref="NodeObservers.OnZerosAllocated"/>
+    /// <summary>Called with new memory that a command may leave unwritten, such as the gap of SETRANGE.</summary>
     public Action<Span<byte>>? ZerosAllocated { get; set; }
 
-    /// <inheritdoc cref="NodeObservers.OnEvictionDue"/>
+    /// <summary>Called after an entry that leaves the data above maxmemory, with keys to evict.</summary>
     public Action? EvictionDue { get; set; }
 
-    /// <summary>The microseconds of TIME in a transaction that only reads. No entry uses it.</summary>
+    /// <summary>The clock, in microseconds, for TIME in a read-only transaction. Log entries never use it.</summary>
     public Func<long>? NodeClock { get; set; }
 
     // A reply that a script sees, or that is stored for an idempotency token, must be the same on every node.
@@ -49,11 +52,13 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     public override void Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message) =>
         Channels.Publish(channel, message);
 
+    /// <summary>
+    /// Delivers a message to this node's subscribers, and replies with the number of receivers in the whole group.
+    /// </summary>
     /// <remarks>
-    /// The reply is the number of receivers. If it must be the same on every node, it comes from the replicated counts
-    /// alone. Before <see cref="GroupVersion.SubscriberCounts"/> those are 0, which is also what a node of any release
-    /// finds when it replays the entry after a restart. Only a reply that goes straight to the client uses this node's
-    /// own count, which already leaves out the connections that have just closed.
+    /// A reply that must be the same on every node uses only the replicated counts, which are 0 before
+    /// <see cref="GroupVersion.SubscriberCounts"/>. Any other reply adds the actual deliveries here to the replicated
+    /// counts of the other nodes, and so leaves out local connections that have just closed.
     /// </remarks>
     public override void PublishAndReply(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isSharded)
     {
@@ -65,6 +70,10 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
             context.Reply.Integer(deliveredHere + _counts.ReceiversOf(kind, channel, Channels.NodeId()));
     }
 
+    /// <summary>
+    /// Replies with an error that may quote an ACL rule. Passwords are hashed before a rule enters the log, so only the
+    /// client's own node can quote the rule as it was typed.
+    /// </summary>
     public override void ReplyRuleError(string error)
     {
         EngineClient? client = IsReplyReplicated ? null : Client;
@@ -99,6 +108,7 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
 
     public override void OnCalled(Command command, CommandArgs args, ReadOnlySpan<byte> reply, bool isInScript)
     {
+        // CLIENT TRACKING covers the keys that a script reads, unless this run will be discarded and repeated.
         if (Client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && !context.Step.WillRunAgain)
             Invalidations.TrackRead(session, command, args);
 

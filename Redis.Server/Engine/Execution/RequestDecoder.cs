@@ -14,11 +14,11 @@ internal ref struct PreparedRequest
     public CommandArgs Args; // of a single command, without RAFT.ONCE and its token
     public bool IsQuick; // cheap enough to run on a network thread
     public int Database;
-    public CurrentRequest? Circumstances; // null if the payload has no headers
-    public UserToCheck? User; // null unless the users have changed since the request was received
+    public CurrentRequest? Circumstances; // the caller's rights, ASKING, script limits; null without headers
+    public UserToCheck? User; // set only if permissions need a second check, because the ACL users have changed
     public ReadOnlySpan<byte> UserName; // empty if no header names one
     public bool HasToken; // the request runs at most once (RAFT.ONCE); retries get its stored reply
-    public bool IsSkipped; // the request only stores an error for its token
+    public bool IsSkipped; // an operator has skipped the entry, so an error is stored as the reply for its token
     public int StoredReplyVersion; // the RESP version of the stored reply; 0 if unspecified
     public ulong? ResumedFingerprint; // for a blocking command that is proposed again: the original request's hash
     public ReadOnlyMemory<byte> Token; // the idempotency token
@@ -26,6 +26,11 @@ internal ref struct PreparedRequest
 }
 
 /// <summary>Decodes the payloads of entries and reads, and writes the error for one that cannot run.</summary>
+/// <remarks>
+/// A payload has optional headers (its "envelope"), such as the user, the database and the watched keys. Then comes a
+/// RESP command, a transaction, or an internal entry such as a change of options. The first byte of each part gives its
+/// kind. An idempotency token is either in a header, or in the command itself: RAFT.ONCE token SET key value.
+/// </remarks>
 internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck rights)
 {
     // A payload of this size or more is never quick enough to run on a network thread, whatever its command, because
@@ -38,7 +43,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
 
     /// <summary>
     /// Fills in a new <paramref name="request"/>, and returns whether it is cheap enough for a network thread.
-    /// A caller that has parsed the payload passes both its command and the ranges of its arguments.
+    /// A caller that has already parsed the payload passes its command and the positions of its arguments. Any other
+    /// caller passes null and no ranges.
     /// </summary>
     public bool Decode(
         ReadOnlyMemory<byte> payload, Command? known, scoped ReadOnlySpan<ArgRange> ranges, ref PreparedRequest request)
@@ -60,6 +66,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         }
 
         request.Payload = payload;
+
+        // A command that is newer than the group version takes the slow path too, where Resolve rejects it.
         bool isParsed = bytes[0] == EntryPayload.Command && !ranges.IsEmpty;
         if (!isParsed || known!.Since > context.Version)
             return DecodeUnparsed(bytes, ref request);
@@ -92,6 +100,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
             case EntryPayload.Transaction or EntryPayload.Options:
                 return false;
             default:
+
+                // Any other internal entry is quick, unless its kind has a test that says otherwise.
                 return context.State.EntryKinds.GetValueOrDefault(bytes[0])?.IsQuick?.Invoke(bytes) ?? true;
         }
     }
@@ -110,6 +120,9 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         return null;
     }
 
+    /// <summary>
+    /// Parses the first of several RESP commands. The result is valid until the parser is used again.
+    /// </summary>
     public CommandArgs Parse(ReadOnlySpan<byte> frames, out int length)
     {
         // Requests are parsed on arrival, so only complete ones enter the log.
@@ -157,6 +170,8 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
             ScriptLimits = envelope.Limits,
             ResumedDeadline = envelope.ResumedDeadline,
         };
+
+        // ReplyVersion is positive only if a header carries an idempotency token.
         if (envelope.ReplyVersion > 0 && context.Version < GroupVersion.Once)
         {
             context.Reply.Error(Errors.NotSupportedByAll(OnceCommand.Row.Name)); // older members skip it too

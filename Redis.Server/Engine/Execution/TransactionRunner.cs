@@ -14,6 +14,9 @@ internal sealed class TransactionRunner(
 
     public static ReadOnlySpan<byte> AbortPrefix => "EXECABORT Transaction discarded because of: "u8;
 
+    /// <summary>
+    /// Runs a transaction, and counts it as one EXEC in the statistics. The client is null on all nodes but its own.
+    /// </summary>
     public void Run(ReadOnlySpan<byte> payload, EngineClient? client)
     {
         long started = meter?.Start() ?? 0;
@@ -30,6 +33,8 @@ internal sealed class TransactionRunner(
         if (!AreConditionsMet(ref frames))
             return;
 
+        // Check the memory for all arguments up front. Each command then gets admittedBytes as an extra allowance, so
+        // that its arguments do not make the transaction fail halfway.
         if (!context.Budget.TryAdmit(payload, _commands, out long admittedBytes))
         {
             // A plain OOM error is not stored for an idempotency token, so a retry can succeed. A request with a token
@@ -57,7 +62,7 @@ internal sealed class TransactionRunner(
     }
 
     /// <summary>
-    /// An EXEC with conditions is stored as the first frame, before the queued commands. Consumes that frame, if it
+    /// An EXEC with conditions, such as EXEC IFEQ key value, is stored before the queued commands. Consumes it, if it
     /// exists. Returns false, after writing the reply, if a condition fails.
     /// </summary>
     private bool AreConditionsMet(ref ReadOnlySpan<byte> frames)
@@ -74,7 +79,8 @@ internal sealed class TransactionRunner(
     }
 
     /// <summary>
-    /// Runs one command of a transaction. A node-local command touches no data, so only the client's own node runs it.
+    /// Runs one command of a transaction. A command without a Handler, such as INFO, is node-local. It touches no data,
+    /// so only the client's own node runs it.
     /// </summary>
     private void RunQueued(Command? command, CommandArgs args, EngineClient? client, long admittedBytes)
     {
@@ -108,7 +114,8 @@ internal sealed class TransactionRunner(
     }
 
     /// <summary>
-    /// Runs TIME with the clock that scripts use. Reading that clock changes replicated state, so every node reads it.
+    /// Runs TIME with the clock that scripts use. In a log entry, reading that clock advances it. The clock is
+    /// replicated state, so even the nodes that send no reply must read it.
     /// </summary>
     private void RunTime(Command command, CommandArgs args, EngineClient? client)
     {

@@ -6,8 +6,9 @@ namespace Redis.Server.Engine.Formats;
 /// <remarks>
 /// During a rolling upgrade, old and new nodes apply the same log and must not diverge. New behavior therefore stays
 /// disabled until every member has reported support for it (<see cref="Commands.Command.Since"/>). The version is
-/// raised by a log entry, and never decreases. After the three bounds, each constant is the first version that has a
-/// feature.
+/// raised by a log entry, and never decreases. Except for Oldest, OldestPeer and Newest, each constant is the first
+/// version with the behavior that its comment describes. Code tests it as in <c>context.Version &gt;= Streams</c>, and
+/// keeps the earlier behavior for lower versions, so that old logs replay with their original results.
 /// </remarks>
 internal static class GroupVersion
 {
@@ -17,7 +18,7 @@ internal static class GroupVersion
     /// <summary>Release 0.3.0. Older nodes are refused as peers, although their files still open.</summary>
     public const int OldestPeer = 4;
 
-    /// <summary>The highest version that this release supports, as 0.8.0 does.</summary>
+    /// <summary>The highest version that this release supports. Release 0.8.0 supports it too.</summary>
     public const int Newest = 9;
 
     /// <summary>
@@ -197,13 +198,20 @@ internal static class GroupVersion
     /// <summary>A connection's consecutive writes share an entry (<see cref="Entries.PipelinePayload"/>).</summary>
     public const int Pipelines = 5;
 
-    /// <summary>A group also counts as joining if it drops its last, migrating slots and imports others.</summary>
+    /// <summary>
+    /// A shard group that drops its last slots, which were migrating, and imports others is treated as joining: it
+    /// refuses requests until it has caught up with the other groups.
+    /// </summary>
     public const int FencedReturns = 5;
 
-    /// <summary>Watched keys are compared with the latest changes (<see cref="Store.RecentChanges"/>).</summary>
+    /// <summary>
+    /// EXEC looks its watched keys up in a table of recently changed keys (<see cref="Store.RecentChanges"/>).
+    /// </summary>
     public const int RecentChanges = 5;
 
-    /// <summary>The leader completes a full sync only after it has loaded the copy itself.</summary>
+    /// <summary>
+    /// Under REPLICAOF, the leader completes a full sync only after it has loaded the source's RDB file itself.
+    /// </summary>
     public const int CheckedFullSyncs = 5;
 
     /// <summary>A group that imports data at its bootstrap begins its log archive with a snapshot.</summary>
@@ -240,8 +248,8 @@ internal static class GroupVersion
     public const int Reservations = 5;
 
     /// <summary>
-    /// Common library functions take fewer Lua instructions (Shortcuts.lua). Release 0.4.0 also wants a third byte in
-    /// the entry that raises the version, and a field in snapshots. Both are written for it, and never read.
+    /// Common library functions take fewer Lua instructions (Shortcuts.lua). Release 0.4.0 also expects a flag for this
+    /// in the entry that raises the version, and in snapshots. This release writes both flags but never reads them.
     /// </summary>
     public const int ScriptShortcuts = 5;
 
@@ -254,10 +262,16 @@ internal static class GroupVersion
     /// <summary>A node fetches redirected invalidations before it answers PING (FLUSH of RAFT.NODE CLIENTS).</summary>
     public const int InvalidationFlush = 6;
 
-    /// <summary>Reserved elements follow their key (<see cref="Commands.ReservedKeys"/>).</summary>
+    /// <summary>
+    /// Deleting, renaming or expiring a key also affects the elements that were popped from it for a blocked client,
+    /// and may yet be put back (<see cref="Commands.ReservedKeys"/>).
+    /// </summary>
     public const int ReservedKeys = 6;
 
-    /// <summary>Snapshots carry the replies of pops, and the entry of a pop gives its client's RESP version.</summary>
+    /// <summary>
+    /// Snapshots carry the replies of recent pops, for a node that receives a snapshot instead of its client's entry.
+    /// The entry of a pop gives its client's RESP version.
+    /// </summary>
     public const int PopReplies = 6;
 
     /// <summary>
@@ -278,10 +292,12 @@ internal static class GroupVersion
     /// </summary>
     public const int NamedLanes = 6;
 
-    /// <summary>Memory is judged when an entry is applied (<see cref="Memory.MemoryBudget"/>).</summary>
+    /// <summary>Memory limits are checked when an entry is applied (<see cref="Memory.MemoryBudget"/>).</summary>
     public const int MemoryBudget = 6;
 
-    /// <summary>The leader evicts keys (<see cref="Entries.EvictionPayload"/>), and nodes share their reads.</summary>
+    /// <summary>
+    /// The leader evicts keys (<see cref="Entries.EvictionPayload"/>), and nodes report which keys their clients read.
+    /// </summary>
     public const int Eviction = 6;
 
     /// <summary>
@@ -295,7 +311,10 @@ internal static class GroupVersion
     /// <summary>Commands and library functions that can end early cost a script only the work that they did.</summary>
     public const int ActualWork = 7;
 
-    /// <summary>Temporary memory may take the free heap, and a transaction's arguments are judged together.</summary>
+    /// <summary>
+    /// A command's temporary allocations may use the free heap beyond the limit for data. The memory for all arguments
+    /// of a transaction is checked before its first command.
+    /// </summary>
     public const int TemporaryMemory = 7;
 
     /// <summary>
@@ -330,6 +349,6 @@ internal static class GroupVersion
     /// <summary>Key events can be appended to a stream (<see cref="Commands.ChangeStream"/>).</summary>
     public const int ChangeStream = 9;
 
-    /// <summary>Members exchange echoes, to find one that is slow.</summary>
+    /// <summary>Members exchange probe messages ("echoes"), to find a member that is slow.</summary>
     public const int Echoes = 9;
 }

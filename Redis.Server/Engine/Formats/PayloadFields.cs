@@ -27,14 +27,18 @@ internal sealed class ByteBuilder
         return this;
     }
 
-    /// <summary>Writes a 4-byte length and the bytes.</summary>
+    /// <summary>Writes a "word": a 4-byte length, and then the bytes.</summary>
     public ByteBuilder PutWord(ReadOnlySpan<byte> word) => Put(word.Length).PutRaw(word);
 
+    /// <summary>Writes a 4-byte count, and then each word.</summary>
     public ByteBuilder PutWords(IReadOnlyCollection<byte[]> words) =>
         words.Aggregate(Put(words.Count), static (builder, word) => builder.PutWord(word));
 }
 
-/// <summary>Reads and writes the fields that only the engine's formats have.</summary>
+/// <summary>
+/// Extends ByteReader and ByteWriter with the field types of the engine's log entries and snapshots. A "word" is a byte
+/// string of any size, preceded by its 4-byte length. Integers are little-endian.
+/// </summary>
 internal static class PayloadFields
 {
     public static short Short(this ref ByteReader reader) =>
@@ -47,6 +51,8 @@ internal static class PayloadFields
     public static List<byte[]> Words(this ref ByteReader reader)
     {
         List<byte[]> words = [];
+
+        // Count rejects a number that the remaining bytes cannot hold, given the minimum size of a word.
         for (int left = reader.Count(sizeof(int)); left > 0; left--)
             words.Add(reader.Word());
 

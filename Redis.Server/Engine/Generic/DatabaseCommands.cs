@@ -52,6 +52,8 @@ internal static class DatabaseCommands
             return;
         }
 
+        // Only the copy's excess over the old target counts as new data. If the copy does not fit, Clone ends the
+        // command with OOM. Work is what a calling script is charged.
         context.Budget.OnReplacing(to, target);
         RedisValue copy = context.Budget.Clone(value);
         context.Request.Work += WorkCost.OfCopy(value);
@@ -123,6 +125,8 @@ internal static class DatabaseCommands
         if (first != second)
         {
             context.Databases[(int)first].Swap(context.Databases[(int)second]);
+
+            // A swap sends no keyspace notifications, so the stream of changes must record a reset instead.
             context.State.Changes.Reset("swapdb"u8);
         }
 
@@ -170,11 +174,13 @@ internal static class DatabaseCommands
     }
 
     /// <summary>
-    /// Whether databases other than 0 are available; if not, replies with an error. They are available if the cluster
-    /// is not sharded and all nodes support them (<see cref="GroupVersion.Databases"/>). A script may store the error
-    /// text, so that text must be the same on every replica. Scripts therefore get <paramref name="legacyError"/>, the
-    /// text that older releases use. A sharded cluster replies with that text too.
+    /// Whether databases other than 0 are available; if not, replies with an error. They are unavailable in a sharded
+    /// cluster, and before <see cref="GroupVersion.Databases"/>.
     /// </summary>
+    /// <remarks>
+    /// A sharded cluster always replies with <paramref name="legacyError"/>. At an old group version only scripts get
+    /// that text: they may store it, so it must equal the text of older members.
+    /// </remarks>
     private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> legacyError)
     {
         if (context.Version >= GroupVersion.Databases && context.State.Slots is null)

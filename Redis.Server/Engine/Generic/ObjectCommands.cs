@@ -13,6 +13,8 @@ internal static class ObjectCommands
     /// </summary>
     private const long SharedIntegers = 10_000;
 
+    // NodeLocalReply marks a reply that may differ between nodes. A script could store it, so scripts get the leader's
+    // reply instead, from the group version LeaderReplySince on.
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("object", -2, CommandFlags.None, AclCategories.None,
@@ -33,8 +35,8 @@ internal static class ObjectCommands
     {
         if (!TryFind(context, args[2], out RedisValue value))
             return;
-        // Redis 7.0 has no listpack encoding for lists and sets. A reply in Redis 7.0's format therefore names the
-        // encoding that Redis 7.0 would use instead.
+        // Scripts in log entries of release 0.1.0 get the replies of Redis 7.0, which has no listpack encoding for
+        // lists and sets.
         context.Reply.BulkString(value.Type switch
         {
             RedisType.List when context.Reply.UsesRedis70Format => "quicklist",
@@ -86,6 +88,7 @@ internal static class ObjectCommands
         "ERR An LFU maxmemory policy is "u8, what,
         " not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."u8);
 
+    /// <summary>Finds a value without updating its access time. If it is absent, writes the null reply.</summary>
     private static bool TryFind(CommandContext context, ReadOnlySpan<byte> key, out RedisValue value)
     {
         value = context.Keyspace.Peek(key);

@@ -4,7 +4,10 @@ using System.Security.Cryptography;
 
 namespace Redis.Server.Engine.Legacy;
 
-/// <summary>The id that release 0.2.0 derived from an entry's fields and values for XADD IDMPAUTO.</summary>
+/// <summary>
+/// The id by which release 0.2.0 recognized a duplicate XADD IDMPAUTO. Streams may still hold such ids, and old logs
+/// must replay with them. It is the sum of a hash of each field-value pair, so the order of the pairs does not matter.
+/// </summary>
 internal static class LegacyProducerId
 {
     public static byte[] Of(CommandArgs pairs)

@@ -5,9 +5,10 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Memory;
 
 /// <summary>
-/// Records the memory of each member's process, as replicated state. The <see cref="MemoryBudget"/> follows from the
-/// memory that a majority of the voters has, so one smaller member can run out of memory but does not lower the group's
-/// limits. Before GroupVersion.MajorityMemory, the smallest member decides instead.
+/// Records the heap size of each member as replicated state, so that all nodes derive the same
+/// <see cref="MemoryBudget"/> from one "effective" size. That is the size which a majority of the voters has: 4 GB for
+/// voters with 8, 4 and 1 GB. The small member may then run out of memory, but does not lower the group's limits.
+/// Before GroupVersion.MajorityMemory, the smallest member decides instead.
 /// </summary>
 /// <remarks>
 /// A new member is assumed to have the effective memory, and proposes an entry if its real memory differs. Throughout
@@ -51,9 +52,9 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Encodes two sizes, for a member whose heap is larger than an earlier release's would be in the same container.
-    /// Until <see cref="GroupVersion.LargerShares"/> the earlier size counts, so that the group stores only what such a
-    /// release can hold. The earlier size comes first, and earlier releases ignore the second.
+    /// Encodes the node id, earlierBytes unless it is null, and bytes. Releases up to 0.6.0 get a smaller heap in the
+    /// same container, and earlierBytes is its size. It counts until <see cref="GroupVersion.LargerShares"/>, so that
+    /// the data still fits after a rollback. Those releases read only the first size.
     /// </summary>
     public static byte[] Encode(int node, long bytes, long? earlierBytes)
     {
@@ -65,7 +66,7 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         return encoded;
     }
 
-    /// <summary>Whether the node is a member for which other memory is recorded, or none. Thread-safe.</summary>
+    /// <summary>Whether the node is a member whose record is missing or has another size. Thread-safe.</summary>
     public bool Differs(int node, long bytes)
     {
         State state = _state;
@@ -73,8 +74,8 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Applies a configuration: its members and its sets of voters, of which a joint configuration has two. A new
-    /// member gets the effective memory. If the majority decides, it is passed as 0 here, and Update fills it in.
+    /// Applies a Raft configuration. The quorums are its sets of voters: two in a joint configuration, otherwise one. A
+    /// new member gets the effective memory: from Update if the majority decides, and otherwise here.
     /// </summary>
     public void SetMembers(int[] members, params int[][] quorums) =>
         Update(members, quorums, node => _state.Memory.GetValueOrDefault(node, CountsMajority ? 0 : Effective));
@@ -117,11 +118,15 @@ internal sealed class GroupMemory(CommandContext context) : ISnapshotPart
         _state = new State(_state.Members, _state.Quorums, memory);
     }
 
+    /// <summary>
+    /// Replaces the state. If the majority decides, members for which memoryOf returns 0 get the memory of the
+    /// majority, provided that it is known.
+    /// </summary>
     private void Update(int[] members, int[][] quorums, Func<int, long> memoryOf)
     {
-        // The first Build keeps the known records, which yield the majority's memory. The second gives that memory to
-        // the members without a record, unless it is still unknown. A node that loads a snapshot applies its
-        // configuration once more, which must change nothing, so records are filled in as early as possible.
+        // The first Build finds the majority's memory from the known records, and the second fills in the missing ones.
+        // That cannot be left to a later call: a node that loads a snapshot applies its configuration once more, and
+        // would then have records that the other nodes lack.
         State known = Build(memoryOf);
         _state = CountsMajority ? Build(node => known.Memory.GetValueOrDefault(node, known.OfMajority)) : known;
 

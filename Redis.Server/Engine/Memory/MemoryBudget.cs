@@ -22,9 +22,11 @@ namespace Redis.Server.Engine.Memory;
 /// results that commands store. Even temporary allocations must fit into the heap beside the data.
 /// </para>
 /// <para>
-/// Memory in proportion to the request is charged here. A handler that may need more calls <see cref="Charge"/> before
-/// it allocates, and before it changes anything, because a refusal unwinds the handler. <c>Announce</c>, in
-/// contrast, concerns only this node's real heap, and refuses nothing.
+/// Run gives each command two allowances: the heap that it may allocate, and the part of that which may remain as data.
+/// To "charge" is to deduct from them, and to throw if they do not suffice, which Run turns into an OOM reply. Run
+/// itself charges for the arguments. A handler that may need more, such as that of COPY, calls <see cref="Charge"/>
+/// before it allocates or changes anything. To "announce" is only to let this node free real memory ahead of an
+/// allocation, and refuses nothing.
 /// </para>
 /// </remarks>
 internal sealed class MemoryBudget(CommandContext context)
@@ -55,6 +57,9 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>The rules of the group's version. Thread-safe.</summary>
     public MemoryRules Rules => Of(context.Version);
 
+    /// <summary>
+    /// A larger buffer that is prepared in advance for a long, growing string, to shorten the pause when it is copied.
+    /// </summary>
     public NextStringBuffer NextString { get; } = new();
 
     /// <summary>The bytes of cached scripts and function libraries.</summary>
@@ -64,8 +69,8 @@ internal sealed class MemoryBudget(CommandContext context)
     public long UsedBytes => _databases.UsedMemory + ScriptBytes();
 
     /// <summary>
-    /// The most data that a command may leave, which lies above maxmemory; <see cref="Unlimited"/> in older groups.
-    /// Thread-safe.
+    /// The most data that a command may leave, which lies above maxmemory. It is <see cref="Unlimited"/> while the
+    /// members' heap sizes are not known, as before GroupVersion.MemoryBudget. Thread-safe.
     /// </summary>
     public long HardLimit => GroupHeap is > 0 and long memory ? LimitsOf(memory).HardLimit : Unlimited;
 
@@ -105,8 +110,8 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>
-    /// The longest reply or request that every node may build now, for a script or a token. Call it only between
-    /// commands.
+    /// The longest buffer that every node can afford now: for a script's call or its reply, or for a reply that is
+    /// stored for RAFT.ONCE. Call it only between commands, because it may move values in memory.
     /// </summary>
     public long MeasureBufferLimit()
     {
@@ -125,7 +130,8 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>
-    /// Whether a policy has keys to evict. Data that comes from a Redis or a backup must stay whole. Thread-safe.
+    /// Whether a policy has keys to evict, apart from the stream of changes, which is "pinned". Nothing is evicted
+    /// while the data is replicated from a Redis or restored from a backup. Thread-safe.
     /// </summary>
     public bool CanEvict(EvictionScope scope) => scope != EvictionScope.None && context.Version >= GroupVersion.Eviction
         && context.State is { IsReplica: false, WriteGuard: not { IsReadOnly: true } }
@@ -135,7 +141,7 @@ internal sealed class MemoryBudget(CommandContext context)
     public bool EvictsForWrites => CanEvict(context.Options.Eviction)
         && context.Version >= GroupVersion.EvictionForWrites && HardLimit != Unlimited;
 
-    /// <summary>The most data that a cache can hold and still have space for this request. Thread-safe.</summary>
+    /// <summary>The UsedBytes down to which keys must be evicted before this request runs. Thread-safe.</summary>
     public long MaxUsedFor(RequestSize request) => Rules.MaxUsedFor(request, GroupHeap, MaxMemory);
 
     /// <summary>
@@ -198,10 +204,11 @@ internal sealed class MemoryBudget(CommandContext context)
 
     /// <summary>
     /// Runs a command, which changes nothing and gets OOM if it does not fit. Values that were looked up earlier must
-    /// not be used afterwards. With <paramref name="admittedBytes"/>, <see cref="TryAdmit"/> has judged its arguments.
+    /// not be used afterwards. In a transaction, <paramref name="admittedBytes"/> comes from <see cref="TryAdmit"/>.
     /// </summary>
     public void Run(Command command, in CommandArgs args, long admittedBytes = 0)
     {
+        // Keep the events for the stream of changes from piling up during a long script or transaction.
         context.State.Changes.AppendIfMany();
         UpdateUsedBytes();
         if (GroupHeap == 0)
@@ -282,6 +289,7 @@ internal sealed class MemoryBudget(CommandContext context)
         if (_unannouncedBytes < (isFrozen ? FrozenAnnounceIntervalBytes : AnnounceIntervalBytes))
             return;
 
+        // Spare bytes are the gaps between records. They count towards no limit, but take real memory.
         if (UsedBytes + _databases.SpareBytes > HardLimit)
             _databases.ReleaseSpare(_unannouncedBytes);
 
@@ -290,8 +298,8 @@ internal sealed class MemoryBudget(CommandContext context)
     }
 
     /// <summary>
-    /// Charges the growth of the one result that the running command builds apart from the keyspace, before an element
-    /// of <paramref name="length"/> bytes is added to it.
+    /// Call this before adding an element of <paramref name="length"/> bytes to a collection that is not yet stored, as
+    /// in SORT STORE. It charges the growth since the last call, so a command can build only one such result.
     /// </summary>
     public void ChargeResult(RedisObject result, int length)
     {
@@ -359,8 +367,8 @@ internal sealed class MemoryBudget(CommandContext context)
         return AllocateWithRetry(value, static value => value.Clone());
     }
 
-    // At older group versions this must not repack values, because that would change the replies of MEMORY USAGE,
-    // which scripts may have stored.
+    // This may also repack values, which invalidates those that were looked up. At older group versions it must not,
+    // because that would change the replies of MEMORY USAGE, which scripts may have stored.
     private void UpdateUsedBytes() => _databases.Settle(mayRepack: context.Version >= GroupVersion.AgreedLocalReplies);
 
     private void Deduct(long bytes, long dataBytes)
@@ -435,8 +443,8 @@ internal sealed class MemoryBudget(CommandContext context)
     /// <summary>What a command may allocate now, and how much of that may remain as data.</summary>
     private (long Heap, long Data) MeasureSpace(bool addsData)
     {
-        // A refusal ends the replication from an upstream Redis, whose commands the leader has checked already. They
-        // fail only where the heap would.
+        // Commands from an upstream Redis may exceed the hard limit. The leader has checked them already, and refusing
+        // one would end the replication.
         long limit = context.Request.IsFromSource ? UsableHeap : HardLimit;
         (long heap, long data) = Rules.Space(GroupHeap, UsedBytes, limit, context.State.Once.CapturedBytes);
         if (addsData)

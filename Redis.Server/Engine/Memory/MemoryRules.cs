@@ -11,7 +11,12 @@ namespace Redis.Server.Engine.Memory;
 /// <para>
 /// There are three limits, in rising order. Above <c>MaxMemory</c>, a request that adds data does not begin,
 /// except in a cache, which evicts keys instead. <c>HardLimit</c> stops a request that has begun, and
-/// <c>UsableHeap</c> bounds data and buffers together.
+/// <c>UsableHeap</c> bounds data and buffers together. For a heap of 1,024 MB they are about 651, 732 and 896 MB at
+/// group versions 6 and 7, and 704, 756 and 896 MB from version 8 on.
+/// </para>
+/// <para>
+/// Throughout, "heap" is the heap size that all members assume, and "used" is the data's counted size (used_memory). A
+/// "charge" is the memory that a request is assumed to need, and a "cache" is a group with an eviction policy.
 /// </para>
 /// <para>
 /// These rules and <see cref="CountedSize"/> decide whether a logged write runs, so they are a format. Never change a
@@ -41,7 +46,7 @@ internal class MemoryRules
     /// </summary>
     public const int MaxUnchargedScript = 4096;
 
-    // The heap of a process without any data, and the part of it that a collection cannot free.
+    // The heap of a process without any data, and the part of it that garbage collection cannot free.
     private const long BaselineBytes = 48 << 20;
     private const long PermanentBytes = 16 << 20;
 
@@ -118,17 +123,19 @@ internal class MemoryRules
     /// <param name="heap">The group's heap.</param>
     /// <param name="used">The counted data.</param>
     /// <param name="limit">The limit of the data.</param>
-    /// <param name="captured">The length of the reply that is being recorded for a token.</param>
+    /// <param name="captured">The length of the reply that is being recorded for retries (RAFT.ONCE).</param>
     public virtual (long Heap, long Data) Space(long heap, long used, long limit, long captured)
     {
         long data = limit - used - (BufferCopies * captured);
         return (data, data);
     }
 
-    /// <summary>The most data that a cache with this maxmemory can hold and still have space for the request.</summary>
+    /// <summary>The size down to which a cache must evict its data before this request runs.</summary>
     public long MaxUsedFor(RequestSize request, long heap, long maxMemory)
     {
         long hardLimit = HardLimit(heap);
+
+        // This bound applies to every request, however short.
         long forShortRequests = Math.Max(UsedWithoutWaiting(maxMemory),
             hardLimit - (maxMemory / CacheReserveDivisor) - (2 * BytesPerWrite));
 
@@ -137,6 +144,8 @@ internal class MemoryRules
 
         // The charge may be covered by the space below the hard limit, or by the free heap.
         long forThisRequest = Math.Max(hardLimit - charge, MaxUsedWithFreeHeap(heap, charge));
+
+        // A huge request must not empty the cache. It gets no extra eviction, and may then fail with OOM.
         bool displacesTooMuch = forThisRequest < LeastKeptInCache(heap, maxMemory);
         return displacesTooMuch ? forShortRequests : Math.Min(forShortRequests, forThisRequest);
     }
@@ -147,7 +156,7 @@ internal class MemoryRules
     /// <summary>The data that a cache keeps, however much space one request needs.</summary>
     protected virtual long LeastKeptInCache(long heap, long maxMemory) => maxMemory / 2;
 
-    /// <summary>The most data that leaves this much of the heap free: <c>FreeHeap</c> solved for it.</summary>
+    /// <summary>The most data that leaves this much of the heap free: the inverse of <c>FreeHeap</c>.</summary>
     private long MaxUsedWithFreeHeap(long heap, long free) =>
         Math.Min(UsableHeap(heap) - free, RealSize.Inverse.Of(FreeHeap(heap, used: 0) - free));
 
@@ -178,8 +187,8 @@ internal class MemoryRules
     }
 
     /// <summary>
-    /// <see cref="GroupVersion.LargerShares"/>: data takes part of the reserves. With the same data, no allowance is
-    /// lower than in the version before.
+    /// From <see cref="GroupVersion.LargerShares"/>, data may fill more of the heap. The comparisons with version 7
+    /// ensure that no allowance is lower than there for the same data.
     /// </summary>
     private sealed class Version8 : Version7
     {

@@ -5,9 +5,10 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Memory;
 
 /// <summary>
-/// Estimates the fixed memory cost of the tables that a transaction creates for its sets, sorted sets, streams and
-/// hashes. That cost can be many times the transaction's length. Only tables that are evident from the arguments and
-/// the existing keys count, because too high an estimate would refuse a transaction that fits.
+/// Estimates the fixed memory cost of the hash tables and trees that a transaction creates, so that it can be refused
+/// before it begins. For example, a ZADD of one 100-byte member to a new key is too long for a listpack by default, and
+/// creates a table of 1,600 bytes. Only tables that are evident from the arguments and the existing keys count, because
+/// too high an estimate would refuse a transaction that fits.
 /// </summary>
 internal sealed class NewTables(CommandContext context)
 {
@@ -16,7 +17,10 @@ internal sealed class NewTables(CommandContext context)
 
     public long Bytes { get; private set; }
 
-    /// <summary>Call it for each command, in their order.</summary>
+    /// <summary>
+    /// Adds a command's cost to Bytes, at most once for each key. Call it in the order of the commands, because it
+    /// follows SELECT.
+    /// </summary>
     public void Add(Command command, in CommandArgs args)
     {
         bool selects = command.Has(CommandTraits.SelectsDatabase) && args.Count > 1;
@@ -67,6 +71,9 @@ internal sealed class NewTables(CommandContext context)
             return CostOfConversion(Find(command, args), CountedSize.Table, CountedSize.TableEntry);
         if ((categories & AclCategories.Stream) != 0 && Find(command, args) is null)
             return CountedSize.Stream;
+
+        // These effects identify commands such as HEXPIRE and HSETEX. The first field expiry of a hash creates an
+        // ordered table of expiry times.
         if (command.Effect is EffectForm.FieldExpiries or EffectForm.FieldValues
             && Find(command, args) is null or HashValue { Expiry: null })
         {
@@ -77,6 +84,9 @@ internal sealed class NewTables(CommandContext context)
         return 0;
     }
 
+    /// <summary>
+    /// The cost of a new table, and of moving a compact value's elements into it; 0 if the value already has a table.
+    /// </summary>
     private static long CostOfConversion(RedisObject? value, int tableBytes, int entryBytes) => value switch
     {
         null => tableBytes,

@@ -2,16 +2,23 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Memory;
 
-/// <summary>The length of a request, and an estimate of the number of its arguments.</summary>
+/// <summary>
+/// A request's length in bytes and its estimated number of arguments. They decide how much data must be evicted to make
+/// space for the request.
+/// </summary>
 internal readonly record struct RequestSize(long Length, long Arguments)
 {
     private const int Samples = 32;
     private const int SampleBytes = 512;
 
-    /// <summary>About the most data that the arguments become.</summary>
+    /// <summary>
+    /// A rough upper bound of the data that the request adds, as if each argument became a member of a sorted set.
+    /// </summary>
     public long DataBytes => Length + (Arguments * CountedSize.OrderedEntry);
 
-    /// <summary>Estimates the size from the request or its first part, without parsing it.</summary>
+    /// <summary>
+    /// Counts the arguments in the request's first bytes without parsing them, and extrapolates to its whole length.
+    /// </summary>
     public static RequestSize Of(ReadOnlySpan<byte> start, long length)
     {
         ReadOnlySpan<byte> marker = "\r\n$"u8; // precedes each argument in RESP

@@ -1,10 +1,13 @@
 namespace Redis.Server.Engine.Once;
 
 /// <summary>
-/// The total size of records that expire. A record's bytes are subtracted at the start of the second in which it
-/// expires. Rounding down keeps expired records out of the total, which matters because one node's snapshot may still
-/// hold them and another's may not.
+/// The total size of the unexpired replies that are stored for RAFT.ONCE. It counts towards maxmemory, so it must be
+/// the same on all nodes, whichever expired replies they or their snapshots still hold.
 /// </summary>
+/// <remarks>
+/// Times are in milliseconds, and sizes are grouped by second. A reply that expires at 5,700 is subtracted at 5,000.
+/// Rounding down ensures that an expired reply never counts.
+/// </remarks>
 internal sealed class ExpiringBytes
 {
     private const int Resolution = 1000;

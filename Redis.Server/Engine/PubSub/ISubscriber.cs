@@ -6,7 +6,7 @@ internal interface ISubscriber
     /// <summary>The RESP version of the connection.</summary>
     int ProtocolVersion { get; }
 
-    /// <summary>Whether the connection uses TLS.</summary>
+    /// <summary>Whether the connection uses TLS, which decides the addresses that it gets in Sentinel events.</summary>
     bool UsesTls { get; }
 
     Subscriptions Subscriptions { get; }
@@ -18,8 +18,8 @@ internal interface ISubscriber
     void Push(ReadOnlySpan<byte> message, bool beforeReply = false);
 
     /// <summary>
-    /// Closes the connection after sending its queued messages and the replies to its pops. Used when the subscriber
-    /// may have missed messages, so that it notices the gap.
+    /// Closes the connection of a subscriber that may have missed messages, so that it notices the gap. It first sends
+    /// the queued messages, and the replies to commands such as LPOP, whose elements would otherwise be lost.
     /// </summary>
     void CloseAfterPending();
 }

@@ -10,6 +10,10 @@ namespace Redis.Server.Engine.PubSub;
 /// own node's subscribers would make the replicas diverge, so each node reports its counts through the log
 /// (<see cref="SubscribersPayload"/>). Apply thread only, unless stated otherwise.
 /// </summary>
+/// <remarks>
+/// A node numbers its reports within a session, which is one run of its process. A Complete report replaces all of its
+/// counts, and Changes replaces the listed ones. With Dropped, the leader removes the counts of a silent node.
+/// </remarks>
 internal sealed class SubscriberCounts : ISnapshotPart
 {
     private const string Field = "raft-subscribers";
@@ -35,7 +39,9 @@ internal sealed class SubscriberCounts : ISnapshotPart
     /// <summary>The last accepted report of a node; null if it has none, or its counts were dropped.</summary>
     public ReportId? LastOf(int node) => _nodes.GetValueOrDefault(node)?.Last;
 
-    /// <summary>The subscribers of one channel or pattern at all nodes but <paramref name="exceptNode"/>.</summary>
+    /// <summary>
+    /// The subscribers of one channel or pattern at all nodes but <paramref name="exceptNode"/>; 0 excludes no node.
+    /// </summary>
     public int SubscribersOf(SubscriptionKind kind, ReadOnlySpan<byte> name, int exceptNode = 0)
     {
         int total = CountIn(_totals[(int)kind], name);
@@ -69,7 +75,7 @@ internal sealed class SubscriberCounts : ISnapshotPart
     /// <summary>Applies a <see cref="SubscribersPayload"/>, unless it is out of order.</summary>
     public void Apply(ReadOnlySpan<byte> payload)
     {
-        ByteReader reader = new(payload, 1);
+        ByteReader reader = new(payload, 1); // skips the entry's kind
         (ReportKind kind, ReportId id) = SubscribersPayload.ReadHeader(ref reader);
         ReportId? last = LastOf(id.Node);
 

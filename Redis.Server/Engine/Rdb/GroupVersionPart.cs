@@ -5,7 +5,8 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Rdb;
 
 /// <summary>
-/// Saves the group version in snapshots. A release that does not support the version refuses to load them.
+/// Saves the group version, the feature level that all members support, in an auxiliary field of snapshots. A release
+/// that does not support the version refuses to load them. A file without the field has the oldest version.
 /// </summary>
 internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
 {
@@ -27,7 +28,7 @@ internal sealed class GroupVersionPart(CommandContext context) : ISnapshotPart
                 RdbFile.OldVersionRejectionMarker.ToArray());
         }
 
-        // Release 0.4.0 expects this field at that version. This release never reads it.
+        // Release 0.4.0 can load a snapshot of this version, and expects this flag in it. This release never reads it.
         if (context.Version == GroupVersion.ScriptShortcuts)
             extras.Add(ShortcutsField, "1"u8.ToArray());
     }

@@ -74,8 +74,9 @@ internal sealed class RdbReader
     public bool KeepsKeys { get; init; } = true;
 
     /// <summary>
-    /// Whether lists regain their node size, as they must in a replica's own state. A file that arrives through the log
-    /// gets the size of the receiving cluster instead, in every release.
+    /// Whether each list regains the node size (list-max-listpack-size) with which it was saved, as it must when a
+    /// member loads a snapshot. It is false for a file that is imported through the log: all releases give those lists
+    /// the receiving cluster's setting, and must agree.
     /// </summary>
     public bool RestoresListFill { get; init; } = true;
 
@@ -366,7 +367,8 @@ internal sealed class RdbReader
 
         Extras.Add(new(name, value));
 
-        // If this field gives the file's group version, the values that follow are stored by that version's rules.
+        // From this group version on, values release their spare capacity, which shows in MEMORY USAGE. That must
+        // already apply to the values that follow in the file.
         if (GroupVersionPart.IsAtLeast(name, value, Formats.GroupVersion.MemoryBudget))
             _target?.ShrinksValues = true;
     }

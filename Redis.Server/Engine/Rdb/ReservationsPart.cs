@@ -13,6 +13,10 @@ namespace Redis.Server.Engine.Rdb;
 internal sealed class ReservationsPart(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-reservations";
+
+    // The field is a format byte followed by the reservations. Each has its waiter, the reply to store for RAFT.ONCE,
+    // and the elements taken from each key. The second format adds each key's database, which MOVE or SWAPDB may have
+    // changed since the pop. A "word" is a length-prefixed byte string.
     private const byte FirstFormat = 1, FormatWithDatabases = 2;
 
     private Reservations Reservations => context.Databases.Blocked.Reservations;

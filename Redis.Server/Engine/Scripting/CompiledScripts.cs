@@ -5,6 +5,10 @@ namespace Redis.Server.Engine.Scripting;
 /// code that was compiled first is dropped first, and compiled again when it is next called. That is node-local, and
 /// no script can observe it, as after loading a snapshot.
 /// </summary>
+/// <remarks>
+/// This class only keeps the accounts. After Add, the caller passes each result of FindExcess to Remove and frees its
+/// code in Lua, until FindExcess returns null.
+/// </remarks>
 internal sealed class CompiledScripts
 {
     // The estimated size of compiled code: a fixed part, and a multiple of its source.

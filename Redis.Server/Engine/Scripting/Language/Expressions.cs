@@ -8,6 +8,14 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// '^' become function calls, and names that Lua 5.4 reserves are renamed. An operand is written before its operator
 /// is known, so it keeps its start in the output, where a call can be inserted later.
 /// </summary>
+/// <remarks>
+/// For example, with a local x, and readable names for the helper functions:
+/// <code>
+/// #x          (#x+0.0)
+/// "n" .. x    "n" .. format(x, "local 'x'")
+/// x % 2       (modulo(x, 2.0, "local 'x'", ""))
+/// </code>
+/// </remarks>
 /// <param name="tokens">The source. Each Parse method consumes tokens and writes their translation at once.</param>
 /// <param name="statements">Translates the bodies of function expressions.</param>
 /// <param name="isPortable">
@@ -128,6 +136,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         CopyToken();
     }
 
+    /// <summary>Copies a closing token. If it is missing, the error may name the opening token and its line.</summary>
     public void CopyClosing(string closing, string opening, int line)
     {
         if (!tokens.Current.Is(closing) && line != tokens.Current.Line)
@@ -285,7 +294,7 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         tokens.Advance();
     }
 
-    /// <summary>Translates an index in square brackets.</summary>
+    /// <summary>Translates an index in square brackets. For a string literal, the result's Name is its value.</summary>
     private LuaOperand ParseIndex()
     {
         CopyExpected("[");
@@ -309,6 +318,10 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return key;
     }
 
+    /// <summary>
+    /// Translates one call, index, field access or method call after the operand, and makes the result the new operand.
+    /// Returns false if none follows.
+    /// </summary>
     private bool TryParseSuffix(int start, ref LuaOperand operand)
     {
         LuaToken token = tokens.Current;
@@ -409,6 +422,10 @@ internal sealed class Expressions(TokenReader tokens, Translator statements, boo
         return new LuaOperand(OperandKind.Other, left.Start);
     }
 
+    /// <summary>
+    /// Wraps the operand that was just written in the helper that formats numbers, unless it is a string literal or a
+    /// concatenation.
+    /// </summary>
     private void WrapLastOperandForConcat(in LuaOperand operand)
     {
         if (operand.Kind is OperandKind.String or OperandKind.Concat)

@@ -7,6 +7,17 @@ namespace Redis.Server.Engine.Scripting.Language;
 /// of other functions. All other statements remain, so the function sees the same state as if the whole library had
 /// run.
 /// </summary>
+/// <remarks>
+/// For example, for the function "a":
+/// <code>
+/// local function f() return 1 end     kept, because a kept statement mentions f
+/// local function g() return 2 end     removed
+/// local x = f()                       kept, because a call may have any effect
+/// redis.register_function("a", f)     kept
+/// redis.register_function("b", g)     removed
+/// </code>
+/// There is no syntax tree. Code is passed as a range of token indexes, in which "last" is inclusive and "end" is not.
+/// </remarks>
 internal sealed class LibraryPart
 {
     private static readonly HashSet<string> StatementKeywords =
