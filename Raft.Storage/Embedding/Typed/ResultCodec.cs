@@ -7,22 +7,29 @@ using Raft.Storage.Node;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Copies results for their callers, and stores them for retries. The command has been applied by then, so a result
-/// that cannot be serialized neither fails its first caller nor stops the node.
+/// Handles the result of a state machine's command: copies it for the caller, and serializes it for an idempotent
+/// retry, which must get the same result. The command has been applied by then, so a result that cannot be serialized
+/// neither fails its first caller nor stops the node.
 /// </summary>
+/// <remarks>
+/// With JSON options, a result is stored as an "image", the exact JSON of its object graph. Until all nodes have
+/// release 0.5.0 (ImagesVersion), it is stored as the JSON of release 0.4.0 (TypedVersion). The owner is the state
+/// machine's class, and hasOlderReaders tells whether images must be limited to the features of release 0.5.0.
+/// </remarks>
 internal sealed class ResultCodec<TResult>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
     private readonly ValueCodec<TResult> _codec = new(serializer, owner, logger, hasOlderReaders);
     private readonly ConcurrentDictionary<(Type?, string), bool> _reported = new();
 
-    // Stored in place of a result, followed by the reason. Since protocol 4.
+    // Stored in place of a result that cannot be serialized, and followed by the reason. Known since TypedVersion.
     private static ReadOnlySpan<byte> LostMarker => "\0RFTLOST\u0001"u8;
 
     // A custom serializer need not support results, so copies are then made with the built-in JSON options.
     private JsonRaftSerializer JsonForCopies =>
         serializer as JsonRaftSerializer ?? new JsonRaftSerializer(BuiltInJson.Fallback);
 
+    // Makes a deep copy by writing an image and reading it back.
     private ImageFormat Copier => field ??= new ImageFormat(
         JsonForCopies.Describe(typeof(TResult), owner, ImagePurpose.Copy), typeof(TResult), logger);
 

@@ -6,14 +6,26 @@ using Raft.Storage.Node;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Serializes commands, stored results or dictionary values. With JSON options a value is an image (the exact JSON of
-/// its object graph), or during an upgrade the JSON of an earlier release. With a custom serializer it need only be
-/// readable, because it is unknown what that serializer omits on purpose.
+/// Serializes commands, stored results or dictionary values in a form that every node can read, even during a rolling
+/// upgrade of this library.
 /// </summary>
+/// <remarks>
+/// If the application has passed JSON options, there are three forms. With its own serializer, there is only the last.
+/// <code>
+/// form     since release   written by                      content
+/// image    0.5.0           Encode                          ImageMarker, then the exact object graph as JSON
+/// legacy   0.4.0           EncodeForUpgrade                plain, plus the fields that seem to hold data
+/// plain    0.3.0           EncodeForUpgrade with isPlain   what System.Text.Json writes with those options
+/// custom   any             both methods                    what the application's serializer writes
+/// </code>
+/// Plain and legacy JSON have no marker, so the caller passes isPlain. That is true only for a command whose log entry
+/// has the format of release 0.3.0. A custom form is checked only for being readable, because its serializer may omit
+/// data on purpose.
+/// </remarks>
 /// <param name="serializer">The program's serializer.</param>
 /// <param name="owner">The class of the state machine.</param>
 /// <param name="logger">Gets warnings.</param>
-/// <param name="hasOlderReaders">See <see cref="ImageFormat.HasOlderReaders"/>.</param>
+/// <param name="hasOlderReaders">Whether a node may run release 0.5.0, whose images have fewer features.</param>
 internal sealed class ValueCodec<T>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)
 {
@@ -23,7 +35,7 @@ internal sealed class ValueCodec<T>(
     private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
     private bool _skipsUnknownMemberCheck;
 
-    /// <summary>Null for a custom serializer.</summary>
+    /// <summary>Writes and reads images; null for a custom serializer.</summary>
     public ImageFormat? Image => field ??= _json is null ? null
         : new ImageFormat(_json.Describe(typeof(T), owner, ImagePurpose.Value), typeof(T), logger)
         {
@@ -33,12 +45,13 @@ internal sealed class ValueCodec<T>(
             HasOlderReaders = hasOlderReaders,
         };
 
-    /// <summary>The serializer as release 0.4.0 used it; null for a custom one.</summary>
+    /// <summary>Writes and reads the legacy form; null for a custom serializer.</summary>
     public LegacyFormat? Legacy => field ??= _json?.Extend(typeof(T), initial: null);
 
-    /// <summary>The serializer as release 0.3.0 used it.</summary>
+    /// <summary>Writes and reads the plain form, or the custom one.</summary>
     public IRaftSerializer Plain => serializer;
 
+    // Like Legacy, but throws if the JSON has data for a property or field that the type lacks.
     private LegacyFormat Strict => field ??= _json!.Extend(typeof(T), initial: null, isStrict: true);
 
     public bool IsImage(ReadOnlySpan<byte> bytes) => _json is not null && bytes is [ImageMarker, ..];
@@ -62,11 +75,11 @@ internal sealed class ValueCodec<T>(
         }
     }
 
-    /// <summary>Returns the header, followed by the value in a form that an older member reads completely.</summary>
+    /// <summary>Returns the header, followed by the value in a form that releases before 0.5.0 can read.</summary>
     /// <param name="value">The value.</param>
     /// <param name="header">Precedes it.</param>
-    /// <param name="protocol">The protocol version of the oldest member.</param>
-    /// <param name="isPlain">Whether every member reads the value as release 0.3.0 does.</param>
+    /// <param name="protocol">The protocol version of the oldest node.</param>
+    /// <param name="isPlain">Whether to write the plain form instead of the legacy one.</param>
     /// <exception cref="SerializationException">There is no such form.</exception>
     public byte[] EncodeForUpgrade(T value, ReadOnlySpan<byte> header, int protocol, bool isPlain = false)
     {
@@ -79,7 +92,7 @@ internal sealed class ValueCodec<T>(
             byte[] bytes = writer.ToBytes(value, header);
             EnsureRead(value, bytes.AsMemory(header.Length), writer);
 
-            // A member of release 0.3.0 will read the same bytes with the plain serializer.
+            // A node of release 0.3.0 (before TypedVersion) will read these legacy bytes as plain ones.
             if (!isPlain && protocol < NodeCodec.TypedVersion)
                 EnsureRead(value, bytes.AsMemory(header.Length), Plain);
 
@@ -87,7 +100,7 @@ internal sealed class ValueCodec<T>(
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            Encode(value); // throws if the upgrade would not help
+            Encode(value); // if even an image cannot store the value, throw that error instead
             throw new SerializationException(
                 $"An earlier release would lose a part of the value: {exception.Message} It is accepted as it is once "
                 + $"all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.", exception);
@@ -95,8 +108,8 @@ internal sealed class ValueCodec<T>(
     }
 
     /// <summary>
-    /// Checks what an earlier release's reader makes of a value. Those releases have documented that comparers and the
-    /// types in object members do not arrive, and programs rely on such values being accepted.
+    /// Reads plain or legacy bytes back, and throws if data is lost. Losing only a comparer, a runtime type or object
+    /// identity causes a warning, because applications of the earlier releases rely on such values being accepted.
     /// </summary>
     /// <exception cref="SerializationException">The reader loses data.</exception>
     public void EnsureRead(T value, ReadOnlyMemory<byte> bytes, IRaftSerializer reader)
@@ -115,7 +128,7 @@ internal sealed class ValueCodec<T>(
 
     /// <summary>Reads a value.</summary>
     /// <param name="bytes">The value in any form.</param>
-    /// <param name="isPlain">Whether JSON is read as release 0.3.0 does.</param>
+    /// <param name="isPlain">Whether JSON without the image marker is read as plain instead of legacy.</param>
     public T Decode(ReadOnlyMemory<byte> bytes, bool isPlain = false)
     {
         ReadOnlySpan<byte> span = bytes.Span;
@@ -132,8 +145,8 @@ internal sealed class ValueCodec<T>(
     }
 
     /// <summary>
-    /// Unknown members cause only a warning, because old values still contain members that the program removed long
-    /// ago.
+    /// Reads the JSON again, and warns once if it has data for a property or field that the type lacks. That is no
+    /// error, because the application may have removed the property long ago.
     /// </summary>
     private void WarnOfUnknownMembers(ReadOnlyMemory<byte> bytes)
     {

@@ -1,18 +1,20 @@
 namespace Raft.Storage.Disk;
 
 /// <summary>
-/// Tells a busy disk from a stalled one, by the time at which even a very slow disk has finished this node's writes.
-/// A leader with a stalled disk steps down, which a large request must not bring about. Thread-safe.
+/// Distinguishes a busy disk from a stalled one, so that a large write does not make a healthy leader step down. It
+/// keeps a deadline by which even a very slow disk would have finished this node's writes. For example, writing 1 MiB
+/// moves the deadline to about four seconds from now. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Every writer syncs in pieces, and only the pieces in progress count, so a stall is detected in bounded time. A piece
-/// keeps counting after its sync, because the other members write the same data, perhaps to the same device.
+/// Writes do not add up, and each writer syncs after a limited number of bytes, so a stall is detected in bounded time.
+/// A finished sync does not shorten the deadline, because the other members write the same data, perhaps to the same
+/// device.
 /// </remarks>
 internal sealed class DiskLoad
 {
     private const int SlowestBytesPerMillisecond = 256;
 
-    private long _doneAt;
+    private long _doneAt; // the deadline, in the milliseconds of Platform.TickCount
 
     /// <summary>Called before a write, with the bytes that the next sync of its file will have to cover.</summary>
     public void OnWriting(long unsyncedBytes)

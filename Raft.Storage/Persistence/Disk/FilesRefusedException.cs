@@ -1,7 +1,8 @@
 namespace Raft.Storage;
 
 /// <summary>
-/// A node must not run on its files, although none is damaged: a newer release wrote them, or the node does not find
-/// one under its name. Only the operator can correct that, so the node neither archives them nor skips an entry.
+/// The node's files are undamaged, but it must not run on them: a newer release wrote them, the metadata file is
+/// missing, or the configured name of the log or snapshot seems wrong. Only the operator can correct that, so the node
+/// tries no automatic repair, such as setting the files aside or skipping an entry.
 /// </summary>
 internal sealed class FilesRefusedException(string message) : StorageException(message);

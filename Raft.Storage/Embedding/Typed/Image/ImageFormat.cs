@@ -14,7 +14,7 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// <para>
 /// An image is a JSON array of the root and of the objects that were too deep to be written in place. It is its own
-/// schema: an object lists its fields by name, and a reader refuses a name, a type or a value that it has no place for.
+/// schema: an object lists its fields by name, and a reader refuses a name, a type or a value that does not fit.
 /// A collection is an array of its elements or pairs. Where more must be said, the value is in a JSON object:
 /// </para>
 /// <list type="table">
@@ -28,9 +28,12 @@ namespace Raft.Storage.Typed;
 /// <item><term>$notes</term><description>In a last element: hints for a build with other types.</description></item>
 /// </list>
 /// <para>
-/// A shape describes how one runtime type is stored. A place is a field, an element or the root. Code is a
-/// value that cannot be stored as data, such as a comparer made from a lambda. Reading has two attempts: if the
-/// image does not fit this build's types as it is, it is adapted to them, and read again.
+/// For example, a root whose fields A and B refer to one object is [{"A":{"$id":1,"X":7},"B":{"$ref":1}}].
+/// </para>
+/// <para>
+/// A "shape" describes how one runtime type is stored. A "place" is a field, an element or the root. "Code" is a value
+/// that cannot be stored as data, such as a comparer made from a lambda. "The program" is the application, whose types
+/// may change between builds. If an image does not fit this build's types, it is adapted to them and read again.
 /// </para>
 /// <para>
 /// The format is frozen: it gains no further shapes, and infers nothing more about a program. A case that it does not
@@ -83,10 +86,13 @@ internal sealed class ImageFormat
     /// <summary>Whether a node may run release 0.5.0, which must read what is written now.</summary>
     public Func<bool>? HasOlderReaders { get; init; }
 
-    /// <summary>Whether members of type object are stored as their JSON, and arrive as that.</summary>
+    /// <summary>Whether a member of type object loses its runtime type, and is read as raw JSON.</summary>
     public bool HasUntypedObjects { get; init; }
 
-    /// <summary>Notes the comparers of the initial state, which images can then refer to. Call it first.</summary>
+    /// <summary>
+    /// Records the code, such as lambda comparers, in the state machine's initial state. Every node has that state, so
+    /// an image can store such code as the name of its member there. Call this before writing or reading any image.
+    /// </summary>
     public void LearnInitialState(object? initial)
     {
         try
@@ -131,7 +137,7 @@ internal sealed class ImageFormat
         if (bytes.Length < MaxReusedBytes && !buffered.Writer.HasSharedObjects)
             _idleWriters.Add(buffered);
 
-        // Reading this image runs code of the program. If that fails, it must do so now, before the image is stored.
+        // Reading may fail in the program's constructors, callbacks or converters. Find out before the image is stored.
         if (needsReadBack)
             ReadAsItIs(bytes.AsSpan(header.Length), Root);
 
@@ -151,7 +157,8 @@ internal sealed class ImageFormat
         Write(destination, value, new ImageWriter(this), triesConstructors: true);
 
     /// <summary>
-    /// Checks that a value can be stored. If reading it runs code of the program, it is also read back.
+    /// Writes a value to memory as a test, and throws if it cannot be stored. If reading it would run a constructor,
+    /// callback or converter of the program, it is also read back.
     /// </summary>
     /// <returns>False if the image would exceed the limit, which ends the check.</returns>
     /// <exception cref="SerializationException">The value cannot be stored exactly.</exception>
@@ -225,7 +232,7 @@ internal sealed class ImageFormat
         if (expected.FindMismatch(actual) is not { } position)
             return null;
 
-        // Writing up to that position collects the path.
+        // Write again with that position as the size limit. The writer throws there, and records the path.
         ImageWriter writer = new(this) { Detail = detail, Limit = position };
         try
         {

@@ -5,8 +5,9 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Collects the notes at the end of an image (the JSON of an object graph), and looks them up in a stored one. They
-/// guide a reader whose build has other types than the writer's.
+/// Lets one build of an application read data that a build with other classes has written. The writer appends hints,
+/// the "notes", to each image (the JSON of an object graph). An instance collects them (Add..., then Write, then
+/// Clear), and the static methods look them up for a reader.
 /// </summary>
 /// <remarks>
 /// A reader may drop a member that it lacks only if the member is unset, that is, still has its initial value. Without
@@ -18,6 +19,10 @@ namespace Raft.Storage.Typed;
 /// <item>"$kinds": the members whose collection the program has replaced with another kind than the initializer's,
 /// namely one that lacks its comparer or cannot grow.</item>
 /// </list>
+/// For example, a new build adds "int Priority = 3" to Order. While all orders have 3, it notes "Order.Priority":
+/// false, and the old build drops the member. Once an order has 5, there is no note, and the old build refuses the
+/// image.
+/// <para>A "shape" says how a type is stored, a "slot" is a stored field, and a "holder" is its class.</para>
 /// </remarks>
 internal sealed class ImageNotes(ShapeCatalog catalog)
 {
@@ -31,7 +36,8 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     private readonly List<ObjectShape> _writtenClasses = [];
     private Seen[] _seen = []; // indexed by InitialValue.Number
 
-    // What a member has held in the objects written so far. Only the highest flag counts, so values are compared.
+    // What a member has held in the objects written so far. Data is a value that is neither initial nor zero. Only the
+    // highest flag counts, which is why the code compares with < and >.
     [Flags]
     private enum Seen : byte
     {
@@ -50,9 +56,9 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     public static string NameOf(Type holder, string member) => $"{holder.Name}.{member}";
 
     /// <summary>
-    /// The note on a member; null if there is none. If there is no note under the holder's name, the class may have
-    /// been renamed, so the notes on this member in all unknown classes count. The result is then true if any of them
-    /// is true, and false if all of them are false.
+    /// The note on a member: true if it was set, false if it may be dropped, and null if there is no note. If there is
+    /// none under the holder's name, the class may have been renamed, so the notes on this member in all unknown
+    /// classes count. The result is then true if any of them is true, and false if all of them are false.
     /// </summary>
     public static bool? Find(JsonElement? stored, Type holder, string member, TypeNames names) =>
         stored is not { } notes ? null : FindInNotes(notes, holder, member, names);
@@ -62,9 +68,9 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         : FindInUnknownClasses(notes, member, names);
 
     /// <summary>
-    /// Explains a stored collection of another kind than its member's initializer. True: the program put it there.
-    /// False: the member has changed since, as it must have if the keys cannot be sorted without a comparer. Null: the
-    /// image has no "$kinds".
+    /// Tells why a stored collection differs from what this build's initializer creates. True: the application assigned
+    /// it on purpose. False: the initializer has changed since. Without "$kinds" the result is null (unknown), or false
+    /// if the keys cannot be sorted without a comparer.
     /// </summary>
     public static bool? IsOwnKind(JsonElement? notes, Slot slot, Shape shape) =>
         IsListedInKinds(notes, slot) ?? (shape is CollectionShape { NeedsComparer: true } ? false : null);
@@ -119,6 +125,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         return name;
     }
 
+    /// <summary>Records whether one written object still has the initial value in this member.</summary>
     public void Add(InitialValue member, object? value)
     {
         if (member.Number >= _seen.Length)

@@ -8,13 +8,24 @@ using System.Text.Json;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Reads one image into new objects. <see cref="ImageFormat"/> describes the JSON.</summary>
+/// <summary>
+/// Deserializes one "image", the exact JSON of an object graph, with its shared objects and cycles. The JSON is
+/// described in <see cref="ImageFormat"/>.
+/// </summary>
 /// <remarks>
-/// A shape says how this build stores a type. A place is where a value is declared, and a slot is a place that is a
-/// field. A shell is an empty collection that others can refer to before it is filled. A collection is open if its
-/// keys or its comparer may still be incomplete; it cannot hash or compare them yet, and is filled at the end.
-/// An image comes from storage, from the ImageAdapter after a stored one did not fit this build's types, or from a
-/// writer that copies a value within this process.
+/// Objects are created uninitialized, and their fields are set directly. A constructor runs afterwards if it must
+/// supply what the image lacks. Work that needs the whole graph, such as OnDeserialized, waits in Completion.
+/// <code>
+/// shape     how this build of the application stores a type
+/// place     a field, an element or the root, with its declared type
+/// slot      a place that is a field; the object that has it is its "holder"
+/// code      a value that is not data, such as a lambda comparer; a constructor or the initial state supplies it
+/// shell     an empty collection that others can refer to before it is filled
+/// open      a collection whose keys or comparer may be incomplete, so that it can be filled only at the end
+/// notes     the writer's hints for a build with other types, at the end of the image
+/// adapted   an image that did not fit this build's types, and that the ImageAdapter has rewritten
+/// copy      an image that was written only to clone a value within this process
+/// </code>
 /// </remarks>
 /// <param name="format">The shapes of this build, which may differ from the writer's.</param>
 /// <param name="passed">The objects that an adapted image or a copy refers to by their index; otherwise null.</param>
@@ -165,6 +176,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private static object? RejectMisplacedCode(object? value, bool mayBeCode) =>
         value != FromConstructor || mayBeCode ? value : throw new FormatException("No constructor sets it.");
 
+    // Reads a value without metadata. Here and below, the id 0 means that nothing else refers to the value.
     private object? ReadBare(ref JsonCursor json, Shape shape) => shape switch
     {
         ScalarShape scalar => scalar.Read(ref json),
@@ -246,7 +258,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         ? format.Catalog.Names.Resolve(json.GetString(), place.Type)
         : (Type)passed![int.Parse(json.GetString(), CultureInfo.InvariantCulture)]; // the image is a copy
 
-    // Called for a value that is stored without a comparer. Its member's initializer may have changed since.
+    // Called for a value that is stored without a comparer. If this build's initializer has one, or creates a growable
+    // list where an array was stored, the notes must later show whether the field has changed since.
     private void RecordIfOtherKind(Place place, Shape shape)
     {
         if (place is Slot slot && MayBeFromOtherBuild && slot.DiffersFromInitializer(shape))
@@ -453,6 +466,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private static void MarkStoredOnce(bool[] isStored, int index, ObjectShape shape, string name) =>
         isStored[index] = !isStored[index] ? true : throw ChangeCheck.Lacks(shape, name);
 
+    // Runs a constructor for the fields that were not stored, and gives its comparers to the waiting collections.
     private void Initialize(
         ObjectShape shape, object target, bool[] isStored, List<(int Slot, PendingCollection Collection)> needComparers)
     {

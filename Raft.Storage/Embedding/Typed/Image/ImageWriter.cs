@@ -22,14 +22,20 @@ internal enum ImageDetail
     Content,
 }
 
-/// <summary>Writes one object graph. <see cref="ImageFormat"/> describes the JSON.</summary>
+/// <summary>Serializes one object graph as an "image", whose JSON <see cref="ImageFormat"/> describes.</summary>
 /// <remarks>
-/// Only shared objects get an id, and which those are is known after a first pass. If there are none, the output of
-/// that pass is the image. A shape says how a type is stored. A place is where a value is declared, and a slot is a
-/// place that is a field. In a collection's shape, Key is the place of an element, and Value is set only for a map.
-/// Notes follow the data, and help a build with changed types to read it.
-/// Besides images to store, the class writes three other kinds: one to compare (Detail), one that is read at once to
-/// copy a value (Passed), and the content of an object in a static field, for another image to embed (DescribedStatic).
+/// Call WriteFirstPass, which finds the objects that are referred to more than once. Its output is the image, unless it
+/// was a dry run or has found such objects. In those cases call WriteSecondPass, which gives them ids.
+/// <code>
+/// property that is set   purpose of the image
+/// none of these          to be stored; only this kind has "notes", which help a build with other types to read it
+/// Detail (not Exact)     to be compared with another image
+/// Passed                 to be read at once, which clones the value
+/// DescribedStatic        to be embedded in another image, as the content of an object in a static field
+/// </code>
+/// A "shape" says how a type is stored. A "place" is a field, an element or the root, and a "slot" is a place that is a
+/// field. In a collection's shape, Key is the place of an element, and Value is set only for a map. "Parts" are the
+/// arguments from which a .NET type is created again. "Code" is a value that is not data, such as a lambda comparer.
 /// </remarks>
 internal sealed class ImageWriter(ImageFormat format)
 {
@@ -63,7 +69,7 @@ internal sealed class ImageWriter(ImageFormat format)
     private object? _root;
     private bool _isFirstPass;
     private bool _isDryRun;
-    private bool _isInPackage; // within an object of a package's class, whose fields an update may change
+    private bool _isInPackage; // within a third-party class, whose fields an update of its package may change
     private bool _takesNotes;
     private bool _hasOlderReaders; // whether release 0.5.0 may have to read the image
     private int _depth;
@@ -252,8 +258,9 @@ internal sealed class ImageWriter(ImageFormat format)
     private static bool IsBoxed(Shape shape, Place place) => place.IsReference && shape.Type.IsValueType;
 
     /// <summary>
-    /// [null] and [[]] are ambiguous: each can be an ImmutableArray without elements, or a list with one element. Such
-    /// values are therefore written with their type.
+    /// Whether a value needs its type name, in case a later build changes the declared type. An ImmutableArray is
+    /// written as [array], so a default one is [null] and an empty one is [[]]. Both also look like a list with one
+    /// element.
     /// </summary>
     private bool IsAmbiguous(object value, Shape shape) => _takesNotes && shape switch
     {
@@ -642,6 +649,7 @@ internal sealed class ImageWriter(ImageFormat format)
             + "class of your own or in a static readonly field.");
     }
 
+    // When cloning, hands the reader the object itself if that need not or cannot be copied.
     private bool TryShareWithCopy(object value, Shape shape)
     {
         bool isOpaque = shape is RefusedShape or CodeShape || (shape as PartsShape)?.IsCode?.Invoke(value) == true;

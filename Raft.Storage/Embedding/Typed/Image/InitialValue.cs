@@ -9,10 +9,14 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// What a member holds until the program sets it. A writer notes which members still have that value, so that a build
-/// without such a member may drop it. The values are read from a sample object. A shape says how a type is stored, and
-/// a slot is a stored field.
+/// The value that a field has until the application sets it, such as 3 for "int Priority = 3". A field that still has
+/// this value is "unset". The serializer notes that with the data, so that an older build without the field may drop it
+/// instead of refusing the data.
 /// </summary>
+/// <remarks>
+/// The values are read from a "sample", an object that is created only for this purpose. A "shape" says how a type is
+/// stored, the catalog has the shapes of all types, and a "slot" is a stored field.
+/// </remarks>
 /// <param name="Name">The member's name in the <see cref="ImageNotes"/>.</param>
 /// <param name="Number">Identifies that name within its catalog.</param>
 /// <param name="Value">The value of its initializer, or else the default.</param>
@@ -32,10 +36,16 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     /// <summary>Whether the value is a collection with another comparer than the default.</summary>
     public bool HasComparer => _hasComparer ??= Kind?.ComparerOf(Value!) is not null;
 
-    /// <summary>Whether the sample has no collection in a member of such a type. Any empty one is then unset.</summary>
+    /// <summary>
+    /// Whether the member is a collection that starts as null or as an empty ImmutableArray. Both null and any empty
+    /// collection then count as unset.
+    /// </summary>
     private bool IsUnsetIfEmpty { get; init; }
 
-    /// <summary>One for each slot; null where the stored value alone shows whether the member was set.</summary>
+    /// <summary>
+    /// Returns the initial value of each slot. An element is null if the slot gets no note, so that a reader takes only
+    /// null, 0 and false to be unset.
+    /// </summary>
     public static InitialValue?[] Of(ObjectShape shape, ShapeCatalog catalog)
     {
         // No sample object is created of the framework's or the compiler's types, or of a class whose finalizer would

@@ -7,13 +7,18 @@ using System.Text.Json.Serialization;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Runs the initializers of the fields that an image (the JSON of an object graph) lacks. The compiler puts
-/// initializers into the constructors, so one of those runs on the restored object, and the stored fields are set again
-/// afterwards. A slot is a field that this build stores; the other fields are omitted.
+/// Initializes the fields of a deserialized object that its "image" (the stored JSON) lacks, such as a lock or a field
+/// that this build has added. The compiler puts initializers into the constructors, so one of those runs on the
+/// existing object, and the stored fields are set again afterwards.
 /// </summary>
 /// <remarks>
-/// A constructor may wire an object that it creates for a slot: subscribe to its events, or refer to it from an omitted
-/// field. Replacing that object with the stored one would cut the wiring, so the stored content is moved into it.
+/// The "shape" of a class divides its fields into "slots", which this build stores, and omitted ones. Arrays such as
+/// stored, arguments and made have one element for each slot.
+/// <para>
+/// A constructor may "wire" an object that it creates for a slot: subscribe to its events, or refer to it from an
+/// omitted field. After "_items = new(); _items.Changed += OnChanged;", replacing _items with the stored object would
+/// lose the subscription. The stored content is therefore moved into the constructor's object.
+/// </para>
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
@@ -46,8 +51,9 @@ internal sealed class Initializers
         _shape.Omitted, omitted => !omitted.FieldType.IsValueType && !ObjectShape.IsLock(omitted.FieldType));
 
     /// <summary>
-    /// The only public constructor, if the preferred one is hidden; otherwise empty. A hidden constructor may leave a
-    /// new member unset that the public one initializes.
+    /// The only public constructor, if the preferred one is "hidden": not public, parameterless, and without
+    /// [JsonConstructor]. Otherwise empty. A hidden constructor may leave a new member unset that the public one
+    /// initializes.
     /// </summary>
     private Candidate[] PublicAlternative => field ??= FindPublicAlternative();
 
@@ -111,8 +117,8 @@ internal sealed class Initializers
     public object Prototype(object?[] arguments) => Prototype(_constructors, arguments, WithoutUndo);
 
     /// <summary>
-    /// Creates an object whose members were never set. If no constructor may run, or all reject zeros, the defaults of
-    /// the optional parameters still show what their members get.
+    /// Creates an object that shows the members' initial values. If no constructor may run, or all throw for zero and
+    /// null arguments, the members get the defaults of the matching optional parameters.
     /// </summary>
     public object CreateSample(bool mayConstruct)
     {
@@ -242,8 +248,10 @@ internal sealed class Initializers
         return matchesByType ? Array.FindIndex(_shape.Slots, slot => slot.Field.FieldType == type) : named;
     });
 
-    /// <summary>Tries each constructor, and then each again with empty strings and arrays in place of null.</summary>
-    /// <returns>The exception of the last constructor, if all have thrown.</returns>
+    /// <summary>
+    /// Runs constructors on the target until one succeeds. A second round passes empty strings and arrays for null.
+    /// </summary>
+    /// <returns>The exception of the last constructor if all have thrown; otherwise null.</returns>
     private Exception? TryConstructors(
         Candidate[] constructors, object target, object?[] arguments, Func<object, bool>? isExclusive)
     {
@@ -347,6 +355,7 @@ internal sealed class Initializers
         }
     }
 
+    /// <summary>A constructor. Sources has, for each parameter, the slot that supplies its argument, or -1.</summary>
     private sealed record Candidate(ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)
     {
         public ConstructorGuard Guard => field ??= new ConstructorGuard(Constructor);

@@ -4,14 +4,18 @@ using System.Reflection;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>The results of ToLookup and GroupBy. They hold hash codes, so they are grouped again when read.</summary>
+/// <summary>
+/// Serializes the results of LINQ's ToLookup and GroupBy. Their fields hold hash codes, which are valid in only one
+/// process. So a value is split into "parts", such as its keys and elements, which a reader groups again.
+/// </summary>
+/// <remarks>A PartsShape consists of the type, the types of its parts, and the functions that split and join.</remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = "The methods have no constraints.")]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "An interface that the state uses is kept.")]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "A lookup uses its comparer itself.")]
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "A type whose code is missing is refused.")]
 internal static class Lookups
 {
-    /// <summary>The interface that stands for one of the framework's internal classes; null for other types.</summary>
+    /// <summary>The ILookup or IGrouping that one of LINQ's own classes implements; null for other types.</summary>
     public static Type? InterfaceOf(Type type) => type.IsClass && type.Assembly == typeof(Enumerable).Assembly
         ? Array.Find(type.GetInterfaces(), IsKnown) : null;
 
@@ -57,8 +61,8 @@ internal static class Lookups
             .SelectMany(pairs => pairs)
             .ToLookup(pair => pair.key, pair => pair.element, (IEqualityComparer<TKey>?)parts[0]);
 
-        // Settled are null, the standard comparers, and immutable types without serialization callbacks. Any other key
-        // or comparer might still be incomplete when a reader needs a hash code.
+        // Whether a key or comparer is sure to be complete as soon as it has been read, when Join hashes the keys. A
+        // mutable one may be part of a cycle, and a callback such as OnDeserialized may run later.
         bool IsSettled(object? value) => value is null or StringComparer || value == EqualityComparer<TKey>.Default
             || IsImmutableWithoutCallbacks(value, catalog);
     }

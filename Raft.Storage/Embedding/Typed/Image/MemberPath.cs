@@ -3,7 +3,10 @@ using System.Runtime.Serialization;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Collects the members through which an exception passes, so that its message can name them.</summary>
+/// <summary>
+/// Builds a path such as "Shop.Latest.Amount" for the message of a serialization error. Each level of the recursion
+/// calls Prepend in an exception filter, so no path is built unless something throws.
+/// </summary>
 internal sealed class MemberPath
 {
     private const int MaxParts = 12;
@@ -14,7 +17,7 @@ internal sealed class MemberPath
     /// <summary>The type at which the path begins, if that is not the root.</summary>
     public Type? Start { get; set; }
 
-    /// <summary>An exception filter that never catches.</summary>
+    /// <summary>Adds a part such as ".Amount". Returns false, so that the calling filter never catches.</summary>
     public bool Prepend(string part)
     {
         // Parts arrive from the innermost member outwards. One ellipsis stands for all those beyond MaxParts.

@@ -6,22 +6,24 @@ using System.Runtime.CompilerServices;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Finds the fields that code refers to, without running it.</summary>
+/// <summary>
+/// Scans a method's IL for field accesses and calls. The serializer thus learns, without running the application's
+/// code, which fields a constructor or getter uses, whether a constructor has side effects, and which fields cache a
+/// hash code.
+/// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Tokens are resolved in the trimmed assembly.")]
 internal static class MethodBodies
 {
     private const int MaxMethods = 256;
 
-    /// <summary>
-    /// The fields that a method uses, itself or through other methods of its class. Null if the program has no IL.
-    /// </summary>
+    /// <summary>The fields that a method and its traced callees use. Null under Native AOT, which has no IL.</summary>
     public static HashSet<FieldInfo>? FieldsUsedBy(MethodBase start) => RuntimeFeature.IsDynamicCodeSupported
         ? [.. Trace(start).Select(step => step.Operand).OfType<FieldInfo>()] : null;
 
     /// <summary>
-    /// The calls and field accesses of a method, in order. Some callees are traced too, each at its first use: the
-    /// methods of the same class, and the program's functions (even lambdas) that return an int. With followsAll, every
-    /// called method outside the framework is traced.
+    /// The calls and field accesses of a method, in order. Those of a callee follow its first use, if it belongs to the
+    /// same class or a base class. Other methods outside .NET are traced if they return an int, because they may
+    /// compute a hash code; with followsAll, they are traced whenever they are called.
     /// </summary>
     public static List<(ILOpCode Code, MemberInfo Operand)> Trace(MethodBase start, bool followsAll = false)
     {

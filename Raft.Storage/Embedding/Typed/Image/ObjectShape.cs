@@ -9,7 +9,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>A field that is stored.</summary>
+/// <summary>
+/// A field that the serializer stores. The holder describes the field's class, and the base class Place has its
+/// declared type. A "shape" says how the values of one type are stored.
+/// </summary>
 internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, FieldInfo info, string storedName)
     : Place(catalog, info.FieldType, $".{info.SourceName()}", catalog.ConverterOf(info))
 {
@@ -32,17 +35,21 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
         ? Initial is { HasComparer: true } initial && initial.Kind == shape
         : LosesGrowth(shape);
 
+    // For example, an array was stored in an IList field whose initializer creates a List.
     private bool LosesGrowth(Shape shape) => shape != Shape && (shape is ArrayShape || shape.Type.IsGenerated())
         && (Type.Is(typeof(IList<>)) || Type.Is(typeof(ICollection<>))) && Initial?.Kind is MutableCollectionShape;
 }
 
-/// <summary>A class or struct that is stored as its fields, those of its base classes first.</summary>
+/// <summary>
+/// Decides which fields of a class or struct are serialized, and under which names. The fields of base classes come
+/// first. "The program" is the application that declares the type, and "the framework" is .NET.
+/// </summary>
 /// <remarks>
 /// A field is either a slot, or omitted: it is then not stored, and gets its initial value in a restore. Omitted are:
 /// <list type="bullet">
 /// <item>fields whose type holds no data (IsLeftOut, IsProcessTool);</item>
 /// <item>fields that the program has marked (IsIgnored);</item>
-/// <item>unstorable fields that the release for which the program was compiled omitted too (StaysLeftOut);</item>
+/// <item>unstorable fields that release 0.4.0 or earlier skipped, in a program compiled for it (StaysLeftOut);</item>
 /// <item>cached hash codes, which are valid in only one process.</item>
 /// </list>
 /// </remarks>
@@ -95,7 +102,7 @@ internal sealed class ObjectShape : Shape
         FieldInfo[] hashes = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
         FieldInfo? storedHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
 
-        // Cached hash codes are omitted only if no other code reads any of them.
+        // Cached hash codes are omitted only if all are "hidden", that is, read only for hashing and equality.
         HashCaches = storedHash is null ? hashes : [];
         omitted = [.. omitted, .. unstorable, .. HashCaches];
         Warning = unstorable.Length > 0 ? UnstorableWarning(type, unstorable) : HashWarning(type, storedHash);
@@ -267,8 +274,9 @@ internal sealed class ObjectShape : Shape
         : $"{field.DeclaringType}.{field.Name}";
 
     /// <summary>
-    /// System.Text.Json lets a program ignore a member, and store it in another form through a property with a setter.
-    /// No setter is called here, so a member that is the only source of such a property is stored after all.
+    /// Finds ignored fields that must be stored anyway. A class may ignore a field _date, and let System.Text.Json
+    /// restore it through a property DateText. This serializer calls no setter, and would lose the date. So if such a
+    /// property reads only ignored fields, they are stored.
     /// </summary>
     private IEnumerable<FieldInfo> StoredDespiteIgnore(FieldInfo[] all, FieldInfo[] ignored)
     {

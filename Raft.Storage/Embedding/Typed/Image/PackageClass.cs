@@ -6,9 +6,14 @@ using System.Text.Json.Serialization.Metadata;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// A class with private fields that are declared in a third-party package. Their meaning is unknown, and an update of
-/// the package may change them.
+/// Decides how to serialize a class whose private fields come from a third-party package. Objects are normally stored
+/// field by field, but an update of the package may change those fields. So the writer first tries the public JSON of
+/// the class (TryWriteJson). If that fails, it stores the fields and calls Warn.
 /// </summary>
+/// <remarks>
+/// A "shape" says how a type is stored. A "place" is a field, an element or the root, and a "slot" is a stored field.
+/// "The program" is the application, and the catalog's Owner is the class of its state machine.
+/// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
 {
@@ -31,8 +36,9 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         shape.Slots.Select(slot => slot.Field).Concat(shape.Omitted.Where(ObjectShape.IsIgnored));
 
     /// <summary>
-    /// Whether an assembly is a third-party package. Those that declare the state and the commands belong to the
-    /// program, even if it has no .deps.json. That does not hold for the values of a RaftDictionary.
+    /// Whether an assembly is a third-party package. One that declares a type argument of the state machine, such as
+    /// its state, belongs to the program even without a .deps.json. RaftDictionary is the exception: the type of its
+    /// values may come from a package.
     /// </summary>
     private static bool IsPackage(Assembly assembly, ShapeCatalog catalog) =>
         assembly != catalog.Owner.Assembly && assembly != Assembly.GetEntryAssembly() && !assembly.IsFramework()
@@ -51,6 +57,8 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
     public static void Warn(ImageFormat format, Place place, Type type)
     {
         Type holder = (place as Slot)?.Field.DeclaringType ?? place.Type;
+
+        // format.Warn returns false while there is no logger, so a later call tries again.
         place.HasWarned = place.HasWarned || format.Warn(
             $"{holder.DisplayName()}{place.Name} is stored as the private fields of "
             + $"{type.DisplayName()}, which come from a package. They may mean something else in another process, or "
@@ -100,6 +108,7 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         slot.Shape is CollectionShape && slot.Shape.Places.All(IsPlain) && !slot.Field.IsPublic
         && !holder.Type.GetProperties().Any(property => property.PropertyType.IsAssignableFrom(slot.Type));
 
+    // Whether the place holds an immutable value, or collections that contain only such values at any depth.
     private static bool IsPlain(Place place) =>
         IsConstant(place) || (place.Shape is CollectionShape && place.Shape.Places.All(IsPlain));
 

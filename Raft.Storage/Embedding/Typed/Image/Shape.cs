@@ -5,7 +5,10 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>How the values of one runtime type appear in an image (the JSON of an object graph).</summary>
+/// <summary>
+/// Describes how the serializer stores the values of one runtime type in an "image", the JSON of an object graph. Each
+/// subclass is one way to do so, and the ShapeCatalog chooses among them. "The program" is the application.
+/// </summary>
 internal abstract class Shape(Type type)
 {
     private const int MaxDepth = 16;
@@ -61,14 +64,14 @@ internal class Place(ShapeCatalog catalog, Type declared, string name, Shape? co
 
     public bool AllowsNull { get; } = !declared.IsValueType || declared.Is(typeof(Nullable<>));
 
-    /// <summary>Whether the warning about a <see cref="PackageClass"/> in this place is no longer due.</summary>
+    /// <summary>Whether the warning was logged that this place stores private fields of a third-party class.</summary>
     public bool HasWarned { get; set; }
 
-    /// <summary>The shape of a value that does not name its type.</summary>
+    /// <summary>The shape that a reader assumes unless the stored value names another type in "$type".</summary>
     public Shape Shape => field ??= converted ?? catalog.ImpliedBy(Type);
 }
 
-/// <summary>A type whose values cannot be stored exactly, or that has no values of its own.</summary>
+/// <summary>A type that cannot be stored exactly, or is abstract. Storing or reading it throws Refusal.</summary>
 internal sealed class RefusedShape(Type type, string reason) : Shape(type)
 {
     public override bool IsMutable => true;
@@ -77,17 +80,18 @@ internal sealed class RefusedShape(Type type, string reason) : Shape(type)
 }
 
 /// <summary>
-/// A type that consists of code: a comparer made from a lambda. It is restored from where the program creates it.
+/// A comparer made from a lambda, which cannot be stored as data. The image only says where a reader gets one: from a
+/// constructor, a static field or the initial state.
 /// </summary>
 internal sealed class CodeShape(Type type) : Shape(type)
 {
     public override bool IsMutable => true;
 }
 
-/// <summary>A type or member with a converter of the program's, which is trusted.</summary>
+/// <summary>A type or member that is stored by the program's JsonConverter, which is trusted to lose nothing.</summary>
 internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeInfo json) : Shape(type)
 {
-    // The start of an object, up to its first colon, that is known to be the converter's.
+    // The start of the last object that passed the check in Read, such as {"x":. Objects that start alike skip it.
     private byte[]? _ownStart;
     private bool _hasTestedConverter;
 
@@ -136,7 +140,10 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
         || (catalog.WithoutConverter(Type) is ObjectShape fields && fields.TryFind(name, out _));
 }
 
-/// <summary>A framework type that is stored as the arguments from which it can be created again.</summary>
+/// <summary>
+/// A .NET type that is stored as "parts", the arguments from which it can be created again. For example, Split turns a
+/// Uri into its text and whether it is absolute, and Join does the reverse.
+/// </summary>
 internal sealed class PartsShape(Type type, Place[] parts, Func<object, object?[]> split, Func<object?[], object> join)
     : Shape(type)
 {
@@ -144,13 +151,15 @@ internal sealed class PartsShape(Type type, Place[] parts, Func<object, object?[
 
     public bool CanChange { get; init; }
 
-    /// <summary>Whether a value has no parts yet, but only the code that computes them.</summary>
+    /// <summary>Tests whether a value has no parts yet, like a Lazy that has not run.</summary>
     public Func<object, bool>? IsCode { get; init; }
 
     /// <summary>Whether a value is written as one string, without an array around it.</summary>
     public bool IsText => parts is [{ } only] && only.Type == typeof(string);
 
-    /// <summary>Whether a value is parsed from text, which its class may print but not accept.</summary>
+    /// <summary>
+    /// Whether Join parses text. A class may reject text that it has printed, so a writer tests Join.
+    /// </summary>
     public bool IsParsed { get; } = !type.IsGenericType && Array.Exists(parts, part => part.Type == typeof(string));
 
     public override bool IsMutable => CanChange;

@@ -6,14 +6,20 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Compares an object that was stored from a static field with this process's instance, to decide whether a reader may
-/// use that instance. Thread-safe.
+/// Preserves the identity of constants such as Status.Open across serialization. An object from a static field is
+/// stored as the field's name and the object's content, because another build may give that field other content. A
+/// reader uses its own instance if the contents match, and otherwise a separate object. Thread-safe.
 /// </summary>
+/// <remarks>To "describe" an object is to serialize its content as JSON. A "shape" says how a type is stored.</remarks>
 internal sealed class StaticContents(ImageFormat format)
 {
+    // The JSON of immutable static instances, which never changes.
     private readonly ConcurrentDictionary<object, byte[]> _constants = new(ReferenceEqualityComparer.Instance);
 
-    /// <summary>The image of a static instance's content; null if it cannot be stored.</summary>
+    /// <summary>
+    /// The JSON of an instance's content; null if it cannot be stored. With hasOlderReaders, it has the form of release
+    /// 0.5.0. The nesting is the number of static instances whose content encloses this one.
+    /// </summary>
     public byte[]? TryDescribe(object instance, Shape shape, bool hasOlderReaders = false, int nesting = 0)
     {
         bool isConstant = shape.IsDeeplyImmutable && !hasOlderReaders;
@@ -38,13 +44,17 @@ internal sealed class StaticContents(ImageFormat format)
 
     private byte[] AddToCache(object instance, byte[] content) => _constants[instance] = content;
 
-    /// <summary>Returns this process's instance if it has the stored content, and otherwise that content.</summary>
+    /// <summary>
+    /// Returns this process's instance if it has the stored content, and otherwise a new object with that content. The
+    /// instance is null if this build has no static field with the stored name.
+    /// </summary>
     public object Reconcile(string name, object? instance, Shape shape, ReadOnlySpan<byte> stored)
     {
         if (instance is not null && TryDescribe(instance, shape) is { } own && MatchAndWarn(name, own, stored))
             return instance;
 
-        // The same content may have had another form, or its field another name.
+        // Another build may have written the same content as different JSON, so read it and compare it in this build's
+        // form. If the field is missing, it may have been renamed, so try the type's other static instances.
         object copy = format.Read(stored, PlaceOf(shape))!;
         IEnumerable<object>? candidates = instance is not null ? [instance] : RenamingCandidates(shape);
         if (FindEqual(copy, shape, candidates) is { } equal)

@@ -5,10 +5,14 @@ using System.Runtime.CompilerServices;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>The instances of one type that static readonly fields hold, such as <c>Status.Open</c>.</summary>
+/// <summary>
+/// Finds and names the instances of one type that static readonly fields hold, such as <c>Status.Open</c>. The
+/// serializer stores that name, so that a restored value can be the very same instance, and == still works.
+/// </summary>
 /// <remarks>
-/// Reading a field runs the static constructor of its class. So a field of an unrelated class counts only if it is
-/// declared with a type of the program's own, or as a comparer.
+/// Reading a field runs the static constructor of its class, so the search is limited. It covers the "related" classes:
+/// the type, its bases, the state machine, and the types reachable from the serialized root. In any other class, it
+/// reads only "distinctive" fields, which are declared as a comparer or with a type from outside .NET.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
@@ -32,7 +36,8 @@ internal sealed class StaticInstances
             found._singletons.Add(name);
         }
 
-        // A caller may reuse a static buffer or list for its commands, and the state must not share that.
+        // In a command, result or dictionary value, a static array or .NET collection is stored as ordinary data. The
+        // caller may reuse it as a buffer, so the replicated state must not get that very instance.
         bool isBuffer = catalog.Purpose == ImagePurpose.Value && (type.IsArray || type.IsFramework())
             && type.IsAssignableTo(typeof(IEnumerable));
         IEnumerable<FieldInfo> ofRelatedClasses = type.SelfAndBases().Union(catalog.Names.Reached)

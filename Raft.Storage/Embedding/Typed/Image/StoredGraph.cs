@@ -3,9 +3,18 @@ using System.Text.Json;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// A parsed image (the JSON of an object graph). It follows references, and finds the elements in every stored form of
-/// collection.
+/// Navigates the stored JSON of an object graph (an "image") without the types that wrote it. If a field was a
+/// LinkedList and is now an array, for example, Unwrap and then ItemsOf extract the elements from the old JSON.
 /// </summary>
+/// <remarks>
+/// Names that begin with '$' are metadata. The others are fields, including the private ones of .NET's classes.
+/// <code>
+/// method   from                       to
+/// Follow   {"$ref":1}                 the object that has "$id":1
+/// Bare     {"$id":1,"$value":[7,8]}   [7,8]
+/// Unwrap   {"list":[7,8]}             [7,8], the content of a wrapper class such as ReadOnlyCollection
+/// </code>
+/// </remarks>
 internal sealed class StoredGraph
 {
     // The framework's and the compiler's wrappers are stored as fields. One of these holds the wrapped collection.
@@ -28,7 +37,7 @@ internal sealed class StoredGraph
     public static JsonProperty[] FieldsOf(JsonElement value) => value.ValueKind != JsonValueKind.Object ? []
         : [.. value.EnumerateObject().Where(member => !member.Name.StartsWith('$'))];
 
-    /// <summary>The value without the wrapper that holds its metadata, if it has one.</summary>
+    /// <summary>The value without the enclosing object that holds its metadata, if it has one.</summary>
     public static JsonElement Bare(JsonElement value) => Member(value, ImageFormat.Value) ?? value;
 
     public JsonElement Follow(JsonElement value) =>
@@ -86,7 +95,10 @@ internal sealed class StoredGraph
         }
     }
 
-    /// <summary>Whether a stored value has the JSON structure that this build writes for the given shape.</summary>
+    /// <summary>
+    /// Whether a stored value has the JSON structure that this build writes for a type. The type's "shape" says whether
+    /// it is stored as elements (pairs, if Value is set), as an array of constructor arguments ("parts"), or as fields.
+    /// </summary>
     public bool HasFormOf(JsonElement value, Shape shape)
     {
         // The shape does not determine the form of null, a converter's JSON, or a value that names its type or a static
@@ -117,7 +129,7 @@ internal sealed class StoredGraph
     public static bool IsArrayOf(JsonElement value, int length) =>
         value.ValueKind == JsonValueKind.Array && value.GetArrayLength() == length;
 
-    // The form of a string with half a surrogate pair.
+    // A string with half a surrogate pair is stored as ["utf-16", Base64], which must not be taken for a collection.
     private static bool IsText(JsonElement array) => IsArrayOf(array, 2)
         && array[0].ValueKind == JsonValueKind.String && array[0].ValueEquals("utf-16"u8)
         && array[1].ValueKind == JsonValueKind.String && array[1].TryGetBytesFromBase64(out _);

@@ -6,8 +6,9 @@ using System.Reflection;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// The parts of a <see cref="Hashtable"/> and of an <see cref="ExpandoObject"/>. Their order of iteration depends on
-/// what was removed from them, which only private fields show. If a runtime lacks one, the value is refused.
+/// Serializes a <see cref="Hashtable"/> or an <see cref="ExpandoObject"/>: Split turns it into an array of storable
+/// "parts", and Join rebuilds it. A restored replica should iterate in the same order as the others. That order depends
+/// on earlier removals, which only private fields show. If a runtime lacks such a field, the value is refused.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The collections use these fields themselves.")]
 internal static class UntypedMaps
@@ -19,7 +20,7 @@ internal static class UntypedMaps
     public static Type[] HashtableParts =>
         [typeof(IEqualityComparer), typeof(float), typeof(int), typeof(object[]), typeof(object[]), typeof(int[])];
 
-    /// <summary>All names that the object has ever had, and its members.</summary>
+    /// <summary>The types of the two parts: all names that the object has ever had (0), and its members (1).</summary>
     public static Type[] ExpandoParts => [typeof(string[]), typeof(Dictionary<string, object>)];
 
     public static object?[] Split(Hashtable table)

@@ -7,8 +7,8 @@ using System.Text.Json.Serialization.Metadata;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// The releases that changed how typed state treats a program. A program that was compiled for an earlier release keeps
-/// that release's rules.
+/// The releases of this library that changed how an application's objects are serialized. An application ("program")
+/// that was compiled against an earlier release keeps that release's rules, even when it runs with this one.
 /// </summary>
 internal static class Releases
 {
@@ -29,6 +29,11 @@ internal static class Releases
 /// Serializes with System.Text.Json, using only the type metadata of the given options, so that source-generated
 /// options need no reflection.
 /// </summary>
+/// <remarks>
+/// Serialize and Deserialize use the options unchanged, as release 0.3.0 did. The later formats are derived from the
+/// same options: Extend gives that of 0.4.0, and Describe the current "images", which store an object graph field by
+/// field. An "owner" is the class of the application's state machine.
+/// </remarks>
 internal sealed class JsonRaftSerializer : IRaftSerializer
 {
     private readonly JsonSerializerOptions _options;
@@ -85,14 +90,17 @@ internal sealed class JsonRaftSerializer : IRaftSerializer
         return ActsAsCompiledFor ?? ReferencedVersion(owner, library) ?? Releases.CheckedCallbacks;
     }
 
-    /// <summary>Creates the shapes for images of a type. They use only the converters of these options.</summary>
+    /// <summary>Creates the catalog that decides how images store a type, and the types within it.</summary>
     public ShapeCatalog Describe(Type type, Type owner, ImagePurpose purpose) =>
         new(_options, type, owner, purpose, !HidesFields && ShapeCatalog.ShowsAllFields)
         {
             CompiledFor = CompiledFor(owner),
         };
 
-    /// <summary>Creates the serializer that release 0.4.0 made of these options.</summary>
+    /// <summary>
+    /// Creates the serializer of release 0.4.0. Restored collections get the comparers of the initial state, if one is
+    /// given. A strict serializer refuses data for which the type has no member.
+    /// </summary>
     public LegacyFormat Extend(Type type, object? initial, bool isStrict = false) =>
         new(_options, type, initial, isStrict);
 

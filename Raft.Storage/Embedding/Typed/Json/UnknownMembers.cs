@@ -6,7 +6,13 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>Gets the members for which System.Text.Json finds no property, and refuses those with data.</summary>
+/// <summary>
+/// Makes deserialization fail if it would silently drop data, because the JSON has a property that the class (the
+/// holder) lacks. An unknown property with an empty value, such as null or 0, is accepted.
+/// </summary>
+/// <remarks>
+/// System.Text.Json stores extension data through the IDictionary indexer, which this class intercepts.
+/// </remarks>
 internal sealed class UnknownMembers(Type holder) : Dictionary<string, JsonElement>, IDictionary<string, JsonElement>
 {
     JsonElement IDictionary<string, JsonElement>.this[string key]
@@ -32,6 +38,8 @@ internal sealed class UnknownMembers(Type holder) : Dictionary<string, JsonEleme
             && json.Options.UnmappedMemberHandling == JsonUnmappedMemberHandling.Skip)
         {
             UnknownMembers members = new(json.Type);
+
+            // The name "#" is a placeholder: an extension-data property does not appear in the JSON.
             JsonPropertyInfo rest = json.CreateJsonPropertyInfo(typeof(IDictionary<string, JsonElement>), "#");
             (rest.IsExtensionData, rest.Get, rest.Set) = (true, _ => members, (_, _) => { });
             json.Properties.Add(rest);

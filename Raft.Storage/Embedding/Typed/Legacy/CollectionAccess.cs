@@ -9,7 +9,11 @@ namespace Raft.Storage.Typed;
 /// <summary>What JSON does not record about a set or dictionary: its class and its comparer.</summary>
 internal sealed record CollectionKind(Type Type, object Comparer);
 
-/// <summary>Fills and rebuilds collections whose type arguments are known only at run time.</summary>
+/// <summary>
+/// Repairs collections that System.Text.Json has read, for the format of release 0.4.0: a set or dictionary has lost
+/// its comparer, a stack is reversed, and a get-only collection must be filled in place. An instance holds the
+/// reflected members of one collection type, because the type arguments are known only at run time.
+/// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = Kept)]
 internal sealed class CollectionAccess

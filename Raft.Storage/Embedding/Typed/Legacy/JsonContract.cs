@@ -10,17 +10,22 @@ using System.Text.Json.Serialization.Metadata;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Extends the program's JSON contract by what System.Text.Json drops: fields, get-only properties, comparers and the
-/// order of stacks. It only adds members to the JSON, so it also reads what the program's own options wrote.
+/// Implements the JSON of release 0.4.0. It extends the application's JSON options to restore what System.Text.Json
+/// drops: fields, get-only properties, comparers and the order of stacks. It only adds members to the JSON, so it also
+/// reads what the unchanged options wrote.
 /// </summary>
 /// <remarks>
-/// An added member is set last, and only if it differs. So an index that the type's constructor or callback has rebuilt
-/// stays, and is not replaced by one that refers to copies.
-/// <para>
-/// A member's Kind says how it is serialized: by System.Text.Json (Stored), by this class (Restored, or
-/// Added for a private field), through a getter (View), or not at all (Index and Unstored). A CollectionKind
-/// is the type and comparer of a collection.
-/// </para>
+/// A type's "shape" lists its members, and each member's Kind says who restores it:
+/// <code>
+/// Stored            System.Text.Json
+/// Restored          this class: a get-only property, a private setter or a public field
+/// Added             this class: a private field, which it adds to the JSON as "#name"
+/// View              this class, through a getter, unless the JSON has the field behind that getter
+/// Index, Unstored   nobody
+/// </code>
+/// While an object is read, the values for this class wait in "slots". Complete assigns them last, and only if they
+/// differ. So a lookup table that the type's constructor or callback has rebuilt is not replaced by one that refers to
+/// copies. A CollectionKind is unrelated to a member's Kind: it is the class and comparer of a collection.
 /// </remarks>
 internal sealed class JsonContract
 {
@@ -95,7 +100,7 @@ internal sealed class JsonContract
     private static bool IsStoredAsProperty(FieldInfo field, TypeShape shape) => shape.Members.Any(
         member => member.Field == field && member.Kind is MemberKind.Stored or MemberKind.Restored);
 
-    /// <summary>Calls a getter of an object that may be incomplete.</summary>
+    /// <summary>Reads a member of an object that may be incomplete. Returns null if its getter throws.</summary>
     private static object? Peek(MemberShape member, object owner)
     {
         try
@@ -319,6 +324,8 @@ internal sealed class JsonContract
     private bool Restore(object owner, MemberShape member, object? value)
     {
         object? current = Peek(member, owner);
+
+        // The existing collection can stay, unless the value has another custom comparer and can be assigned.
         bool canKeepComparer = member.Set is null || CollectionAccess.KindOf(value) is not { } kind
             || CollectionAccess.HasDefaultComparer(kind) || kind == CollectionAccess.KindOf(current);
         if (canKeepComparer && AlreadyEquals(member, current, value))
@@ -347,7 +354,7 @@ internal sealed class JsonContract
         return true;
     }
 
-    /// <summary>Whether every new instance refers to this collection, which therefore belongs to the program.</summary>
+    /// <summary>Whether new instances share this collection, as with a static default. It must not be filled.</summary>
     private bool IsSharedDefault(Type type, MemberShape member, object? collection) => collection is not null
         && _prototypes.GetOrAdd(type, static (key, self) => self.Options.GetTypeInfo(key).CreateObject?.Invoke(), this)
             is { } prototype && Peek(member, prototype) == collection;

@@ -3,7 +3,10 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>How a field or property gets through serialization.</summary>
+/// <summary>
+/// How the JSON format of release 0.4.0 restores a field or property. That format is System.Text.Json, extended by
+/// JsonContract to cover members that would otherwise be lost.
+/// </summary>
 internal enum MemberKind
 {
     /// <summary>System.Text.Json writes and reads it.</summary>
@@ -15,16 +18,18 @@ internal enum MemberKind
     /// <summary>A private field, which <see cref="JsonContract"/> adds to the JSON.</summary>
     Added,
 
-    /// <summary>A getter through which a field is restored, if the JSON does not have that field itself.</summary>
+    /// <summary>
+    /// A getter such as "Items => _items". Its value restores the field, if the JSON lacks that field.
+    /// </summary>
     View,
 
     /// <summary>
-    /// A private field with mutable objects of a type that public members also hold. It is not stored, because the
-    /// restored field would refer to copies.
+    /// A private field with mutable objects of a type that public members also hold, such as _ordersById beside a
+    /// public list Orders. It is not stored, because the restored field would refer to copies of those objects.
     /// </summary>
     Index,
 
-    /// <summary>It cannot be stored, so a value survives only if its own code rebuilds this member.</summary>
+    /// <summary>It is not stored, so it is lost unless the class's own code rebuilds it.</summary>
     Unstored,
 }
 
@@ -45,7 +50,7 @@ internal sealed record MemberShape(string Name, string JsonName, Type Type, Memb
     public bool IsAssignable { get; init; }
 }
 
-/// <summary>What a type's values consist of.</summary>
+/// <summary>The members of a type, and whether the format of release 0.4.0 can restore its values.</summary>
 /// <param name="Type">The type.</param>
 /// <param name="Json">Its contract before <see cref="JsonContract"/> changes it; null if there is no metadata.</param>
 internal sealed record TypeShape(Type Type, JsonTypeInfo? Json)

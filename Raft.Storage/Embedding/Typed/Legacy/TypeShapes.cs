@@ -12,12 +12,17 @@ namespace Raft.Storage.Typed;
 /// names and types which fields are caches, and its data must be read with the same guesses. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Types can be recursive, so there are two passes. An outline depends on its own type alone. The final shape also
-/// depends on the outlines of the members' types.
-/// <para>
-/// A member is read by System.Text.Json (Stored), set afterwards (Restored, or Added for a private field), filled
-/// through its getter (View), or left out (Unstored, or Index if it may refer to objects that are stored elsewhere).
-/// </para>
+/// The result for a type is its "shape". Types can be recursive, so there are two passes: Analyze makes an "outline"
+/// from the type alone, and Refine corrects it with the outlines of the members' types. A "fault" is the reason why a
+/// type cannot be read back. Each member gets a kind:
+/// <code>
+/// Stored     System.Text.Json reads it
+/// Restored   a get-only property, private setter or public field, which is set afterwards
+/// Added      a private field, which is added to the JSON and set afterwards
+/// View       a getter such as "Items => _items", through which the field is filled
+/// Index      a private field such as _ordersById; left out, since it may refer to objects stored elsewhere
+/// Unstored   left out for any other reason
+/// </code>
 /// </remarks>
 /// <param name="root">The type of the state, command, result or value.</param>
 /// <param name="options">The program's options, with public fields included.</param>
@@ -47,8 +52,9 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     public string? FaultOf(MemberShape member) => FindFault(member.Type, static part => part.Kind == MemberKind.Stored);
 
     /// <summary>
-    /// Whether a <see cref="MemberKind.Index"/> may be rebuilt on demand, given its value after a restore. One that
-    /// starts empty, such as a queue of pending jobs, usually stays empty even if each object is stored elsewhere.
+    /// Guesses whether the class rebuilds an Index on demand, so that leaving it out loses nothing. It must be null and
+    /// assignable after a restore, or else be named like a cache. Any other, such as an empty queue of pending jobs,
+    /// would probably stay empty.
     /// </summary>
     public static bool MayBeRebuilt(MemberShape index, object? restored) =>
         restored is null ? index.IsAssignable : IsNamedLikeCache(index);
@@ -338,8 +344,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         List<MemberShape> members = [.. outline.Members.Select(member => member with { Kind = KindOf(member) })];
 
         // If a cache is not stored, other private fields may record whether it is valid, and must be reset with it. So
-        // they become Unstored, and must still compare equal after a restore. Obvious caches and validity flags are
-        // removed from the list instead, which exempts them from that comparison.
+        // they become Unstored. ValueComparison, which compares a value with its restored copy, still checks such
+        // members. Obvious caches and validity flags are removed from the list instead, so that they may differ.
         bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || members.Exists(MayBeOmittedCache);
         if (hasCache || outline.HasIgnoredMember)
         {
@@ -347,8 +353,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             if (hasFlag)
                 members.RemoveAll(member => member.Kind == MemberKind.Index && !IsQueue(member)); // it may be stale
 
-            // The loss of a field that starts as null would go unnoticed. If the program marks its caches, and has no
-            // flag, such a field is therefore stored.
+            // That comparison takes an Unstored field that comes back as null for a cache, and would miss its loss. So
+            // a nullable field is stored if all caches are explicitly ignored, and no bool may be a validity flag.
             bool storesNullable = !hasCache && !hasFlag
                 && !outline.OmittedFields.Any(field => field.FieldType == typeof(bool));
             members = members.ConvertAll(member => member.Kind == MemberKind.Added

@@ -12,6 +12,10 @@ namespace Raft.Storage.Typed;
 /// omits. An instance makes one comparison. Each Compare method returns null for equal values, and otherwise the path
 /// to the difference with its description, such as ".Items[].Name is not restored."
 /// </summary>
+/// <remarks>
+/// This serves the JSON format of release 0.4.0, which does not store every field. A type's "shape" lists its members,
+/// and says which of them are stored.
+/// </remarks>
 /// <param name="shapes">The members of the types.</param>
 /// <param name="toleratesForms">Whether an object member may arrive as raw JSON, and a set in another order.</param>
 /// <param name="contract">Reads raw JSON.</param>
