@@ -10,7 +10,7 @@ namespace Raft.Storage.Typed;
 /// upgrade of this library.
 /// </summary>
 /// <remarks>
-/// If the application has passed JSON options, there are three forms. With its own serializer, there is only the last.
+/// The first three forms apply if the application has passed JSON options, and the fourth if it has its own serializer.
 /// <code>
 /// form     since release   written by                      content
 /// image    0.5.0           Encode                          ImageMarker, then the exact object graph as JSON
