@@ -26,13 +26,13 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
         ];
     }
 
+    /// <summary>Whether the node must leave memory outside its heap for a storage program.</summary>
     public override bool RunsPrograms(ServerOptions options) => IsProgram(options.Backups.Destination, File.Exists);
 
     /// <summary>
-    /// Whether the destination is a storage program. A mount whose server is down never answers, and must not hold up
-    /// the start, so the lookup has a thread of its own. Without an answer, the destination counts as a directory,
-    /// which is what such mounts hold. The node then reserves no memory for programs, so its heap is large enough for
-    /// all that it has stored.
+    /// Whether the destination is a storage program (an operator's executable that stores backups) rather than a
+    /// directory. A network mount whose server is down never answers, and must not block the node's start, so the
+    /// lookup has its own thread and a timeout.
     /// </summary>
     public static bool IsProgram(string destination, Func<string, bool> isFile)
     {
@@ -40,6 +40,9 @@ internal sealed class BackupsModule : ServerModule, ISubcommandSource
             return false;
         bool isProgram = false;
         BackgroundThread lookup = BackgroundThread.Start("backup lookup", () => isProgram = isFile(destination));
+
+        // After a timeout, assume a directory on such a mount. Wrongly assuming a program would shrink the heap, which
+        // might then be too small for the data that the node has stored.
         bool hasAnswered = lookup.Join(LookupTimeout);
         return hasAnswered && isProgram;
     }

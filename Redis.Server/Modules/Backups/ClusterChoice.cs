@@ -1,9 +1,11 @@
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>What a store's files show about one cluster.</summary>
+/// <summary>
+/// What the files in a backup store show about one cluster. A "short id" is the beginning of a Raft group's id.
+/// </summary>
 /// <param name="Id">The short id of one of its groups.</param>
 /// <param name="Groups">The short ids of its groups.</param>
-/// <param name="Began">The time of its oldest file that matters, in Unix milliseconds.</param>
+/// <param name="Began">The time of its oldest backup or log file, in Unix milliseconds.</param>
 /// <param name="Ended">The time of its last backup or archived entry.</param>
 /// <param name="MayHaveKeys">False if nothing suggests that it has ever had a key.</param>
 /// <param name="Origins">The ids of the groups whose data it was restored from.</param>
@@ -20,12 +22,25 @@ internal sealed record ClusterFacts(string Id, IReadOnlySet<string> Groups, long
     public override string ToString() => $"{Id} (newest: {Newest})";
 }
 
-/// <summary>The rule by which every kind of restore chooses among the clusters that share a store.</summary>
+/// <summary>
+/// Decides whose files to restore if several clusters have written to the same backup store, such as a lost cluster and
+/// its replacement. The "target" is the cluster that is restored into.
+/// </summary>
+/// <remarks>
+/// For example, with files of the clusters A and B:
+/// <code>
+/// what the files show                                   choice
+/// only A has keys                                       A
+/// B was restored from A, which has not written since    B, unless A is the target
+/// both wrote at the same time, and B is the target      B
+/// A ended before the unrelated target B began           none: the operator must choose
+/// </code>
+/// </remarks>
 internal static class ClusterChoice
 {
     /// <param name="clusters">At least one; the newest first.</param>
     /// <param name="targetGroups">Returns the ids of the groups that are restored into.</param>
-    /// <param name="files">What is restored from, for messages.</param>
+    /// <param name="files">The word for the files in messages: "backups" or "logs".</param>
     /// <param name="output">Receives a line for each skipped cluster.</param>
     /// <exception cref="IOException">The choice is ambiguous; the message lists the candidates.</exception>
     public static ClusterFacts Choose(
@@ -63,9 +78,8 @@ internal static class ClusterChoice
         if (remaining is [var only])
             return only;
 
-        // The target is the cluster being restored into. If another cluster's files ended before the target's began,
-        // that other cluster may have been lost, and the target may be its replacement. The operator must then choose.
-        // Otherwise use the target's own files.
+        // Use the target's own files, unless another cluster ended before the target began. The target may then be the
+        // replacement for that lost cluster, so the operator must choose.
         if (own is not null && remaining.TrueForAll(other => other == own || !other.EndedBefore(own)))
             return own;
 

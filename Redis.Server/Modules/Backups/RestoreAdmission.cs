@@ -8,6 +8,10 @@ namespace Redis.Server.Modules.Backups;
 /// and would do so again at each restart. The restore tool checks all nodes beforehand; this check protects against
 /// other callers, and knows only the node that receives the request.
 /// </summary>
+/// <remarks>
+/// The subcommands are BEGIN, PIECE for each chunk, CHECK and END. A background thread parses the applied chunks into a
+/// second dataset (the "copy"). CHECK waits for that thread, and END replaces the present data with the copy.
+/// </remarks>
 internal sealed class RestoreAdmission(ModuleContext node)
 {
     // Compression and the overhead of small elements make data at most this many times larger than its file.
@@ -16,6 +20,7 @@ internal sealed class RestoreAdmission(ModuleContext node)
     // Where the last admitted chunk ends in the file. In a pipeline it is not applied yet when END arrives.
     private long _admittedBytes;
 
+    /// <summary>Makes the node check each RAFT.RESTORE on arrival. Other commands go to the previous hook.</summary>
     public static void Attach(ModuleContext node)
     {
         Func<ClientConnection, Command, CommandArgs, byte[]?>? next = node.Hooks.CheckRequest;
@@ -47,6 +52,7 @@ internal sealed class RestoreAdmission(ModuleContext node)
         return reader.UsedMemory;
     }
 
+    /// <summary>Returns the error reply, or null if the request may enter the log.</summary>
     private byte[]? Check(CommandArgs args)
     {
         IncomingCopy? copy = DataReplacement.Of(node.Engine).Copy;
@@ -62,6 +68,7 @@ internal sealed class RestoreAdmission(ModuleContext node)
 
     private byte[]? CheckEnd(IncomingCopy copy)
     {
+        // Once parsing has ended, the copy's size is known, and no further bytes need to fit.
         if (copy.HasEnded)
             return CheckMemory(copy, 0);
 

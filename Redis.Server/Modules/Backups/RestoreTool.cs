@@ -76,7 +76,11 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             ReportNewerLog(store, name, startedAt, _dryRun.Value ? [] : preflight.GroupIds, context.Report);
     }
 
-    /// <summary>Warns of what was archived between the backup and the start of this restore.</summary>
+    /// <summary>
+    /// Warns if the log archive has writes that the restored backup lacks, and prints the options that restore them
+    /// too. Files that begin after this tool's start are ignored. The destinations are the ids of the groups restored
+    /// into.
+    /// </summary>
     private static void ReportNewerLog(
         IBackupStore store, string name, long startedAt, IEnumerable<string> destinations, Action<string> output)
     {
@@ -92,6 +96,7 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
             return;
         }
 
+        // Positions has each group's last log entry in the backup, and is null if the backup cannot be read.
         if (!files.Any() || new StoredBackup(store, name, isMarked: false).Positions is not { } positions)
             return;
 
@@ -103,7 +108,8 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         long latestTime = newer.Select(file => file.To).Concat(positions.Values.Select(saved => saved.Time)).Max();
         if (newer.MaxBy(file => file.To) is { } last)
         {
-            // A cluster that was restored in place archives the restore too, so its latest state is this backup.
+            // A cluster that was restored from its own backup archives that restore too, so "latest" would only give
+            // this backup again. Suggest the time just before the restore instead.
             string until = destinationIds.Overlaps(positions.Keys) ? LogPoint.Format(startedAt) : "latest";
             output($"WARNING: this backup lacks later writes. The log archive reaches {LogPoint.Format(latestTime)}.");
             output($"To restore them too, use --until {until} --cluster {last.Group} --replace");
@@ -112,7 +118,10 @@ internal sealed class RestoreTool(SubcommandSyntax syntax)
         ReportLaterGroups(files, latestTime, destinationIds, output);
     }
 
-    /// <summary>Another cluster may have replaced the saved one, and been lost before its own first backup.</summary>
+    /// <summary>
+    /// Warns of other groups whose archives begin after the backed-up cluster's last write. They may belong to its
+    /// replacement, which has newer data but was lost before its own first backup.
+    /// </summary>
     private static void ReportLaterGroups(
         IEnumerable<ArchiveName> files, long latestTime, HashSet<string> destinationIds, Action<string> output)
     {

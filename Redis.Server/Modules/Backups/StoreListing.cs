@@ -1,8 +1,8 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>The files of a store that matter to backups and to the log archive. Unrelated files are left out.</summary>
-/// <param name="Archive">The segments and base snapshots.</param>
-/// <param name="Names">The backups, the markers of unfinished uploads, and the records of skipped entries.</param>
+/// <param name="Archive">The log archive's files: runs of log entries, and snapshots to replay them on.</param>
+/// <param name="Names">Backups, and the files that mark an unfinished upload or a skipped log entry.</param>
 internal sealed record StoreListing(ArchiveListing Archive, IReadOnlySet<string> Names)
 {
     public static StoreListing Empty { get; } = new(ArchiveListing.Empty, new HashSet<string>());
@@ -20,7 +20,10 @@ internal sealed record StoreListing(ArchiveListing Archive, IReadOnlySet<string>
         return new StoreListing(archive, names);
     });
 
-    /// <summary>Returns the archive's files, and meanwhile collects the other names of interest.</summary>
+    /// <summary>
+    /// Yields the archive's files, and adds the other relevant names to the set while it is enumerated. One pass does
+    /// both, because a store's listing can be enumerated only once.
+    /// </summary>
     private static IEnumerable<ArchiveName> Separate(IEnumerable<string> all, HashSet<string> others, string? group)
     {
         foreach (string name in all)

@@ -1,13 +1,16 @@
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Finds the cluster that a point-in-time restore means, and replays the groups that it had at that moment.
+/// Computes the state of all Raft groups of one cluster for a point-in-time restore. A backup store may hold the logs
+/// of several clusters, such as a lost one and its replacement, so this class must first choose the cluster.
 /// </summary>
 /// <remarks>
-/// File names show only when each group wrote. Only the replicated state shows which groups form a cluster, whether the
-/// cluster has keys, and which cluster it has replaced. So candidates are replayed, the newest first, and
-/// <see cref="ClusterChoice"/> decides by the results. Until its replay, each group is described as if it were a
-/// cluster (ClusterFacts). The "destinations" are the groups that are restored into, whose logs may be among these.
+/// <para>The "target" is the moment to restore. The "destinations" are the live groups whose data will be replaced.
+/// Their own logs may be in the store too. A cluster's "origins" are the groups from whose backups it was once
+/// restored, and it "succeeds" them if they have not written since.</para>
+/// <para>File names show only when each group wrote, so ListGroups describes each group as a cluster of its own
+/// (ClusterFacts). Only a replay shows its fellow groups, its origins and whether it has keys. FindClusters adds these
+/// facts, Choose picks one group of one cluster, and ReplayMembers replays that cluster's other groups.</para>
 /// </remarks>
 /// <param name="history">The snapshots and entries.</param>
 /// <param name="target">The moment to restore.</param>
@@ -16,7 +19,10 @@ namespace Redis.Server.Modules.Backups;
 internal sealed class ClusterReplay(
     History history, RecoveryTarget target, Func<string, RecoveryTarget, ReplayedGroup> replay, Action<string> output)
 {
-    /// <summary>A group without slots counts as shut down if its log ends this long before the cluster's.</summary>
+    /// <summary>
+    /// A group without slots counts as shut down, and is not restored, if its log ends this many milliseconds before
+    /// that of the chosen group.
+    /// </summary>
     private const long RetiredAfter = 5 * TimeSpan.MillisecondsPerMinute;
 
     /// <summary>The owner and the migration target of each slot.</summary>
@@ -24,6 +30,7 @@ internal sealed class ClusterReplay(
     public static SlotPlan PlanOf(IEnumerable<ReplayedGroup> groups) =>
         new([.. groups.Select(group => new ShardGroup(group.GroupId, group.Ranges, []))]);
 
+    /// <summary>Returns the states to restore, one for each group of the chosen cluster.</summary>
     /// <param name="cluster">
     /// A prefix of a group's id, or empty. If the target is a log index, it refers to this group's log.
     /// </param>
@@ -57,7 +64,7 @@ internal sealed class ClusterReplay(
         }
     }
 
-    /// <summary>What the names of the files show about each group, the last to write first.</summary>
+    /// <summary>Describes each group by its file names alone. The group that wrote last comes first.</summary>
     private List<ClusterFacts> ListGroups(string cluster)
     {
         List<ClusterFacts> groups = [];
@@ -84,7 +91,9 @@ internal sealed class ClusterReplay(
         return [.. groups.OrderByDescending(group => group.Ended).ThenBy(group => group.Id, StringComparer.Ordinal)];
     }
 
-    /// <summary>A cluster's latest state may be a backup: it may have no archive, or one that has stopped.</summary>
+    /// <summary>
+    /// Adds the clusters whose latest state is in a backup, because they have no archived log or it ends earlier.
+    /// </summary>
     private void AddBackedUpClusters(List<ClusterFacts> groups, string cluster)
     {
         bool isGroupNamed = cluster.Length > 0;
@@ -114,14 +123,15 @@ internal sealed class ClusterReplay(
     }
 
     /// <summary>
-    /// Whether the beginning of a group's log is gone, and no other group ended before it. The group may then have
-    /// existed at the target moment, and must not be restored from another cluster that shares the store.
+    /// Whether a destination may have existed at the target although its files begin later: its first entry is gone,
+    /// and no other group ended before it began. It stays a candidate, so that it is not overwritten with the data of
+    /// an unrelated cluster that merely has older files.
     /// </summary>
     private bool MayBePruned(ClusterFacts group, List<ClusterFacts> all) =>
         !history.Ranges.Any(range => range.Group == group.Id && range.First == 1)
         && !all.Exists(other => other.EndedBefore(group));
 
-    /// <summary>Returns a group of the cluster to restore.</summary>
+    /// <summary>Chooses the cluster to restore, and returns the short id of one of its groups.</summary>
     private string Choose(List<ClusterFacts> groups, HashSet<string> destinations)
     {
         List<ClusterFacts> destinationGroups = groups.FindAll(group => destinations.Contains(group.Id));
@@ -142,10 +152,11 @@ internal sealed class ClusterReplay(
         return ClusterChoice.Choose(FindClusters(groups, destinations), () => destinations, "logs", output).Id;
     }
 
-    /// <summary>Sorts groups into clusters. A group that had left its cluster is not a cluster of its own.</summary>
+    /// <summary>Replays groups to learn which of them belong together, and returns one item for each cluster.</summary>
     private List<ClusterFacts> FindClusters(List<ClusterFacts> groups, HashSet<string> destinations)
     {
-        // Only a group that is known to have had slots speaks for its cluster. The others come second.
+        // A group without slots may have left its cluster. So where two descriptions overlap, the last loop prefers the
+        // one from a group that is known to have had slots.
         List<ClusterFacts> withSlots = [];
         List<ClusterFacts> others = [];
         foreach (ClusterFacts group in groups)
@@ -185,7 +196,10 @@ internal sealed class ClusterReplay(
         return areOfAnother ? cluster : cluster with { MayHaveKeys = true };
     }
 
-    /// <summary>Describes a group's cluster at the target, or at the end of its log if that is earlier.</summary>
+    /// <summary>
+    /// Describes a group's cluster by replaying it to the target, or to the end of its log if that is earlier. HasSlots
+    /// is about this group alone. It is also false if the replay fails, in which case any backups supply the facts.
+    /// </summary>
     private (ClusterFacts Facts, bool HasSlots) Examine(ClusterFacts group, List<ClusterFacts> groups)
     {
         if (TryReplay(group.Id, MomentOf(group.Id)) is not { } first)
@@ -228,6 +242,8 @@ internal sealed class ClusterReplay(
     private List<ReplayedGroup> ReplayMembers(string first)
     {
         List<ReplayedGroup> groups = [replay(first, target)];
+
+        // An index applies only to the first group's log, so the other groups stop at the corresponding time.
         RecoveryTarget sameMoment = target.IsIndex ? RecoveryTarget.Until(groups[0].Time) : target;
         HashSet<string> seen = [first];
         for (int i = 0; i < groups.Count; i++)
@@ -247,7 +263,8 @@ internal sealed class ClusterReplay(
             }
         }
 
-        // The order decides which of the named nodes get which slots, so it must not depend on who wrote last.
+        // The restore pairs these groups in order with the nodes on its command line. Sort them by their first slot, so
+        // that the pairing does not depend on which group wrote last.
         return [.. groups.OrderBy(group => group.ListSlots().FirstOrDefault(defaultValue: KeySlot.Count))];
     }
 

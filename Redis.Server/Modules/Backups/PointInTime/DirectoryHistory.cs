@@ -37,7 +37,8 @@ internal sealed class DirectoryHistory : IHistorySource
                     snapshot, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
             }
 
-            // Likewise, LossCheck reads its evidence of lost writes first, so that it is not newer than the copied log.
+            // LossCheck detects lost writes by comparing the log with evidence of what was synced, such as file names.
+            // Its constructor reads that evidence, which likewise must not be newer than the copied log.
             string logName = DirectoryCheck.FindLog(path);
             LossCheck check = new(new PosixDisk(), path, logName);
             DirectoryCheck.CopyLog(path, scratch);
@@ -92,6 +93,7 @@ internal sealed class DirectoryHistory : IHistorySource
         }
     }
 
+    /// <summary>Searches the log for operators' orders to skip an entry or command, which a replay must obey.</summary>
     public IEnumerable<EntryPart> FindSkips(string group) => group != BackupName.ShortId(_groupId) ? []
         : ReadEntries().Select(entry => EntryHolds.SkipOf(entry, EntryPayload.Skip)).OfType<EntryPart>();
 

@@ -55,6 +55,8 @@ internal sealed class GroupReplay(
     {
         string path = Path.Combine(directory, ReplayNode.SnapshotName);
         (string name, string groupId, LogPoint start) = FetchBase(path);
+
+        // Index 0 means a replay from the empty state, which misses data that was imported only into a snapshot.
         if (start.Index == 0 && ArchiveSegment.MayLackImport(history.Read(group, 0, start, problems: [])))
         {
             context.Report($"warning: group {group} was formed by 0.3.0 or earlier, and has no snapshot that is as old "
@@ -99,7 +101,10 @@ internal sealed class GroupReplay(
         return new ReplayedGroup(groupId, path, EndOfState(last, nextEntryTime), topology);
     }
 
-    /// <summary>The latest time at which the group is known to have had the replayed state.</summary>
+    /// <summary>
+    /// The latest time at which the group is known to have had the replayed state. For a target that is not a time,
+    /// this is one millisecond before the next entry, or the last entry's time if none follows.
+    /// </summary>
     private long EndOfState(LogPoint last, long? nextEntryTime)
     {
         bool isTargetATime = !target.IsIndex && !target.IsLatest;
@@ -187,7 +192,10 @@ internal sealed class GroupReplay(
             context.Error.WriteLine($"  fetched {InfoText.HumanBytes(file.Length)} of {name}");
     }
 
-    /// <summary>Whether a log that ends with this entry has everything up to the target.</summary>
+    /// <summary>
+    /// Whether a log whose last entry has this index and time has everything up to the target. "end" is the last log
+    /// file that can be reached without a gap, if any.
+    /// </summary>
     private bool ReachesTarget(long index, long time, LogRange? end)
     {
         if (target.IsLatest)

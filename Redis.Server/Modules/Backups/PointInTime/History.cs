@@ -8,6 +8,12 @@ namespace Redis.Server.Modules.Backups;
 /// log. Groups are identified by their short id, the first characters of the full id. A range's First and Last are log
 /// indexes, and its From and To are their timestamps.
 /// </summary>
+/// <remarks>
+/// Ranges may overlap or leave gaps. With 1-50, 1-80, 81-90 and 120-130, Read uses the second and third, and stops at
+/// entry 90, because a replay must not miss an entry. ReadForward and ReadBackward serve searches, and cross the gap.
+/// If a file cannot be read, they all add a line to "problems" and try another file instead of throwing. They also
+/// remember the failure, which affects later calls of HasEntriesAfter and RequireDownloadsFrom.
+/// </remarks>
 internal sealed class History(IReadOnlyList<IHistorySource> sources)
 {
     private static readonly Comparer<LogRange> Ascending =
@@ -75,7 +81,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         return snapshots.OrderByDescending(found => (found.Time, found.Index)).Concat(emptyState);
     }
 
-    /// <inheritdoc cref="IHistorySource.FindSkips"/>
+    /// <summary>The entries or commands that an operator has told the group to skip, as a replay must too.</summary>
     public List<EntryPart> FindSkips(string group) => [.. sources.SelectMany(source => source.FindSkips(group))];
 
     /// <summary>
@@ -123,6 +129,7 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
     /// <summary>The archived ranges with entries after an index, in order, without those that others contain.</summary>
     public IEnumerable<LogRange> RangesToFetch(string group, long index, RecoveryTarget target)
     {
+        // A range is returned only once the next one begins later, because a longer one with the same start may follow.
         LogRange? longest = null; // of those that begin at the same index
         foreach (LogRange range in RangesOf(group)
             .Where(range => !range.IsNodeLog && target.Includes(range.First, range.From)))

@@ -24,8 +24,11 @@ internal sealed record LogRange(
     public bool IsNodeLog { get; init; }
 }
 
-/// <summary>The ranges of one source. An archive has very many, so it creates them on demand.</summary>
-/// <param name="ranges">The ranges in the order of their groups, their first and their last indexes.</param>
+/// <summary>
+/// The log ranges of one source, with queries by group. A log archive has very many, so its subclass overrides the
+/// queries and creates the ranges on demand.
+/// </summary>
+/// <param name="ranges">The ranges, sorted by group, then by first index, and then by last index.</param>
 internal class RangeListing(IEnumerable<LogRange> ranges)
 {
     public IEnumerable<LogRange> All => ranges;
@@ -54,7 +57,10 @@ internal interface IHistorySource : IDisposable
     /// <exception cref="IOException">The source cannot be read.</exception>
     RangeListing ListRanges();
 
-    /// <summary>What operators have skipped in a Raft group's log.</summary>
+    /// <summary>
+    /// The entries of a Raft group, or single commands in them, that an operator has told the group to skip because
+    /// they could not be applied. A replay must skip them too.
+    /// </summary>
     IEnumerable<EntryPart> FindSkips(string group);
 
     /// <summary>The clusters that have backups here.</summary>
@@ -63,6 +69,9 @@ internal interface IHistorySource : IDisposable
     /// <summary>The backups that <see cref="FindBases"/> left out because they could not be fetched.</summary>
     IEnumerable<FailedDownload> FailedBackups => [];
 
-    /// <summary>A Raft group's snapshots at or before the point to restore. Old snapshots may be omitted.</summary>
+    /// <summary>
+    /// A Raft group's snapshots at or before the point to restore. Old snapshots may be omitted. Call ListRanges first:
+    /// a backup store answers this and FindSkips from the listing that it fetched then.
+    /// </summary>
     IEnumerable<ReplayBase> FindBases(string group, RecoveryTarget target);
 }

@@ -2,11 +2,20 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>Makes the replayed groups of a point-in-time restore fit together if slots were migrating.</summary>
+/// <summary>
+/// Keeps a point-in-time restore from losing keys that were migrating between Raft groups. A "cut" is a choice of one
+/// replayed state for each group.
+/// </summary>
 /// <remarks>
-/// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment. The
-/// keys of a migrating slot could then be in both groups or in neither. If the operator has named the moment, it is
-/// refused. For the latest moment, some groups go back to earlier states instead.
+/// Each group's replay ends by the clock of its own leader, so the groups do not stop at exactly the same moment.
+/// Suppose that a key migrates from the source A to B: first B imports it, and then A deletes it.
+/// <code>
+/// A stops               B stops              result
+/// after the deletion    before the import    the key is lost
+/// before the deletion   after the import     the key is in both groups, and can migrate again
+/// </code>
+/// If the operator asks for the latest moment, A is therefore replayed again, to an earlier entry. Any other target is
+/// refused if slots were migrating then.
 /// </remarks>
 internal sealed class MigrationCut(
     History history, Func<string, RecoveryTarget, ReplayedGroup> replay, Action<string> output)
@@ -30,15 +39,17 @@ internal sealed class MigrationCut(
     }
 
     /// <summary>
-    /// Finds the latest states from which the restore can complete a migration; null if there are none. A source group
-    /// deletes a key after the importing group has stored it, so the source's state must not be the later one. It may
-    /// be the earlier one: the key is then in both groups, and migrates again.
+    /// Finds the latest states from which the restore can complete a migration; null if there are none. First, every
+    /// group goes back before any moves that it made after the earliest end. If a migration is in progress at that
+    /// point, its sources go back by ClockTolerance more, so that they stop before the importing groups.
     /// </summary>
     /// <param name="ends">The groups at the ends of their logs.</param>
-    /// <param name="earliestEnd">The earliest of these ends.</param>
+    /// <param name="earliestEnd">The time at which the first of these logs ends.</param>
     private List<ReplayedGroup>? FindCut(List<ReplayedGroup> ends, long earliestEnd)
     {
         List<ReplayedGroup> groups = ends.ConvertAll(group => StateBeforeMoves(group, earliestEnd));
+
+        // A group's Topology lists the groups that it knows of, and is null if it is alone. One must know of all.
         int mostKnownGroups = groups.Max(group => group.Topology?.Groups.Count ?? 1);
         if (mostKnownGroups < groups.Count)
         {
@@ -64,7 +75,8 @@ internal sealed class MigrationCut(
     /// <summary>Takes the sources of a migration back to a time. The other groups import their slots again.</summary>
     private List<ReplayedGroup> RewindSources(List<ReplayedGroup> groups, long time)
     {
-        // If no group is importing, the destination has completed a batch, and the source does not know that yet.
+        // While a group is importing, any group that is not may be its source. Otherwise the importer has already taken
+        // the slots over, and the source is a group that still marks them as migrating.
         bool hasImporter = groups.Exists(group => HasSlotIn(group, SlotRole.Importing));
         Dictionary<string, ReplayedGroup> sources =
             groups.Where(MayBeSource).ToDictionary(group => group.GroupId, group => StateBeforeMoves(group, time));
@@ -77,7 +89,10 @@ internal sealed class MigrationCut(
         static bool HasSlotIn(ReplayedGroup group, SlotRole role) => group.ListSlots(role).Length > 0;
     }
 
-    /// <summary>A group's state before its first entry after this time that may have moved a key or a slot.</summary>
+    /// <summary>
+    /// Replays a group again, and stops before its first sharding entry after this time, which may have moved a key or
+    /// a slot. Returns the given state if there is no such entry.
+    /// </summary>
     private ReplayedGroup StateBeforeMoves(ReplayedGroup group, long time)
     {
         string id = BackupName.ShortId(group.GroupId);
@@ -102,7 +117,7 @@ internal sealed class MigrationCut(
         return group with { Ranges = ranges };
     }
 
-    /// <summary>Whether no slot is migrating, in two groups, or assigned but in no group.</summary>
+    /// <summary>Whether each assigned slot is in exactly one group, and none is migrating.</summary>
     private static bool AreAllSettled(List<ReplayedGroup> groups)
     {
         int[] slots = [.. groups.SelectMany(group => group.ListSlots())];

@@ -3,7 +3,8 @@ using System.Runtime.ExceptionServices;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Limits the downloads of all readers together, including those that a reader has begun and no longer waits for.
+/// A counting semaphore for downloads from the log archive: Take acquires a slot, and Read releases it. All readers
+/// share it, so it also counts downloads that a reader has begun and no longer waits for.
 /// </summary>
 internal sealed class DownloadSlots(int count)
 {
@@ -59,7 +60,7 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
     private readonly IEnumerator<LogRange> _plan =
         (slots.Count > 1 ? plan.Where(range => !range.IsNodeLog) : []).GetEnumerator();
 
-    // The next files of the plan. The first ones are being downloaded.
+    // The next files of the plan. The nth item of _downloads fetches the nth of these files.
     private readonly List<LogRange> _upcoming = [];
     private readonly Queue<Download> _downloads = new();
     private string? _lastPlanned;
@@ -78,6 +79,7 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
             return slots.Read(range);
         }
 
+        // Abandon the planned files that the reader has skipped, so that the requested one is first.
         _upcoming.RemoveRange(0, skipped);
         for (; skipped > 0; skipped--)
             _downloads.TryDequeue(out _);
@@ -90,6 +92,8 @@ internal sealed class ReadAhead(IEnumerable<LogRange> plan, DownloadSlots slots)
 
         _upcoming.RemoveAt(0);
         LogExcerpt excerpt = _downloads.Dequeue().Wait();
+
+        // Double the window, as far as the slots allow and files of this size fit in memory.
         long fittingFiles = MaxBytes / Math.Max(excerpt.Size, 1);
         int maxWindow = Math.Min(2 * _window, slots.Count);
         _window = (int)Math.Clamp(fittingFiles, 1, maxWindow);

@@ -42,7 +42,7 @@ internal sealed class ReplayNode : IDisposable
     /// <param name="directory">Holds the base snapshot, unless the replay begins with the first entry.</param>
     /// <param name="groupId">The id of the Raft group whose log is replayed.</param>
     /// <param name="start">The snapshot's last entry.</param>
-    /// <param name="skips">What operators have skipped.</param>
+    /// <param name="skips">The entries or commands that operators told the group to skip, as this node must.</param>
     /// <param name="stop">Cancels the replay.</param>
     public ReplayNode(ToolContext context, string directory, string groupId, EntryId start, List<EntryPart> skips,
         CancellationToken stop)
@@ -75,6 +75,8 @@ internal sealed class ReplayNode : IDisposable
     /// <summary>Appends the next entry as committed. Its payload must stay valid.</summary>
     public void Append(in LogEntry entry)
     {
+        // The log records a skip only after the skipped entry, which may be applied here by then. So the archive also
+        // announces each skip in a file of its own, and the constructor must have been given it.
         if (EntryHolds.SkipOf(entry, EntryPayload.Skip) is { } skipped
             && !_skips.Exists(known => (known.Index, known.Ordinal) == (skipped.Index, skipped.Ordinal)))
         {
@@ -94,6 +96,8 @@ internal sealed class ReplayNode : IDisposable
     public ITopology? Finish()
     {
         Send();
+
+        // This makes the node its group's only member, applies the whole log, and writes the snapshot.
         _node.RecoverAloneAsync().WaitAsync(_stop).GetAwaiter().GetResult();
         return _modules.Select(module => module.TopologyOf(_node.State)).OfType<ITopology>().FirstOrDefault();
     }
@@ -106,6 +110,7 @@ internal sealed class ReplayNode : IDisposable
         if (_batch is not [.., var last])
             return;
 
+        // The batch follows the entry _sent, and its last index is also the commit index.
         AppendRequest request = new(last.Term, LeaderId, _sent, last.Index, Round: 0, _batch.ToArray());
         _node.Receive(LeaderId, request);
         if (_node.Failure is not null || _node.Status?.LastEntry != last.Id)

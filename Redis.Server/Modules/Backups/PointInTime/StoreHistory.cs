@@ -11,13 +11,14 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
 
     private readonly Dictionary<string, StoredBackup> _backups = [];
 
-    // The names of the backups that might have served, but could not be read. Each is reported once.
+    // The names of the backups that are not later than the target, but could not be read. Each is reported once.
     private readonly HashSet<string> _reported = [];
     private StoreListing _listing = StoreListing.Empty;
 
-    /// <summary>Receives a line for each backup that might have served, but cannot be read.</summary>
+    /// <summary>Receives a line for each backup that is not later than the target, but cannot be read.</summary>
     public Action<string>? Output { get; init; }
 
+    /// <summary>The backups that FindBases has failed to download so far. Corrupt ones do not count.</summary>
     public IEnumerable<FailedDownload> FailedBackups => _reported.Select(name => _backups[name])
         .Where(backup => !backup.IsDamaged)
         .Select(backup => new FailedDownload(backup.Name, backup.NamedGroup, backup.Time, backup.Failure!.Message));
@@ -39,6 +40,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
                 output => store.Read($"{file}", stream => SnapshotFile.Copy(stream, Emptied(output), stop))))
             .Concat(FindBackups(group, target).Take(BackupsToOffer));
 
+    /// <summary>The log entries that operators have skipped. The store records them in file names.</summary>
     public IEnumerable<EntryPart> FindSkips(string group) => ArchivedSkips.Parse(_listing.Names, group);
 
     public IEnumerable<ClusterFacts> ListBackedUpClusters() => new BackupCatalog(store).Clusters;
@@ -96,6 +98,7 @@ internal sealed class StoreHistory(IBackupStore store, CancellationToken stop) :
                 output.Write(chunk.Span);
         }));
 
+    /// <summary>Presents the archive's log files, without its snapshots, as ranges that download on demand.</summary>
     private sealed class Segments(IBackupStore store, ArchiveListing files) : RangeListing(AsRanges(store, files))
     {
         public override IEnumerable<LogRange> Of(string group) => AsRanges(store, files.Of(group));

@@ -25,7 +25,8 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     private long _renewedAt;
     private long _lastAt;
 
-    // What this node has observed since it started. These are not replicated state, and no entry depends on them.
+    // When the current lease was acquired, and the same for the last backup that completed under a lease. Snapshots
+    // omit both, so they may differ between nodes, and no entry may depend on them.
     private long _beganAt;
     private long _scheduledAt;
 
@@ -35,8 +36,8 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
     public long LastAt => Volatile.Read(ref _lastAt);
 
     /// <summary>
-    /// The start time of the last scheduled backup whose completion this node has seen; 0 if there was none.
-    /// Thread-safe.
+    /// The start time of the last scheduled backup whose completion this node has seen; 0 if there was none. The log
+    /// archiver uses it to check that its store has that backup. Thread-safe.
     /// </summary>
     public long ScheduledAt => Volatile.Read(ref _scheduledAt);
 
@@ -67,7 +68,10 @@ internal sealed class BackupTimes(CommandContext context) : ISnapshotPart
         return true;
     }
 
-    /// <summary>Records that a backup has completed now.</summary>
+    /// <summary>
+    /// Records that a backup has completed now, and releases the lease. A manual backup counts too, although it
+    /// acquires no lease.
+    /// </summary>
     public void Done()
     {
         if (IsRunningAt(context.Now))

@@ -2,8 +2,14 @@ using static Redis.Server.Frontend.Hosting.Conditions;
 
 namespace Redis.Server.Modules.Monitoring;
 
-/// <summary>Combines the members' warnings for the cluster page, and adds those that no single node can find.</summary>
-/// <remarks>The conditions, such as ClockOff and NoLeader, and their list All are members of Conditions.</remarks>
+/// <summary>
+/// Computes the alerts on the monitoring web page. It merges the warnings that the members report about themselves, and
+/// adds two that need a view of all members: a clock that differs from the others, and the lack of a leader.
+/// </summary>
+/// <remarks>
+/// Names such as ClockOff and NoLeader are rows of the table Conditions.All. Each row is one thing that can be wrong. A
+/// Reading is a measurement for a row, and the row "holds" if that measurement crosses its threshold.
+/// </remarks>
 internal static class AlertEvaluator
 {
     /// <summary>The alerts that are firing, critical ones first.</summary>
@@ -11,12 +17,13 @@ internal static class AlertEvaluator
     /// <param name="members">All members. The last report of a member that no longer responds is ignored.</param>
     public static IReadOnlyList<PageWarning> Evaluate(int leader, IReadOnlyList<MemberReport> members)
     {
+        // Trouble says why a member has sent no current report, and is empty if it has sent one.
         MemberReport[] fresh = [.. members.Where(member => member is { Trouble: "", Latest: not null })];
         IEnumerable<PageWarning> wrongClocks = ClockComparison
             .WrongClocks([.. fresh.Select(member => (member.Address, member.ClockAhead))])
             .Select(clock => ClockOff.ToPageWarning(clock.Offset, clock.Node));
 
-        // The leader comes first, so that its wording of a duplicate is kept.
+        // A warning about the whole group is shown once. The leader comes first, so that its wording is kept.
         IEnumerable<PageWarning> firing = fresh.OrderBy(member => member.Id != leader)
             .SelectMany(member => WarningsOf(member.Latest!, member.Address))
             .Concat(wrongClocks)
@@ -27,7 +34,7 @@ internal static class AlertEvaluator
         return [.. firing.OrderBy(warning => warning.Severity != Critical)];
     }
 
-    // An older release sends no warnings, so they are derived from its figures.
+    // Warnings is null from a release before 0.8.0, so they are derived from the figures in its report.
     private static IEnumerable<PageWarning> WarningsOf(NodeReport node, string address) => node.Warnings
         ?? ReadingsOf(node).Where(one => one.Row.Holds(one.Reading))
             .Select(one => one.Row.ToPageWarning(one.Reading, address));
@@ -35,7 +42,10 @@ internal static class AlertEvaluator
     private static bool ConcernsWholeGroup(PageWarning warning) =>
         All.Any(row => row.IsOfGroup && row.Name == warning.Alert);
 
-    /// <summary>A release before 0.8.0 reports only figures. New conditions need no line here.</summary>
+    /// <summary>
+    /// Converts the figures of a release before 0.8.0 to readings; NaN means unknown. Later releases send their own
+    /// warnings, so a new condition needs no line here.
+    /// </summary>
     private static IEnumerable<(HealthCondition Row, Reading Reading)> ReadingsOf(NodeReport node) =>
     [
         .. node.Followers.Select(one => (MemberSilent, new Reading(one.Silence) { Labels = [("peer", $"{one.Id}")] })),

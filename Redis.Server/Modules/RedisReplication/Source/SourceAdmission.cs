@@ -7,6 +7,11 @@ namespace Redis.Server.Modules.RedisReplication;
 /// but a committed entry that exhausts the memory would stop every node, and would do so again at each restart. Each
 /// link to the upstream Redis has its own instance. The data of a full sync is called the "copy".
 /// </summary>
+/// <remarks>
+/// During a full sync, the link calls CheckCopy for each chunk. Afterwards it calls Inspect for each parsed command,
+/// and AdmitAsync before it proposes these commands as one entry. Their memory is estimated from their length, plus
+/// "padding": the short command SETRANGE key 1000000 x fills a new string with a million zero bytes.
+/// </remarks>
 /// <param name="node">This node.</param>
 /// <param name="capacity">The bytes of data that the group can hold.</param>
 internal sealed class SourceAdmission(ModuleContext node, long capacity)
@@ -22,7 +27,10 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
 
     // Once stored, small elements take up to this many times as much memory as they did in the command.
     private const int MaxExpansion = 8;
+
+    // Padding up to this string length is ignored.
     private const int MinTrackedLength = 4096;
+
     private const int MaxTrackedKeys = 16 * 1024;
     private const long MaxUncheckedInput = 1 << 20;
     private const long MaxPaddingPerEntry = 1 << 20;
@@ -35,10 +43,11 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     private long _padding;
     private bool _addsData;
 
-    // The most memory that may be in use once the admitted commands are applied.
+    // An upper estimate of the memory in use once the admitted commands are applied. UsedMemory alone would miss those
+    // that are proposed but not yet applied.
     private long _projected;
 
-    /// <summary>Whether the inspected commands should be admitted before any more are added to them.</summary>
+    /// <summary>Whether the inspected commands pad so much that the link should end the entry and admit it.</summary>
     public bool IsBatchFull => _padding > MaxPaddingPerEntry;
 
     private string Shortage => $"a node has memory for {InfoText.HumanBytes(capacity)} of data, and the cluster "
@@ -121,7 +130,10 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
         _padding += length - known;
     }
 
-    /// <summary>Returns why the inspected commands may not enter the log, or null.</summary>
+    /// <summary>
+    /// Returns why the inspected commands may not enter the log, or null. Also counts their memory towards later
+    /// checks.
+    /// </summary>
     /// <param name="length">The length of the commands in bytes.</param>
     /// <param name="isPartial">Whether the last of them are held back, because their transaction is unfinished.</param>
     /// <param name="proposer">The proposer of the earlier commands, used to wait until they are applied.</param>
@@ -129,6 +141,8 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     {
         long padding = _padding;
         bool addsData = _addsData;
+
+        // Commands that are held back are not inspected again, so the totals must remain for the next call.
         if (!isPartial)
         {
             _padding = 0;

@@ -19,14 +19,19 @@ internal sealed class SourceCommands(CommandContext context)
         DataOptions options = context.Options;
         CurrentRequest request = context.Request;
         context.Reply = Reply;
+
+        // Local limits must not reject a write that the source has accepted. All members must decide alike, so the
+        // limits are lifted only once all of them support that.
         if (context.Version >= GroupVersion.SourceBypassesLimits)
         {
             context.Request = context.Request with { IsFromSource = true };
             context.Options = options with { ProtoMaxBulkLen = Array.MaxLength, Databases = int.MaxValue };
         }
 
-        // Blocking commands must not block: they already completed on the source.
+        // As within MULTI, blocking commands must not block: they already completed on the source.
         context.Request = context.Request with { IsInTransaction = true };
+
+        // The source decides when keys expire, and sends a DEL for each.
         context.Databases.SuspendExpiry(); // lasts until Databases.Now is next set
         DataReplacement.Of(context).IsApplyingUpstream = true;
         try
@@ -102,7 +107,9 @@ internal sealed class SourceCommands(CommandContext context)
         Reply.Clear();
         context.Select(database);
 
-        // Skip a stream command on the key of this cluster's own stream of changes.
+        // This cluster may record its changes in a stream, whose key the source may use too. A stream command on that
+        // key is skipped, because the ids would collide. If a command needs another type there, this deletes the
+        // stream.
         if (!context.State.Changes.AdmitUpstream(command, args))
             return null;
 

@@ -8,6 +8,11 @@ namespace Redis.Server.Modules.RedisReplication;
 /// Maintains the link to the "source" (the upstream Redis named by REPLICAOF) while this node is the leader, and
 /// reconnects after failures.
 /// </summary>
+/// <remarks>
+/// A broken link is retried every second. A refusal of the source's data is final: a log entry sets the source's
+/// StopReason, and no leader connects until the next REPLICAOF. The "copy" is the data of a full sync, which each node
+/// loads from log entries beside its present data.
+/// </remarks>
 internal sealed class SourceConnector : IDisposable
 {
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
@@ -35,8 +40,9 @@ internal sealed class SourceConnector : IDisposable
         _logger = logger;
         SourceState.Of(context).Changed += OnSourceChanged;
 
-        // When a completed full sync is withdrawn for lack of memory, take a snapshot to remove it from the log.
-        // Otherwise a node that restarts with more memory would replay the log, and load the refused data.
+        // A leader of an earlier release may have committed a full sync that no node had the memory to load. A new
+        // leader then "withdraws" it with a refusal. Take a snapshot to remove that sync from the log. Otherwise a node
+        // that restarts with more memory would replay the log, and load the refused data.
         SourceState.Of(context).CopyWithdrawn += () =>
             _ = node.Control.Snapshots.TakeAsync(keepsTail: false, waits: true);
     }
