@@ -3,8 +3,9 @@ using System.Numerics;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// The array sizes that a <see cref="HashTable{TItem}"/> of at most 128 entries has after a series of changes. MEMORY
-/// USAGE depends on them, so a hash that is stored without its table keeps these four bytes instead.
+/// The array sizes (the shape) that a <see cref="HashTable{TItem}"/> of at most 128 entries has after a series of
+/// changes. MEMORY USAGE depends on them, and the number of entries alone does not determine them. A small hash that is
+/// stored without a table therefore keeps these four bytes, and updates them as the table would grow and shrink.
 /// </summary>
 /// <param name="Capacity">The length of the array of entries.</param>
 /// <param name="Buckets">The number of buckets.</param>
@@ -12,16 +13,17 @@ namespace Redis.Server.Engine.Values;
 /// <param name="Migrated">The number of migrated buckets during a rehash; otherwise 0.</param>
 internal readonly record struct TableShape(byte Capacity, byte Buckets, byte NewBuckets, byte Migrated)
 {
-    /// <summary>The size of a collection's table entry in <see cref="RedisObject.MemoryBytes"/>.</summary>
+    /// <summary>The size of one table entry. A nominal size is the one that MEMORY USAGE reports.</summary>
     public const int NominalEntryBytes = 24;
 
     public const int MinBuckets = 4;
 
-    // The number of buckets that each change migrates during a rehash.
+    // A rehash is incremental, as in Redis. Each change migrates this many of the old buckets to the new array.
     public const int GrowingStep = 4;
     public const int ShrinkingStep = 16;
 
-    // The size of a table object, plus the headers of the chunk array and the bucket array.
+    // The size of a table object (72), plus the headers of its array of buckets and its array of chunks. A chunk is an
+    // array of entries, and a table this small has at most one.
     public const int OverheadBytes = 72 + 2 * ArrayHeader;
     public const int ArrayHeader = 24;
 

@@ -9,9 +9,13 @@ namespace Redis.Server.Frontend.Clients;
 internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, UserDirectory users,
     NodeLogin nodeLogin, AccessComparison access, PeerRefusalLog refusals)
 {
+    /// <summary>Logs the refused logins and connections that may have come from other nodes.</summary>
     public PeerRefusalLog Refusals => refusals;
 
-    /// <inheritdoc cref="AccessComparison.RefusalOf"/>
+    /// <summary>
+    /// The error for a client's reads and writes if it lacks a password that the leader requires and this node does
+    /// not; otherwise null. A connection that has logged in as a node (it has a PeerUser) is exempt.
+    /// </summary>
     public Refusal? RefusalOf(ClientSession session) =>
         session.PeerUser is null ? access.RefusalOf(session.Login) : null;
 
@@ -28,7 +32,8 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
     /// <summary>Logs the client in. Returns false, and does nothing, if the credentials are wrong.</summary>
     public bool TryLogIn(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> password)
     {
-        // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users.
+        // Other nodes log in with raft.cluster-user, which is checked separately from the ACL users. Credentials may
+        // match both. The ACL user then becomes the session's User, and PeerUser still marks it as a node's.
         AclUser? node = nodeLogin.Find(user, password);
         AclUser? account = users.Authenticate(user, password) ?? node;
         if (account is null)
@@ -42,9 +47,9 @@ internal sealed class Authenticator(IGroupView group, NodeStatus nodeStatus, Use
     }
 
     /// <summary>
-    /// A client may log in with the credentials that nodes use among themselves. If this node has not yet applied that
-    /// password to the ACL user of the same name, the client gets only the rights of a node. This method switches the
-    /// client to the ACL user once that user has the password.
+    /// Switches a session that has only the rights of a node to the ACL user of the same name, once that user has the
+    /// session's password. A client may have logged in with the nodes' credentials before this node had applied the
+    /// entry that gives the ACL user that password. Called before a request's permissions are checked.
     /// </summary>
     public void CompleteLogin(ClientSession session)
     {

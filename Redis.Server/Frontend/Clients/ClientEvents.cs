@@ -7,9 +7,14 @@ using Redis.Server.Frontend.Security;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
-/// Applies what happens to the node to the <see cref="ConnectionLifecycle"/> of each client: a change of users, options
-/// or leader, an outage, a removal or a stop.
+/// Pauses or disconnects clients when something happens to their node: a change of users or leader, an outage, its
+/// removal from the cluster, or a stop. It also switches keyspace notifications on and off with their option.
 /// </summary>
+/// <remarks>
+/// The other nodes apply whatever this one has proposed, so a pop whose reply is never sent loses its element. A node
+/// therefore drains its requests before a stop (StopAsync) or a removal (PauseAsync). That includes its claims: a push
+/// only reserves an element for a blocked client, and the client's node pops it with a further entry, the claim.
+/// </remarks>
 internal sealed class ClientEvents(ServerOptions options, Databases databases, Channels channels,
     Invalidations invalidations, IGroupView group, ServerApplyLoop applyLoop, UserDirectory users,
     ClientRegistry clients, ReportedRole role, ModuleHooks hooks)
@@ -20,6 +25,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     private bool _wasLeader;
     private bool _knewLeader;
 
+    // Whether OnTick's pass over the clients is already queued on the apply loop.
     private bool _isSweepPosted;
 
     /// <summary>
@@ -29,10 +35,12 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     public bool MayLoseElements { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); } =
         true;
 
+    // The requests of this node's own clients, except Redis replicas, and those that other shard groups relay here.
     private IEnumerable<RequestQueue> LocalAndRelayedQueues =>
         clients.All.Where(static client => !client.IsReplica).Select(static client => client.Requests)
             .Concat(clients.Relayed);
 
+    /// <summary>Registers the handlers of the node's events.</summary>
     public void Subscribe()
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
@@ -68,9 +76,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     }
 
     /// <summary>
-    /// Holds back all new requests for good, withdraws the blocked commands, and waits until all replies are sent.
-    /// The other nodes apply whatever this one has proposed, so a pop whose reply is never sent would lose its element.
-    /// Returns false if <paramref name="mayWait"/> ended the wait.
+    /// Pauses all new requests for good, ends the blocked commands without a result (withdraws them), and waits until
+    /// all replies are sent. Returns false if <paramref name="mayWait"/>, which is polled, ended the wait first.
     /// </summary>
     public Task<bool> StopAsync(Func<bool> mayWait)
     {
@@ -149,7 +156,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
 
     private static bool IsOrdinary(ClientConnection client) => !client.IsReplica && !client.ApplySide.ReceivesPushes;
 
-    // Only pops and scripts that may take effect outlast a dismissal.
+    // A dismissal is a disconnect by the node. The rules make it wait only for pops and scripts that may take effect,
+    // so asking them finds exactly those requests.
     private static bool MayHavePopInFlight(RequestQueue queue) => OutageRules.AnyWaits(OutageEvent.Dismissal, queue);
 
     /// <summary>Whether a stop would cut off none of the queue's requests.</summary>
@@ -160,7 +168,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         if (queue.IsSubmitting)
             return false;
 
-        // Wait for an unanswered request, unless it is deferred. WAIT or SHUTDOWN itself has nothing to lose.
+        // Wait for the oldest unanswered request, unless it is a local command that has deferred its reply. Such a
+        // command, like WAIT or SHUTDOWN itself, has nothing to lose.
         if (queue.Head is { State: not RequestState.Deferred })
             return false;
 
@@ -175,8 +184,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         clients.Pause.Begin(kind, milliseconds);
 
-        // From here on, each network thread either sees the pause, or has set IsSubmitting visibly to this thread. With
-        // one process-wide barrier here, the network threads need no barrier of their own for each batch.
+        // A network thread sets IsSubmitting while it builds a batch of requests. After this barrier, it either sees
+        // the pause, or its flag is visible here. The network threads thus need no barrier of their own for each batch.
         Interlocked.MemoryBarrierProcessWide();
     }
 

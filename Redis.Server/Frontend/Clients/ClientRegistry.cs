@@ -41,6 +41,7 @@ internal sealed class ClientRegistry(string seed)
 
     public ClientPause Pause { get; } = new();
 
+    /// <summary>Keeps the writes and subscriptions of different connections in the order of their arrival.</summary>
     public ArrivalOrder Order { get; } = new();
 
     public bool IsStopping { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
@@ -97,7 +98,10 @@ internal sealed class ClientRegistry(string seed)
 
     public long NextId() => _firstId + Interlocked.Increment(ref _issuedIds);
 
-    /// <summary>Whether the id is one that only another process can have issued.</summary>
+    /// <summary>
+    /// Whether the id lies outside the range that this process has issued, and so may name a client of another node.
+    /// False for a number that is too small to be an id, such as 0.
+    /// </summary>
     public bool IsForeign(long id) => id > MinId && (id <= _firstId || id > _firstId + Volatile.Read(ref _issuedIds));
 
     public void AddRelayed(RequestQueue queue) => _relayed[queue] = Interlocked.Increment(ref _lastRelayedNumber);

@@ -34,6 +34,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
 {
     public const string NoAnswer = "TIMEOUT a node that may have the client did not answer";
 
+    // The position of the verb in RAFT.NODE CLIENTS cluster-id node-id verb.
     public const int VerbPosition = 4;
 
     // The position of the id in CLIENT UNBLOCK id.
@@ -46,7 +47,10 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
     public IEnumerable<Member> Peers => group.Members.LeaderFirst.OrderBy(static member => member.Id).Where(
         member => group.LinkTo(member.Id) is { IsConnected: true, Version: >= GroupVersion.GroupClients });
 
-    /// <summary>Creates a CLIENT subcommand whose handler learns whether it runs in a transaction.</summary>
+    /// <summary>
+    /// Creates the command table's row for a CLIENT subcommand whose handler learns whether it runs in a transaction.
+    /// The function <c>run</c> picks the handler from the node's instance of T, which is called the command's family.
+    /// </summary>
     public static LocalCommand Row<T>(
         string name, int arity, CommandFlags flags, Func<T, GroupClientHandler> run, LocalRole role = LocalRole.None) =>
         new LocalCommand<T>(name, arity, flags, AclCategories.Connection,
@@ -55,6 +59,7 @@ internal sealed class GroupClients(IGroupView group, ServerApplyLoop applyLoop, 
             InTransaction = family => (client, args, reply) =>
                 run(family)(client, args, reply, ClientCall.InTransaction),
             Role = role,
+            // UNBLOCK waits until the earlier requests of the client that it names have taken effect.
             AwaitedClientAt = role == LocalRole.Unblock ? static _ => UnblockedIdPosition : null,
         };
 

@@ -9,18 +9,24 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
-/// CLIENT TRACKING … REDIRECT to a client of another member (the target). The tracking client's node sends the
-/// invalidations over one connection for each such member (a feed). Apply thread only, unless stated otherwise.
+/// Implements CLIENT TRACKING … REDIRECT when the client that gets the invalidations (the target) is connected to
+/// another member. The tracking client's node (the sender) passes them to the target's node (the receiver) over one
+/// connection for each receiver (a feed). Every node can play both roles. Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
 /// A lost invalidation would leave a cache stale for ever, so both ends of a feed watch for failures. While the
 /// receiver gets no heartbeats, it repeatedly tells the targets to clear their caches. The sender waits for a slow
 /// receiver, and closes the tracking connections only if the feed breaks, overflows or stays stuck for a minute.
 /// <para>
-/// A request is <c>INVALIDATE feed-id is-first</c>, followed by any number of <c>target count key…</c>. A count of 0
-/// only announces the target. A negative count invalidates everything, and gives the tracking client's RESP version.
-/// The reply lists the targets that have disconnected. Before a target's PING, the receiver requests
-/// <c>FLUSH feed-id</c>, to which the sender replies 1 once the invalidations of all acknowledged writes have arrived.
+/// A request is <c>INVALIDATE feed-id is-first</c>, followed by any number of <c>target count key…</c>. A
+/// heartbeat needs none of these. The reply lists the targets that have disconnected. For the target with id 7:
+/// <code>
+/// 7 2 a b    invalidates the keys a and b
+/// 7 0        only announces that this feed serves the target
+/// 7 -3       invalidates everything; the tracking client uses RESP3 (-2 for RESP2)
+/// </code>
+/// The reply to a target's PING must follow the invalidations of all acknowledged writes. So the receiver first
+/// requests <c>FLUSH feed-id</c>, to which the sender replies 1 once it has delivered them.
 /// </para>
 /// </remarks>
 internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient nodeClient, GroupClients group,
@@ -132,7 +138,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             reply.Integer(target);
     }
 
-    /// <summary>Called at each tick of the Raft clock, on its thread, where the counts of feeds are a hint.</summary>
+    /// <summary>
+    /// Schedules the heartbeats. It runs on the Raft clock's thread, so the numbers of feeds that it reads may be
+    /// stale.
+    /// </summary>
     public void OnTick()
     {
         if (_outbound.Count + _inbound.Count > 0 && Platform.TickCount >= _nextHeartbeat)
@@ -340,6 +349,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
             SendSoon(feed);
     }
 
+    /// <summary>Ends a feed, and closes the tracking clients that still depend on it.</summary>
     private void End(OutboundFeed feed)
     {
         _outbound.Remove(feed.Member.Id);
@@ -370,6 +380,7 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
 
         public long QueuedBytes { get; set; }
 
+        /// <summary>Whether a Send is posted or its request is in flight. A feed has one request at a time.</summary>
         public bool IsSending { get; set; }
 
         /// <summary>Callbacks that receive whether the request in flight was delivered.</summary>
@@ -385,8 +396,10 @@ internal sealed class InvalidationRelay(ServerApplyLoop applyLoop, NodeClient no
     {
         public HashSet<long> Targets { get; } = [];
 
+        /// <summary>The tick count at which the sender's last request arrived.</summary>
         public long HeardAt { get; set; }
 
+        /// <summary>The later of HeardAt and the last time that silence made this node clear the caches.</summary>
         public long HeardOrClearedAt { get; set; }
     }
 }

@@ -10,8 +10,9 @@ namespace Redis.Server.Frontend.Clients;
 /// messages. Apply thread only, except for members that are documented as thread-safe.
 /// </summary>
 /// <remarks>
-/// An outage ends a connection in one of two ways. After Lifecycle.GiveUp, nothing more is proposed, but the client
-/// still gets replies. After Lifecycle.Abandon it gets no further reply either.
+/// Requests.Head is the oldest unanswered request. An outage, in which the node cannot commit, expires after twice
+/// raft.proxy-response-timeout. It ends a connection in one of two ways. After Lifecycle.GiveUp, nothing more is
+/// proposed, but the client still gets replies. After Lifecycle.Abandon it gets no further reply either.
 /// </remarks>
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
@@ -59,8 +60,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     // Whether the client relies on this node to apply entries, which produce its messages or invalidations.
     private bool ObservesLog => Subscriptions.Total > 0 || Requests.Tracking is not null;
 
-    // A failed subscription closes the connection, because client libraries repeat it only on a new one. Other local
-    // commands never do, because operators must stay connected. Data commands do once the outage has expired.
+    // Whether the connection closes after an outage has made its oldest request fail. It does after a subscription,
+    // because client libraries repeat that only on a new connection. It stays open after other local commands, because
+    // operators must stay connected. After a data command, it closes once the outage has expired.
     private bool ClosesAfterOutageError => Requests.Head?.Command is LocalCommand local
         ? local.Subscription is { Subscribes: true }
         : node.Group.Outage == OutageStage.Expired;
@@ -164,17 +166,20 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         }
     }
 
-    // Any policy but Plain, such as that of BLPOP or SUBSCRIBE, calls for closing instead of an error.
+    // A request has the policy Plain if its client expects errors. The client of a BLPOP or SUBSCRIBE would exit at an
+    // error or ignore it, so it is disconnected instead.
     private bool WaitsAndCannotTakeError() =>
         Requests.Head is { State: RequestState.Blocked or RequestState.Deferred } head
         && head.Policy != OutagePolicy.Plain;
 
-    // Only such a pop outlasts an expired outage, because its reply is the only copy of the element.
+    // A pop that may still commit is the only request that the rules keep waiting after an outage has expired, because
+    // its reply is the only copy of the element.
     private bool HasPopThatMayCommit() => OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
 
     /// <summary>
-    /// Called for each client when a paused script, which holds up the apply loop, has waited too long for the leader.
-    /// ScriptHost refuses the requests that have had no effect yet, with BUSY.
+    /// Called for each client when a long script has paused for the leader's next entry, and that entry is overdue. The
+    /// event is Timeout at first, and later Expiry. The script holds up the apply loop, so ScriptHost refuses the
+    /// requests that have had no effect yet, with BUSY. This method handles what that leaves out.
     /// </summary>
     public void OnScriptOverdue(OutageEvent what)
     {
@@ -191,8 +196,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     }
 
     /// <summary>
-    /// Closes the connection if its request cannot be refused, and so keeps its slot until the script continues, or if
-    /// it has missed messages for too long. A request whose client can handle errors first gets TIMEOUT (InDoubt).
+    /// Closes the connection in two cases, unless the outage rules keep one of its requests waiting. Either its oldest
+    /// request is past refusing, and could only be answered after the script; it first gets TIMEOUT (InDoubt) if its
+    /// client expects errors. Or the client depends on messages or invalidations, and the wait has expired.
     /// </summary>
     private void AbandonIfStuckBehindScript(OutageEvent what)
     {
@@ -206,7 +212,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         if (!isAffected)
             return;
 
-        // The request cannot wait any longer, so it expires whatever the event was. GiveUp records that in the request.
+        // The request cannot wait any longer, so it expires whatever the event was. A request's GiveUp, unlike the
+        // connection's, records and returns what the outage rules decide for it.
         bool needsReply = isTooLateForBusy && !Requests.WantsNoReply;
         if (needsReply && Requests.Head!.GiveUp(OutageEvent.Expiry) == OutageAction.Error)
             connection.Output.Append(Refusal.InDoubt.Reply);
@@ -215,6 +222,10 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
         Requests.Lifecycle.Abandon();
     }
 
+    /// <summary>
+    /// Queues the reply to the oldest request. If it is an error that an outage has caused, the connection may be
+    /// closed after the error or in place of it.
+    /// </summary>
     public void Respond(RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);

@@ -10,6 +10,17 @@ namespace Redis.Server.Frontend.Clients;
 /// master. A client that has learned the topology from SENTINEL or CLUSTER gets the real Raft role instead, so that the
 /// answers agree.
 /// </summary>
+/// <remarks>
+/// The first case that applies gives the role:
+/// <code>
+/// this node is not a follower                                    master
+/// it serves no writes now, or the client knows the topology      replica
+/// raft.follower-role is master or replica                        that role
+/// the client is StackExchange.Redis, or the node is standalone   master
+/// a Routing query (HELLO, INFO replication)                      master
+/// a Topology query (ROLE, the full INFO)                         replica
+/// </code>
+/// </remarks>
 internal sealed class ReportedRole(ServerOptions options, CommandContext context, Channels channels,
     IGroupView group, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClientRegistry clients, ModuleHooks hooks)
 {
@@ -34,7 +45,10 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     // two ticks, so OnTick would see no change. This flag makes OnTick disconnect the client anyway.
     private volatile bool _hasReportedOutage;
 
-    /// <summary>Whether this node appears as a Redis without cluster support (raft.standalone).</summary>
+    /// <summary>
+    /// Whether this node appears as a Redis without cluster support (raft.standalone). A sharded cluster, which has a
+    /// Topology, never does.
+    /// </summary>
     public bool IsStandalone => options.Raft.IsStandalone && hooks.Topology is null;
 
     /// <summary>
@@ -57,8 +71,8 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         group.IsFollower && (context.State.IsReplica || !IsMaster(session, query));
 
     /// <summary>
-    /// Like <see cref="IsFollower"/>, but also records the answer in the session, so that the client is disconnected
-    /// when the answer becomes wrong. Apply thread only.
+    /// Returns true for "replica", like <see cref="IsFollower"/>. It also records the answer in the session, so that
+    /// the client is disconnected when the answer becomes wrong. Apply thread only.
     /// </summary>
     public bool Report(ClientSession session, RoleQuery query)
     {
@@ -118,7 +132,8 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
             notifies |= client.Session.IsStackExchange && client.ApplySide.ReceivesPushes;
         }
 
-        // A subscribed connection is never idle, so ask StackExchange.Redis to query the roles again.
+        // A Retiring connection ends once it is idle, but a subscribed one never is. So ask StackExchange.Redis to
+        // query the roles again.
         if (notifies)
             channels.PublishServerEvent(StackExchangeChannel, "*"u8.ToArray(), null);
     }

@@ -17,6 +17,7 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
     /// <summary>Whether the client will be subscribed to each topic after the requests.</summary>
     public Dictionary<Topic, bool> Intents { get; } = [];
 
+    /// <summary>The sequence number, within its connection, of the last of the requests.</summary>
     public long LastRequestNumber { get; set; }
 
     /// <summary>Whether one of the requests subscribes. Unsubscribing succeeds even without a leader.</summary>
@@ -36,6 +37,11 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 /// Until all members support such reports, a change waits for a read barrier instead. A subscription that cannot be
 /// made gets no error: its connection ends. Apply thread only, unless stated otherwise.
 /// </summary>
+/// <remarks>
+/// Add queues a change, and Submit proposes one report for all queued changes. When that report is applied, the changes
+/// have passed the barrier, and Finish runs their requests. If it fails, the changes that subscribe are queued again,
+/// and those that only unsubscribe finish anyway. EnforceDeadline limits the wait.
+/// </remarks>
 internal sealed class SubscriptionBarrier
 {
     private readonly ClientRegistry _clients;
@@ -46,6 +52,8 @@ internal sealed class SubscriptionBarrier
     private readonly NodeStatus _nodeStatus;
     private readonly Channels _channels;
     private readonly RaftSection _options;
+
+    // Measures for how long this node has been diverged, which means that its data differs from the majority's.
     private readonly StallTimer _divergedTimer = new(Platform.Time);
 
     // All unanswered changes, and those among them that no entry or barrier in flight covers.
@@ -88,6 +96,7 @@ internal sealed class SubscriptionBarrier
 
     private bool HasLeader => _group.State.Leader != 0;
 
+    // The pause is active while this node holds requests back in the expectation of a leader.
     private bool HasOrAwaitsLeader => HasLeader || _pause.IsActive;
 
     /// <summary>Whether the end of a client's subscriptions must be in the log before it is confirmed.</summary>
@@ -140,6 +149,10 @@ internal sealed class SubscriptionBarrier
         Reporter.DropSilentNodes();
     }
 
+    /// <summary>
+    /// Ends a change that has waited too long. The short wait lasts for raft.proxy-response-timeout, or until no leader
+    /// is known or expected. The long wait lasts for twice that timeout.
+    /// </summary>
     private void EnforceDeadline(SubscriptionChange change)
     {
         long waitedMilliseconds = Platform.TickCount - change.Since;
@@ -157,8 +170,8 @@ internal sealed class SubscriptionBarrier
     }
 
     /// <summary>
-    /// A client that is closed in only one direction (IsGone) may still read, so its subscription gets the short wait.
-    /// Other clients wait until the outage expires.
+    /// A subscription gets the long wait, unless its connection is closed in one direction (IsGone). That client has
+    /// probably left, but may still read, so it gets the short wait.
     /// </summary>
     private static bool HasWaitedTooLong(
         ConnectionLifecycle connection, bool isShortWaitOver, double elapsedTimeouts) =>

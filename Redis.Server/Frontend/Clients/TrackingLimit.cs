@@ -6,9 +6,9 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Clients;
 
 /// <summary>
-/// Limits the memory of the tracking table for client-side caching. The table has its own share of the heap, even on a
-/// full node, and also borrows memory that the data does not use. It returns the borrowed memory step by step as the
-/// data grows, or all at once if the heap fills.
+/// Limits the memory of the tracking table, which records the keys that clients have cached (CLIENT TRACKING). The
+/// table has its own share of the heap, even on a full node, and also borrows memory that the data does not use. It
+/// returns the borrowed memory by invalidating keys: step by step as the data grows, or all at once if the heap fills.
 /// </summary>
 internal sealed class TrackingLimit
 {
@@ -25,7 +25,8 @@ internal sealed class TrackingLimit
         long maxData = HeapBudget.MaxMemoryFor(options.Heap.Bytes);
         DataReplacement replacement = DataReplacement.Of(context);
 
-        // The table may borrow a part of what is left beside the data, and beside a copy that is to replace the data.
+        // The table may borrow half of the unused capacity for data. During a restore or a full sync from a Redis, the
+        // incoming dataset (Copy) takes capacity too.
         _invalidations.SpareBytes = () =>
             (maxData - context.Budget.UsedBytes - (replacement.Copy?.UsedMemory ?? 0)) / HeapBudget.TrackingLoanDivisor;
         ApplyOptions();
@@ -36,15 +37,18 @@ internal sealed class TrackingLimit
                 QueueTrim();
         };
 
-        // If the heap fills, invalidate everything at once. One message for each key would take more memory than the
-        // table frees.
+        // If the heap fills while the table is borrowing, invalidate everything at once. One message for each key would
+        // take more memory than the table frees.
         heap.Add(() => _invalidations.IsBorrowing, _invalidations.InvalidateAll);
 
         void ApplyOptions() =>
             _invalidations.SetLimits(options.TrackingTableMaxKeys, options.Heap.Bytes / HeapBudget.TrackingDivisor);
     }
 
-    /// <summary>Called at each tick of the Raft clock, on its thread.</summary>
+    /// <summary>
+    /// Continues trimming, which takes one short step at a time, and also drops the items of clients that have left
+    /// (stale items). Called at each tick of the Raft clock, on its thread.
+    /// </summary>
     public void OnTick()
     {
         if (_invalidations.IsBorrowing || _invalidations.HasStaleItems)

@@ -2,9 +2,13 @@ using Raft.Core;
 
 namespace Redis.Server.Frontend.Cluster;
 
-/// <summary>A <see cref="ISnapshotPart"/> with a record for each member.</summary>
+/// <summary>
+/// A part of the replicated state (<see cref="ISnapshotPart"/>) that keeps a record for each member, such as its
+/// applied proposals.
+/// </summary>
 internal interface IMemberRecords
 {
+    /// <summary>Drops the records of the nodes that this configuration has removed.</summary>
     void ForgetRemoved(ClusterConfiguration members);
 }
 
@@ -21,7 +25,10 @@ internal static class EngineEntries
         public EntryId Id => new(position.Term, position.Index);
     }
 
-    /// <summary>Applies a client's request at the position and time of its log entry.</summary>
+    /// <summary>
+    /// Applies a client's request at the position and time of its log entry. Pipelined writes may share an entry, and
+    /// the ordinal is the request's index among them.
+    /// </summary>
     public static void Apply(this CommandRunner runner, in PreparedRequest request, in LogEntry entry,
         EngineClient? client, int ordinal = 0) =>
         runner.Apply(request, entry.Id.Position, entry.Time, client, ordinal);
@@ -38,6 +45,7 @@ internal static class EngineEntries
     public static void ApplyConfiguration(this CommandContext context, ClusterConfiguration configuration)
     {
         context.Observe(configuration);
+        // Older releases keep the records, and all members must have the same state.
         if (context.Version < GroupVersion.ForgottenMembers)
             return;
 

@@ -67,7 +67,10 @@ internal interface IGroupView
     /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
     bool IsUpToDateLeader { get; }
 
-    /// <summary>Whether this node leads, and a follower may have acknowledged writes not yet committed here.</summary>
+    /// <summary>
+    /// Whether this node leads, and its commit index may lag a follower's. A follower can commit entries that the
+    /// leader has synced, and reply to its clients, before the leader commits them (follower commit).
+    /// </summary>
     bool MayTrailFollower { get; }
 
     OutageStage Outage { get; }
@@ -79,8 +82,9 @@ internal interface IGroupView
     bool ForwardsRequests { get; }
 
     /// <summary>
-    /// The group version. On the leader it includes an increase that is proposed but not yet applied, because every
-    /// member applies the increase before any entry that this leader appends later.
+    /// The group version: the feature level that all members support, which a log entry raises after an upgrade. On the
+    /// leader it includes an increase that is proposed but not yet applied, because every member applies the increase
+    /// before any entry that this leader appends later.
     /// </summary>
     int Version { get; }
 
@@ -94,6 +98,7 @@ internal interface IGroupView
     /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
     long Time { get; }
 
+    /// <summary>The clock of cluster time, which is the time that entries carry.</summary>
     ClusterClock Clock { get; }
 
     /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>

@@ -12,8 +12,10 @@ internal interface INodeControl
 
     SnapshotManager Snapshots { get; }
 
+    /// <summary>Compares hashes of the members' data, to detect divergence.</summary>
     StateDigests Digests { get; }
 
+    /// <summary>Holds the node before an entry that it cannot apply, and lets an operator retry or skip it.</summary>
     EntryHolds Holds { get; }
 
     /// <summary>

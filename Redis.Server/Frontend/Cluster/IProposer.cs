@@ -14,19 +14,29 @@ internal interface IProposer
     /// <summary>Proposes an entry without forwarding it; false if this node does not lead or is overloaded.</summary>
     bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done);
 
-    /// <summary>Like <see cref="ProposeAsLeader"/>, but also on a full disk, and with the entry's id.</summary>
+    /// <summary>
+    /// Like <see cref="ProposeAsLeader"/>, but skips the check for free disk space. The result gives the reason for a
+    /// refusal, and the callback also gets the entry's term and index.
+    /// </summary>
     ProposeResult Append(byte[] payload, Action<ProposalFate, EntryId> done);
 
-    /// <summary>Proposes an entry through the leader; false if no leader is known.</summary>
+    /// <summary>
+    /// Proposes an entry on any node: a follower forwards it. Returns false if no leader is known. Forwarding needs
+    /// proposal ids, so until all members support them, only the leader can propose.
+    /// </summary>
     bool ProposeViaLeader(byte[] payload, Action<ProposalFate> done);
 
-    /// <summary>Like <see cref="ProposeViaLeader"/>, but waits for an election, ahead of later writes.</summary>
+    /// <summary>
+    /// Like <see cref="ProposeViaLeader"/>, but if no leader is known, the proposal is queued until one is elected. It
+    /// stays ahead of this node's later writes.
+    /// </summary>
     bool ProposeQueued(byte[] payload, Action<ProposalFate> done);
 }
 
 /// <summary>
-/// Calls back on the apply thread: with true once everything committed by now is applied here, or with false if no
-/// leader confirms the read index. Thread-safe.
+/// Lets server code wait until this node's state is current, as for a linearizable read. The callback runs on the apply
+/// thread. It gets true once everything committed before the call is applied here, or false if no leader confirms the
+/// read index. Thread-safe.
 /// </summary>
 internal interface IReadBarrier
 {

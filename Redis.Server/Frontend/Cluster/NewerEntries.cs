@@ -4,14 +4,15 @@ using Raft.Storage;
 namespace Redis.Server.Frontend.Cluster;
 
 /// <summary>
-/// Stops a node that was rolled back after its group had moved to a newer release. Skipping the entry that raised the
-/// version is no way out: the later writes would be replayed by the older rules, with other results.
+/// Stops a node that was downgraded after its group had moved to a newer release. Its log then has an entry that raises
+/// the group version (the feature level of all members) beyond what this release knows. Skipping that entry would not
+/// help: the later writes would be replayed by the older rules, with other results.
 /// </summary>
 internal static class NewerEntries
 {
     /// <summary>
-    /// Checks a log before Raft starts. The upgraded members refuse this node's links, so it would never learn that
-    /// the entry is committed.
+    /// Checks a log before Raft starts. A check when the entry is applied would not suffice: the upgraded members
+    /// refuse this node's connections, so it would never learn that the entry is committed.
     /// </summary>
     /// <exception cref="FilesRefusedException">The log raises the group version beyond this release.</exception>
     public static void Check(RaftLog log)
@@ -27,6 +28,7 @@ internal static class NewerEntries
     /// <exception cref="FilesRefusedException">The entry raises the group version beyond this release.</exception>
     public static void Check(long index, ReadOnlySpan<byte> payload)
     {
+        // The first byte is the kind of entry, and the second is the new version.
         if (payload is [EntryPayload.Version, > GroupVersion.Newest, ..])
             throw Refusal(index, payload[1]);
     }

@@ -22,8 +22,8 @@ internal sealed record StuckEntry(long Index, string Command, string User)
         $"cannot apply entry {Index} of its log, and waits for an operator: see INFO raft"));
 
     /// <summary>
-    /// Describes one request of an entry, or all of them. It tolerates a malformed entry, because that may be why the
-    /// entry is stuck.
+    /// Describes the request that <c>part</c> selects among the pipelined requests of an entry, or all of them. It
+    /// tolerates a malformed entry, because that may be why the entry is stuck.
     /// </summary>
     public static StuckEntry Of(in LogEntry entry, EntryPart part, CommandTable table)
     {
@@ -56,6 +56,7 @@ internal sealed record StuckEntry(long Index, string Command, string User)
     public override string ToString() =>
         string.Create(CultureInfo.InvariantCulture, $"entry {Index} (command {Command}, user {User})");
 
+    // A request's headers (its envelope) may name the user directly, or have a Caller of the form "user NAME rules…".
     private static string UserOf(Envelope envelope)
     {
         ReadOnlySpan<byte> name;

@@ -33,6 +33,8 @@ internal sealed class CommandCommands(CommandTable commands)
         new(name, arity, Flags, AclCategories.Connection, _ => From(handler))
         { AllowsPipelining = true, InScript = self => self.FromScript(handler) };
 
+    // A client sees the commands of the port that it connected to, because a port such as Sentinel's has its own table.
+    // A script (FromScript) has no connection, and sees the node's main table.
     private static LocalReplyHandler From(Handler handler) =>
         (client, args, reply) => handler(client.Commands, args, reply);
 

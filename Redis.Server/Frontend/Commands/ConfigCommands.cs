@@ -57,6 +57,7 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         for (int i = 2; i < args.Count; i += 2)
             pairs.Add((ByteText.Decode(args[i]), ByteText.Decode(args[i + 1])));
 
+        // Whether change-stream may be set depends on the group's state, so it is checked before any value is stored.
         string? refusal = pairs.Select(pair => options.Data.ChangeStream.RefusalOf(pair.Name, pair.Value, context))
             .FirstOrDefault(error => error is not null);
         if (refusal is not null)
@@ -80,10 +81,13 @@ internal sealed class ConfigCommands(ServerOptions options, CommandContext conte
         return Share(client, reply, [], mayWait); // no option has changed, but the saved values are replicated too
     }
 
-    /// <summary>Replies OK, if possible after the group has learned of the change.</summary>
+    /// <summary>
+    /// Replicates the changed options that are group-wide, and replies OK when that proposal has ended. It replies at
+    /// once if nothing is proposed, or if it may not wait, as inside EXEC.
+    /// </summary>
     private LocalResult Share(ClientConnection client, RespWriter reply, List<Option> changed, bool mayWait)
     {
-        mayWait &= nodeStatus.Held is null; // a held node applies no entries, so the wait would not end
+        mayWait &= nodeStatus.Held is null; // a held node is stuck at an entry, so the wait would not end
         bool isProposed = control.ShareOptions(changed, () =>
         {
             if (mayWait)

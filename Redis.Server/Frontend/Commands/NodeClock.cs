@@ -3,17 +3,20 @@ using Redis.Server.Frontend.Cluster;
 namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
-/// The clock of TIME outside the log: this node's wall clock, but never earlier than cluster time or than what a script
-/// has seen. A client that derives an expiry time from it thus gets no key that has expired already. Apply thread only.
+/// The clock of a plain TIME command, which this node answers without a log entry. It is the wall clock, but never
+/// earlier than cluster time, so a client that derives an expiry time from it gets no key that has expired already.
+/// Scripts get their TIME from cluster time, with generated microseconds, and this clock does not fall behind those
+/// values either. Apply thread only.
 /// </summary>
 internal sealed class NodeClock(CommandContext context, IGroupView group)
 {
-    // Next hides a shorter step back of the time. A longer one means that the clock was set, and Next follows it.
+    // If the time goes back by less than this, Next counts on from its last value. A longer step means that the clock
+    // was set, and Next follows it.
     private const long MaxStepBackMicroseconds = 1_000_000;
 
     private long _latest;
 
-    /// <summary>Unix microseconds. Each call gets a later value than the one before.</summary>
+    /// <summary>Unix microseconds. The values increase, unless the time goes back by a second or more.</summary>
     public long Next()
     {
         long clusterMilliseconds = Math.Max(group.Clock.Estimate, context.Now);
@@ -21,7 +24,8 @@ internal sealed class NodeClock(CommandContext context, IGroupView group)
         long afterLoggedScripts = context.State.ScriptClock.LatestAt(clusterMilliseconds) + 1;
         long now = Math.Max(wall, Math.Max(clusterMilliseconds * 1000, afterLoggedScripts));
 
-        // A script that ran as a read has seen a time too. It counts unless it lies ahead of cluster time.
+        // A script that runs as a read has no log entry, so ScriptClock does not record the TIME that it got. That
+        // value is a lower bound too, unless it lies ahead of cluster time.
         long seenByRead = context.Step.MicrosecondsOfLastRead;
         if (seenByRead / 1000 <= clusterMilliseconds)
             now = Math.Max(now, seenByRead);

@@ -23,7 +23,8 @@ internal sealed class ServerCommands(Scripts scripts, IGroupView group, INodeCon
         new Local("info", -1, CommandFlags.Loading | CommandFlags.Stale, AclCategories.Dangerous, self => self.Info)
         {
             InScript = self => self.InfoForScript,
-            // Monitors send a plain INFO, and need it most when commits stall.
+            // Only INFO keyspace waits until this node, even as a follower, has applied all acknowledged writes.
+            // Monitoring tools send a plain INFO, which must not wait, because they need it most when commits stall.
             NeedsAllWritesIf = static args => HasArgument(args, "keyspace"u8),
             WaitsAtFollowers = true,
         },

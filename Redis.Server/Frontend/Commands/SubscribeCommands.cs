@@ -57,8 +57,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
 
     private LocalResult OnSubscribe(ClientConnection client, byte[][] names, RespWriter reply, SubscriptionKind kind)
     {
-        // A node refuses while it is outside a cluster or held before an entry, except on a module's port (the Sentinel
-        // port).
+        // A node gets no messages while it is outside a cluster, or held (stuck at an entry that it cannot apply), so
+        // it refuses. A module's port, such as Sentinel's, has its own messages.
         if (nodeStatus.State is (NodeState.Uninitialized or NodeState.Joining or NodeState.Held)
             && client.Session.ModulePort is null)
         {
@@ -107,7 +107,8 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
 
     /// <summary>
     /// Makes the running request wait at the barrier, together with the changes of subscriptions that are pipelined
-    /// after it. Returns false if the running request subscribes to more than this node can report.
+    /// after it. The names of all this node's subscriptions must fit in one log entry, which reports them to the group.
+    /// Returns false if the running request would exceed that capacity.
     /// </summary>
     private bool TryDefer(ClientConnection client, Action<RespWriter> run)
     {
@@ -140,6 +141,9 @@ internal sealed class SubscribeCommands(CommandContext context, IGroupView group
         return hasAnyRequest;
     }
 
+    /// <summary>
+    /// Records for each name whether the client will be subscribed to it after the change (its intent).
+    /// </summary>
     private static void AddIntents(SubscriptionChange change, byte[][] names, SubscriptionKind kind, bool subscribes)
     {
         // An unsubscribe command without names covers the current subscriptions and those earlier in this change.

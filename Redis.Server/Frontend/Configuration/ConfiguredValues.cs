@@ -3,15 +3,20 @@ using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<stri
 namespace Redis.Server.Frontend.Configuration;
 
 /// <summary>
-/// The values that the configuration (file and command line) gave the group-wide options when this process last read or
-/// wrote it. If an operator edits such a value, the next restart changes it for the whole group. CONFIG REWRITE must
-/// therefore neither be mistaken for an edit, nor undo an edit that is pending until the restart.
+/// Tells an operator's edits of the configuration file from what CONFIG REWRITE writes, for the options that have one
+/// value in the whole group. An edit takes effect for the group when this node restarts, and is pending until then. A
+/// rewrite must neither undo a pending edit, nor be mistaken for one. For example, if the node started with maxmemory
+/// 1gb and the file now says 2gb, a rewrite keeps that line, although the running value is still 1gb.
 /// </summary>
 /// <param name="table">The options, just loaded.</param>
 /// <param name="reload">Reads the configuration as the next start would.</param>
 internal sealed class ConfiguredValues(OptionTable table, Func<OptionTable> reload)
 {
+    // The options that CONFIG SET has set at this node since the last rewrite.
     private readonly HashSet<Option> _setHere = [];
+
+    // By name, the values that the file and the command line gave at startup or after the last rewrite. A configured
+    // value that differs from these is a pending edit.
     private OptionValues _known = ValuesOf(table);
 
     /// <summary>The values after the last CONFIG REWRITE, without pending edits; null before the first.</summary>
@@ -30,6 +35,7 @@ internal sealed class ConfiguredValues(OptionTable table, Func<OptionTable> relo
         bool IsEdited(string name) => current.GetValueOrDefault(name) != _known.GetValueOrDefault(name);
     }
 
+    /// <summary>Called after a rewrite, so that the values that it wrote do not count as edits.</summary>
     /// <param name="edits">The result of <see cref="FindEdits"/> before the file was written.</param>
     public void OnRewritten(HashSet<Option> edits)
     {

@@ -1,16 +1,20 @@
 namespace Redis.Server.Frontend.Configuration;
 
-/// <summary>The size of a node's managed heap, from which all its memory limits follow.</summary>
+/// <summary>
+/// The size of a node's managed heap, from which all its memory limits follow. In a container, the .NET runtime limits
+/// the heap to three quarters of the memory, and the server may raise that limit at startup. Releases up to 0.6.0 do
+/// not raise it, so the original limit still matters in a group with such members.
+/// </summary>
 /// <param name="Bytes">The heap's hard limit, or else the machine's memory.</param>
 /// <param name="IsLimited">Whether there is a hard limit, as in a container.</param>
 /// <param name="EarlierBytes">
-/// The smaller heap that the runtime chose, and that releases up to 0.6.0 keep; null if the heap was not enlarged.
+/// The runtime's original limit, if the server has raised it; otherwise null.
 /// </param>
 internal sealed record NodeHeap(long Bytes, bool IsLimited, long? EarlierBytes = null)
 {
     private static NodeHeap _ofProcess = Measure();
 
-    /// <summary>What a simulated node has in place of the process's heap, on every machine.</summary>
+    /// <summary>The heap of a node in the simulator. It is fixed, so that runs do not depend on the machine.</summary>
     public static NodeHeap Simulated { get; } = new(16L << 30, IsLimited: false);
 
     /// <summary>
@@ -23,7 +27,7 @@ internal sealed record NodeHeap(long Bytes, bool IsLimited, long? EarlierBytes =
         set => _ofProcess = value;
     }
 
-    /// <summary>The heap that the runtime chose: three quarters of a container.</summary>
+    /// <summary>The runtime's original limit, whether or not the server has raised it.</summary>
     public long DefaultBytes => EarlierBytes ?? Bytes;
 
     /// <summary>Asks the runtime for the present heap.</summary>
@@ -31,8 +35,8 @@ internal sealed record NodeHeap(long Bytes, bool IsLimited, long? EarlierBytes =
         IsLimited: GC.GetConfigurationVariables().GetValueOrDefault("GCHeapHardLimit") is long and > 0);
 
     /// <summary>
-    /// The smaller heap that counts during an upgrade, while other members still run the earlier release and this
-    /// node may be rolled back to it. Null if <see cref="Bytes"/> applies.
+    /// The original limit, if the given group version means that members may still run a release up to 0.6.0, to which
+    /// this node may be rolled back. Null if <see cref="Bytes"/> applies.
     /// </summary>
     public long? EarlierBytesIn(int version) => version < GroupVersion.LargerShares ? EarlierBytes : null;
 }
