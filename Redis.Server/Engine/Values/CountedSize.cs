@@ -25,15 +25,23 @@ internal static class CountedSize
     /// <summary>A pending entry of a stream's group, in the tables of the group and its consumer.</summary>
     public const int PendingEntry = 72;
 
-    /// <summary>The objects around a value that does not fit into its key's record.</summary>
+    /// <summary>
+    /// The heap objects of a value that is too large for its key's "record", the slice of a shared array that holds a
+    /// header, the key's name and a small value.
+    /// </summary>
     public const int OutOfLine = 160;
 
-    /// <summary>A key whose value counts <paramref name="valueBytes"/>, without its table entry.</summary>
+    /// <summary>
+    /// The record of a key whose value counts <paramref name="valueBytes"/>, without its table entry.
+    /// </summary>
     public static long OfKey(int nameLength, long valueBytes) =>
-        // Rounds up to whole units.
+        // Rounds up to a multiple of 8 bytes, the unit in which records are allocated.
         (RecordHeader.Size + nameLength + valueBytes + RecordArena.Unit - 1) & -RecordArena.Unit;
 
-    /// <summary>A string. An integer counts as its digits, because a snapshot does not keep that encoding.</summary>
+    /// <summary>
+    /// A string. Up to 1,023 bytes, a record holds it as it is, and up to 8,192 with a length prefix. An integer counts
+    /// as its digits, because a snapshot does not keep that encoding.
+    /// </summary>
     public static long OfString(int length) => length switch
     {
         <= RecordHeader.MaxBytes => length,

@@ -72,9 +72,13 @@ internal sealed class ElementBlocks
     /// <summary>The bytes of freed elements whose blocks are not yet released.</summary>
     public long FreedBytes { get; private set; }
 
-    /// <summary>Whether the list of blocks is mostly vacant, and large in relation to the elements.</summary>
+    /// <summary>
+    /// Whether _blocks, which never shrinks, is worth rebuilding: most of its indexes are vacant, and there is more
+    /// than one vacant index for each KB of elements.
+    /// </summary>
     public bool IsSparse => _vacantCount > 2 + (_indexCount / 2) && _vacantCount > LiveBytes / 1024;
 
+    // The capacity that is added at a time. It follows the size of the collection, so that little stays unused.
     private int GrowthBytes => (int)Math.Clamp(LiveBytes / 16, MinGrowthBytes, MaxBlockBytes);
 
     public ReadOnlySpan<byte> KeyAt(long address)
@@ -193,6 +197,7 @@ internal sealed class ElementBlocks
     private bool IsLessFreedThanAverage(Block block) =>
         block.FreedBytes * (LiveBytes + FreedBytes) < block.Length * FreedBytes;
 
+    /// <summary>Makes space for a short element in the current block or a new one, and returns its index.</summary>
     private int SharedBlockFor(int size)
     {
         if (_current != None && _blocks[_current].Length + size <= _blocks[_current].Bytes!.Length)

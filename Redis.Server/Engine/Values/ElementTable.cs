@@ -14,12 +14,14 @@ internal struct Element<TValue>
 }
 
 /// <summary>
-/// The hash table of a large hash, set or sorted set. A key may have a text (a hash field's value) or a fixed-size
-/// value (a score). Unlike <see cref="Dict{TValue}"/>, the table has no heap object per entry.
+/// The hash table of a large hash, set or sorted set. Each key (a field or member) may have a "text" (a hash field's
+/// value) or a fixed-size value (a score). Keys and texts lie in shared byte arrays, the Blocks, so that unlike
+/// <see cref="Dict{TValue}"/>, the table has no heap object per entry.
 /// </summary>
 /// <remarks>
-/// An instance is either a live table, or a read-only view of one from Freeze. A view has no entries of
-/// its own: it reads those of the live table, which saves an entry for its views before changing it.
+/// An instance is either a live table, or a read-only view from Freeze, which lets a snapshot read the table while
+/// commands change it. Freeze copies no entries. Instead, before the live table changes an entry, it saves the old one
+/// in each view that has yet to read it. A view returns its saved entry if it has one, and otherwise the live one.
 /// </remarks>
 internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
     where TValue : unmanaged
@@ -44,14 +46,16 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
 
     public ElementBlocks Blocks { get; }
 
-    /// <summary>Whether a small table still has the list of blocks from when it was large. A copy would not.</summary>
+    /// <summary>
+    /// Whether the table has shrunk and left its list of blocks mostly vacant, so that a clone would be smaller.
+    /// </summary>
     public bool IsSparse => Count <= MaxSparseCount && Blocks.IsSparse;
 
-    /// <summary>The table's part of <see cref="RedisObject.MemoryBytes"/>, without the elements.</summary>
+    /// <summary>The size that MEMORY USAGE reports for the entries and buckets, without keys and texts.</summary>
     public long NominalBytes => TableBytesFor(TableShape.NominalEntryBytes);
 
-    // The freed bytes that Compact tolerates. A table with scores tolerates more, because its entries have a more
-    // generous counted size, and cost more to move.
+    // The bytes of removed elements that Compact may leave in the blocks. The last term allows more in a table with
+    // scores, because maxmemory already counts its entries generously, and they cost more to move.
     private long MaxFreedBytes =>
         AlwaysToleratedBytes + (Blocks.LiveBytes / 6) + ((long)Count * Unsafe.SizeOf<TValue>());
 
@@ -115,6 +119,7 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         Blocks.ReleaseEmptied();
         while (Blocks.FreedBytes > MaxFreedBytes)
         {
+            // Choose a block with many freed bytes, and move its live elements out, so that it can be released.
             (long start, long end) = Blocks.BeginEvacuation();
             for (long at = start; at < end; at += Blocks.SizeAt(at))
             {
@@ -203,6 +208,8 @@ internal sealed class ElementTable<TValue> : HashTable<Element<TValue>>
         private readonly int _count = table.Count;
         private readonly Dictionary<int, Element<TValue>>?[] _saved =
             new Dictionary<int, Element<TValue>>?[(table.Count >> GroupBits) + 1];
+
+        // Only in a searchable view: the original indexes of keys that the live table may have moved or removed.
         private readonly Dict<int>? _indexOfSavedKey = isSearchable ? new Dict<int>() : null;
         private int _readCount;
 

@@ -1,6 +1,9 @@
 namespace Redis.Server.Engine.Values;
 
-/// <summary>The keys that maxmemory-policy may evict. This half of a policy is replicated.</summary>
+/// <summary>
+/// Which keys may be evicted: the first half of a maxmemory-policy, such as "volatile" in volatile-lru. It is
+/// replicated state.
+/// </summary>
 internal enum EvictionScope
 {
     None,
@@ -10,7 +13,10 @@ internal enum EvictionScope
     AllKeys,
 }
 
-/// <summary>Which of those keys go first. This half only advises the leader.</summary>
+/// <summary>
+/// Which of those keys go first: the second half, such as "lru". It only guides the leader, which chooses keys and
+/// proposes their removal.
+/// </summary>
 internal enum EvictionOrder
 {
     /// <summary>Least recently used.</summary>

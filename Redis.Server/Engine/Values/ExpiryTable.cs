@@ -10,7 +10,7 @@ internal sealed class ExpiryTable
     private readonly ScoreTree _order;
     private Action<long, long>? _relocate;
 
-    // The soonest expiry of a frozen view, whose tree is empty.
+    // Set only in the read-only view that Freeze makes for a snapshot. Its _order is empty, and cannot give Earliest.
     private long? _frozenEarliest;
 
     public ExpiryTable()
@@ -32,12 +32,14 @@ internal sealed class ExpiryTable
     /// <summary>The name that expires soonest.</summary>
     public ReadOnlySpan<byte> EarliestName => _order.Seek(0).Member;
 
-    /// <summary>An estimate, which assumes 40 bytes for each name.</summary>
+    /// <summary>The size that MEMORY USAGE reports, which assumes 40 bytes for each name.</summary>
     public long MemoryBytes => _times.NominalBytes + _order.MemoryBytes + Count * 40L;
 
+    /// <summary>The size that counts towards maxmemory.</summary>
     public long CountedBytes =>
         CountedSize.OrderedTable + _times.Blocks.LiveBytes + ((long)Count * CountedSize.OrderedEntry);
 
+    /// <summary>Whether the table has shrunk so far that a clone would need much less memory.</summary>
     public bool IsSparse => _times.IsSparse;
 
     /// <summary>Returns the name at an index. The order is arbitrary.</summary>
@@ -96,7 +98,7 @@ internal sealed class ExpiryTable
     /// <summary>Returns a view of the present times, readable by name and by index, but not in time order.</summary>
     public ExpiryTable Freeze() => new(_times.Freeze(isSearchable: true)) { _frozenEarliest = Earliest };
 
-    /// <summary>Tells a frozen view that it will not be read again.</summary>
+    /// <summary>Ends the use of a view from Freeze, so that the live table stops saving old entries for it.</summary>
     public void MarkRead() => _times.MarkRead(Count);
 
     public void TrimExcess() => _times.TrimExcess();

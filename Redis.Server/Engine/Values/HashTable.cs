@@ -28,8 +28,9 @@ internal abstract class HashTable<TItem>
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
 
-    // Chunks really grow by GrowthStep. MEMORY USAGE reports a "nominal" size instead, as if a single chunk grew by
-    // doubling, to this capacity, and as if several chunks all had their full size.
+    // The capacity that MEMORY USAGE assumes for a table with one chunk. It doubles (4, 8, 16, ...), whereas the real
+    // array grows by GrowthStep. Several chunks count at their full size. This "nominal" size is independent of the
+    // real one, because scripts in old log entries must get the same result whenever they are replayed.
     private int _nominalCapacity;
 
     private int[] _buckets = new int[MinBuckets];
@@ -204,8 +205,8 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>
-    /// A small hash may be stored without its table, keeping only the array sizes (its shape) for MEMORY USAGE. This
-    /// gives a rebuilt table those sizes.
+    /// Sets the nominal capacity, the number of buckets and the progress of a rehash. A small Redis hash has no table,
+    /// and only tracks these numbers (its "shape"). When it gets a table, this keeps its MEMORY USAGE unchanged.
     /// </summary>
     public void Reshape(TableShape shape)
     {
@@ -262,7 +263,10 @@ internal abstract class HashTable<TItem>
         return NextCursor(cursor, mask);
     }
 
-    /// <summary>Like <see cref="Scan"/>, but over the actual buckets, as release 0.1.0 of this server does.</summary>
+    /// <summary>
+    /// Like <see cref="Scan"/>, but over the actual buckets. It serves scripts in log entries of release 0.1.0, which
+    /// must get that release's cursors.
+    /// </summary>
     public ulong ScanBuckets(ulong cursor, List<int> found)
     {
         int[] small = _buckets, large = _buckets;
@@ -352,8 +356,8 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>
-    /// Collects the entries of a virtual bucket under <paramref name="mask"/>. They may be spread over several actual
-    /// buckets, or share one with other entries.
+    /// Collects the entries of a virtual bucket: those whose hash, under <paramref name="mask"/>, equals its number.
+    /// For example, virtual bucket 5 of 8 consists of the actual buckets 5 and 13 of 16, or is a part of bucket 1 of 4.
     /// </summary>
     private void CollectVirtualBucket(int[] buckets, ulong bucket, ulong mask, List<int> found)
     {
@@ -416,6 +420,7 @@ internal abstract class HashTable<TItem>
         Migrate(_newBuckets.Length > _buckets.Length ? TableShape.GrowingStep : TableShape.ShrinkingStep);
     }
 
+    /// <summary>Moves the entries of up to this many old buckets, and ends the rehash after the last one.</summary>
     private void Migrate(int buckets)
     {
         if (_newBuckets == null)

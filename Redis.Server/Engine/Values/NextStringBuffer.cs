@@ -1,11 +1,14 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// A larger buffer that is prepared for a long, growing string whose own buffer is nearly full. Page faults make a copy
-/// into fresh memory several times slower, and all clients wait for that copy. So each of the last writes before the
-/// move touches some pages of the new buffer.
+/// Shortens the pause when a string of many megabytes outgrows its buffer, as with repeated APPENDs. All clients wait
+/// while it is copied to a larger buffer, and page faults make a copy into fresh memory several times slower. So the
+/// larger buffer is allocated early, and each write takes a few of those faults by touching some pages (OnGrowing). The
+/// write that no longer fits then gets the prepared buffer (TakeFor).
 /// </summary>
-/// <remarks>The whole node has one such buffer. No reply depends on it, so the node may drop it at any time.</remarks>
+/// <remarks>
+/// The whole node has one such buffer. No reply depends on it, so the node may drop it at any time.
+/// </remarks>
 internal sealed class NextStringBuffer
 {
     /// <summary>A shorter string moves within a few milliseconds anyway.</summary>
@@ -14,7 +17,7 @@ internal sealed class NextStringBuffer
     // The buffer is prepared while the last 1/32 of the old one fills up.
     private const int LastShare = 32;
 
-    // The whole buffer, which is an eighth longer than the old one, must be touched during that time.
+    // The new buffer is 9/8 of the old one, and must be touched while the string grows by 1/32: 36 bytes for each.
     private const int TouchedBytesPerAddedByte = LastShare + (LastShare / 8);
 
     private const int PageBytes = 4096;
@@ -22,11 +25,13 @@ internal sealed class NextStringBuffer
 
     private volatile byte[]? _buffer;
     private volatile int _idleTicks;
+
+    // The offset in _buffer up to which all pages have been touched.
     private long _touched;
 
     public bool IsHeld => _buffer is not null;
 
-    /// <summary>Called when a string grows within its buffer.</summary>
+    /// <summary>Called when a string grows within its buffer. If that is nearly full, prepares the next one.</summary>
     /// <param name="length">The string's new length.</param>
     /// <param name="growth">The bytes that it grows by.</param>
     /// <param name="capacity">The length of its buffer.</param>

@@ -16,11 +16,12 @@ internal readonly ref struct PackedValue(RecordKind kind, ReadOnlySpan<byte> byt
 
     public ReadOnlySpan<byte> Bytes { get; } = bytes;
 
-    /// <summary>Extra encoding information, whose meaning depends on the kind.</summary>
+    /// <summary>For a string, whether its encoding is raw. For a list, its encoded list-max-listpack-size.</summary>
     public byte Tag { get; } = tag;
 
     /// <summary>
-    /// Extra information of a "long" kind (LongText or FlatHash), which has no tag. It is stored before the bytes.
+    /// Stored before the bytes, in place of a tag, by the two "long" kinds, which may exceed 1,023 bytes. For LongText,
+    /// it is the string's length. For FlatHash (a hash table kept as a listpack), it holds the sizes for MEMORY USAGE.
     /// </summary>
     public long Prefix { get; init; }
 

@@ -5,11 +5,18 @@ using System.Runtime.InteropServices;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// Allocates records (a key's name and its small value) in large blocks. Compared with separate arrays, this saves 24
-/// bytes per record and reduces garbage collection time. Freed space is kept in free lists by size. Once more than an
-/// eighth of the arena is free, larger free ranges are split for smaller records. The remaining fragmentation is
-/// removed by evacuation: all live records are moved to new blocks (<see cref="BeginEvacuation"/>).
+/// Allocates records (a key's name and its small value) in large byte arrays, called blocks. Compared with separate
+/// arrays, this saves 24 bytes per record and reduces garbage collection time.
 /// </summary>
+/// <remarks>
+/// Free only queues a record, because the running command may still read it. Recycle then puts its space into the free
+/// list for its size. Once more than an eighth of the arena is free, larger free ranges are split for smaller records.
+/// <para>
+/// "Evacuation" removes the remaining fragmentation, by moving all live records to new blocks. The owner calls
+/// <see cref="BeginEvacuation"/>, and then repeats three steps between log entries while IsEvacuating: it calls
+/// TryGetNextToEvacuate, calls TryMove, and points the record's key to the new address.
+/// </para>
+/// </remarks>
 internal sealed class RecordArena
 {
     /// <summary>The allocation unit in bytes. Record addresses and sizes are expressed in these units.</summary>
@@ -77,10 +84,10 @@ internal sealed class RecordArena
     /// <summary>The allocated bytes that hold no record. May be read from any thread.</summary>
     public long SpareBytes => (_totalUnits * Unit) - UsedBytes;
 
-    /// <summary>Whether enough is free to start an evacuation on any node.</summary>
+    /// <summary>Whether an evacuation should start, because over a fifth of the arena is free.</summary>
     public bool IsFragmented => IsLoose && _freeUnits > _totalUnits / 5;
 
-    /// <summary>Like IsFragmented, but with the lower threshold for a node that is short of memory.</summary>
+    /// <summary>Whether an evacuation should start if memory is short, because over a tenth is free.</summary>
     public bool IsLoose => _freeUnits > DefragmentThresholdUnits && _freeUnits > _totalUnits / 10 && !IsEvacuating;
 
     /// <summary>Whether an evacuation is in progress.</summary>

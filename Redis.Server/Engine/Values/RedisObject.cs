@@ -25,12 +25,15 @@ internal abstract class RedisObject
     public virtual int FreeEffort => Encoding is "listpack" or "listpackex" or "intset" ? 1 : Count;
 
     /// <summary>
-    /// The nominal size of this value, which MEMORY USAGE reports. Scripts in the logs of release 0.2.0 compute it on
-    /// each node, so it must not change with the way in which a value is stored. It must be cheap to read.
+    /// The size that MEMORY USAGE reports. It must be cheap to read. Its formula must stay the same even if the real
+    /// layout changes, because scripts in the logs of release 0.2.0 compute it on each node, and may store it.
     /// </summary>
     public abstract long MemoryBytes { get; }
 
-    /// <summary>The value's <see cref="CountedSize"/>. It must be cheap to read.</summary>
+    /// <summary>
+    /// The size that counts towards maxmemory, which is equal on all nodes (<see cref="CountedSize"/>). It must be
+    /// cheap to read.
+    /// </summary>
     public abstract long CountedBytes { get; }
 
     /// <summary>
@@ -77,8 +80,8 @@ internal abstract class RedisObject
     public abstract RedisObject Freeze();
 
     /// <summary>
-    /// Adds the contents to <paramref name="digest"/>. The result does not depend on the encoding, nor on the element
-    /// order of an unordered type, so two values with the same content have the same digest.
+    /// Adds the contents to <paramref name="digest"/> all at once. The result depends neither on the encoding nor on
+    /// the element order of an unordered type. It need not equal the result of AddToDigestInSteps.
     /// </summary>
     public abstract void AddTo(ref Digest digest);
 

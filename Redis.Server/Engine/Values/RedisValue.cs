@@ -7,17 +7,20 @@ namespace Redis.Server.Engine.Values;
 /// <remarks>
 /// <see cref="Store.KeyTable"/> packs a key and its small value into a record: a slice of a large shared array (a
 /// block). The bytes of a string lie in one of three places:
-/// <list type="bullet">
-/// <item>in a short record, which has no spare capacity;</item>
-/// <item>in a long record, which may have spare capacity, but cannot store the raw flag;</item>
-/// <item>in a buffer of their own, of any length.</item>
-/// </list>
-/// For a string in a record, this struct is only a view, valid while the current log entry is applied.
+/// <code>
+/// place          RecordKind   length                spare capacity   raw flag
+/// short record   Text         up to 1,023 bytes     no               possible
+/// long record    LongText     1,024 to 8,192 bytes  possible         no
+/// own buffer     -            any                   possible         possible
+/// </code>
+/// The raw flag marks a string that a command such as APPEND has modified in place. As in Redis, OBJECT ENCODING then
+/// reports "raw" at any length. For a string in a record, this struct is only a view, valid while the current log entry
+/// is applied.
 /// </remarks>
 internal readonly struct RedisValue
 {
-    // For an integer, _bits is the value. For bytes, bits 0-31 hold the length, and bit 32 forces Redis's raw encoding.
-    // For bytes in a record, bits 33-50 hold their offset in the block, which is never 0, and the rest the spare bytes.
+    // For an integer, _bits is the value. For bytes, bits 0-31 hold the length, and bit 32 the raw flag. In a record,
+    // bits 33-50 hold the offset in the block, which is never 0, and bits 51-63 the number of spare bytes.
     private const long RawFlag = 1L << 32;
     private const int OffsetShift = 33;
     private const int SpareShift = 51;
@@ -91,8 +94,8 @@ internal readonly struct RedisValue
             ? FromInteger(PackedValue.ReadInteger(packed.Bytes)) : FromBytes(packed.Bytes);
 
     /// <summary>
-    /// Returns the value's encoding for a record. The caller checks whether it fits one. A long mutable string becomes
-    /// an oversized Text, which never fits, so that it keeps its buffer and its raw flag.
+    /// Returns the value's encoding for a record; the caller must check FitsRecord. A long string with the raw flag
+    /// would lose that flag in a record. It is therefore returned as Text, for which it is too long to pass that check.
     /// </summary>
     /// <param name="scratch">A buffer for a packed integer.</param>
     public PackedValue Pack(Span<byte> scratch) => _data switch
@@ -112,7 +115,8 @@ internal readonly struct RedisValue
     private bool HasOwnBuffer => _data is byte[] && !IsInRecord;
 
     /// <summary>
-    /// Whether the value can be modified through this reference: a collection, or a raw string with its own buffer.
+    /// Whether a command may go on modifying the value in place after storing it, so that it must not be copied into a
+    /// record yet. That is true of a collection, and of a raw string with its own buffer.
     /// </summary>
     public bool IsMutable => _data is RedisObject || (HasOwnBuffer && HasRawFlag);
 
@@ -223,8 +227,8 @@ internal readonly struct RedisValue
     }
 
     /// <summary>
-    /// Whether another string can reuse this string's buffer or long record: it must fit, and leave at most about its
-    /// length / <paramref name="slackDivisor"/> unused. The new string arrives as Text, whatever its length.
+    /// Whether SET can overwrite this string's own buffer or long record with a new string, which is passed as Text at
+    /// any length. It must fit and waste little: about an eighth of its length if <paramref name="slackDivisor"/> is 8.
     /// </summary>
     public bool CanHold(PackedValue other, int slackDivisor)
     {
@@ -263,7 +267,8 @@ internal readonly struct RedisValue
 
     /// <summary>
     /// Returns this string resized, with the raw encoding. New bytes are zero. A buffer that has to grow gets the size
-    /// from <see cref="CapacityFor"/>, or with growsAsRedis the size that Redis would give it.
+    /// from <see cref="CapacityFor"/>. Log entries before GroupVersion.AgreedLocalReplies pass growsAsRedis to get
+    /// Redis's size instead, because their scripts may have stored the resulting MEMORY USAGE.
     /// </summary>
     public RedisValue Resize(int length, bool growsAsRedis = false)
     {

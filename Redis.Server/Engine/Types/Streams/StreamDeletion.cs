@@ -4,8 +4,9 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>
-/// Deletes stream entries according to a <see cref="StreamReferences"/> policy. It reports the changes to
-/// <c>context.Step.Effects</c>, which propagates them to Redis replicas if there are any.
+/// Deletes stream entries that may still be pending in consumer groups. KEEPREF leaves them in the pending lists,
+/// DELREF removes them there too, and ACKED deletes only entries that all groups have read and acknowledged. Changes
+/// are reported to <c>context.Step.Effects</c>, which propagates them to Redis replicas if there are any.
 /// </summary>
 internal static class StreamDeletion
 {
@@ -26,7 +27,8 @@ internal static class StreamDeletion
         List<StreamId> removed = [];
         long count = stream.Trim(rule, removed);
 
-        // Replicas repeat a trim by the stream's new length. ACKED can leave gaps, so its deletions are reported too.
+        // Redis replicas get a trim as the stream's new length, which removes only the oldest entries. So also report
+        // DELREF's changes to the pending lists, and each deletion of ACKED, which may have skipped older entries.
         foreach (StreamId id in removed)
         {
             if (rule.References == StreamReferences.Delete)

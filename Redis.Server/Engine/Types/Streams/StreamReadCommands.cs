@@ -8,6 +8,8 @@ namespace Redis.Server.Engine.Types;
 internal static class StreamReadCommands
 {
     // "limit: 2" means that only the first half of the arguments after STREAMS are keys. The others are their ids.
+    // PopsIf protects the reply of XREADGROUP in an outage like that of LPOP, because a retry would get other entries.
+    // EffectForm.None means that StreamDelivery reports each change for Redis replicas, in place of the command.
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("xread", -4, CommandFlags.ReadOnly | CommandFlags.Blocking | CommandFlags.MovableKeys, AclCategories.Stream,
@@ -167,8 +169,8 @@ internal static class StreamReadCommands
     }
 
     /// <summary>
-    /// Parses XREADGROUP's id: ">" for new entries, or an id to read the consumer's history after. Returns false after
-    /// replying with an error.
+    /// Parses XREADGROUP's id. ">" asks for new entries. An explicit id asks for the consumer's "history": its pending
+    /// entries after that id. Returns false after replying with an error.
     /// </summary>
     private static bool TryParseGroupReadId(CommandContext context, ReadOnlySpan<byte> text, out StreamId after,
         out bool isHistory)

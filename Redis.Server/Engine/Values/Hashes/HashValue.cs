@@ -3,20 +3,19 @@ using Redis.Server.Engine.Formats;
 
 namespace Redis.Server.Engine.Values;
 
-/// <summary>
-/// A hash. An expired field appears absent until a write or active expiry removes it.
-/// </summary>
+/// <summary>A Redis hash. An expired field appears absent until a write or active expiry removes it.</summary>
 /// <remarks>
-/// A hash has one of three forms. Commands cannot tell the last two apart: both have Redis's encoding "hashtable",
-/// from which a hash never returns.
-/// <list type="number">
-/// <item>Listpack: _pack holds alternating fields and values, as in Redis.</item>
-/// <item>
-/// Flat: _pack holds them as strings, in the order that a table would have, and _shape is set. Unlike a table, this
-/// fits in the key's record, the slice of a shared block that holds a key and its small value.
-/// </item>
-/// <item>Table: _table holds them.</item>
-/// </list>
+/// A hash has one of three forms, and moves down this list as it grows. It never returns to the first. In _pack,
+/// fields and values alternate.
+/// <code>
+/// form       stored in           OBJECT ENCODING   used
+/// listpack   _pack               listpack(ex)      within the hash-max-listpack limits, as in Redis
+/// flat       _pack, and _shape   hashtable         beyond them, up to 64 fields and 8 KB, without expiries
+/// table      _table              hashtable         otherwise
+/// </code>
+/// The flat form saves memory when, for example, three fields have values of 100 bytes. It is still a listpack, so it
+/// fits in the key's "record", the slice of a shared array that holds a key and its small value. But commands must not
+/// be able to tell it from a table, so it imitates a table's order of fields and its MEMORY USAGE.
 /// </remarks>
 internal sealed class HashValue : RedisObject
 {
@@ -34,7 +33,8 @@ internal sealed class HashValue : RedisObject
     // The size that MEMORY USAGE reports for the elements of a flat hash or a table: an array for each field and value.
     private long _elementBytes;
 
-    // For a flat hash, the array sizes that its table would have, which MEMORY USAGE also counts.
+    // For a flat hash, the numbers of entry slots and buckets that a real table would have after the same changes.
+    // MEMORY USAGE counts them. In the other forms, all are 0.
     private TableShape _shape;
 
     public HashValue()
@@ -95,6 +95,7 @@ internal sealed class HashValue : RedisObject
 
     private bool IsFlat => _shape.Buckets != 0;
 
+    // Whether CountedBytes uses the formula for a flat hash. Unlike IsFlat, this depends only on the contents.
     private bool CountsAsFlat =>
         _expiry == null && Count <= MaxFlatFields && PaddedTextBytes <= RecordHeader.MaxLongBytes;
 
@@ -401,6 +402,7 @@ internal sealed class HashValue : RedisObject
         return name.Length + length;
     }
 
+    /// <summary>Whether the table is so small that Clone, which adds all fields anew, returns a flat hash.</summary>
     private bool WouldCloneAsFlat(ElementTable<byte> table)
     {
         const int maxExtraBytesPerField = 6; // in a listpack, compared with the table's blocks
@@ -408,7 +410,10 @@ internal sealed class HashValue : RedisObject
             && FlatHeaderBytes + table.Blocks.LiveBytes + (maxExtraBytesPerField * Count) <= RecordHeader.MaxLongBytes;
     }
 
-    /// <summary>A flat hash stores digits as strings, whereas a listpack hash stores them as integers.</summary>
+    /// <summary>
+    /// Returns a field's position in _pack, or ListPack.None; "skip: 1" skips the values. A name such as "12" is stored
+    /// as a string in the flat form, but as an integer in the listpack form.
+    /// </summary>
     private int Find(ReadOnlySpan<byte> field) =>
         _pack.Find(IsFlat ? PackedElement.FromBytes(field) : PackedElement.FromText(field), _pack.First, skip: 1);
 
@@ -453,7 +458,9 @@ internal sealed class HashValue : RedisObject
         return position == ListPack.None;
     }
 
-    /// <summary>Unlike <see cref="ListPack.Append"/>, this keeps the capacity that was reserved.</summary>
+    /// <summary>
+    /// Appends a field or value as a string. <see cref="ListPack.Append"/> would not keep the reserved capacity.
+    /// </summary>
     private void AppendFlat(ReadOnlySpan<byte> text)
     {
         int size = ListPackCodec.SizeOfBytes(text.Length);

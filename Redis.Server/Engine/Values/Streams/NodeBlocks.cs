@@ -3,10 +3,19 @@ using Redis.Server.Engine.Formats;
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// Allocates the nodes (listpacks of entries) of a large stream as adjacent slices of large arrays, called blocks.
-/// Compared with one array per node, this wastes no space after a full node, and gives the garbage collector fewer
-/// objects to move. A stream that is trimmed as it grows also reuses its blocks.
+/// Provides the memory for the nodes (listpacks of entries) of one Redis stream. A large stream gets adjacent slices of
+/// large arrays, called blocks. Compared with one array per node, this wastes no space after a full node, and gives the
+/// garbage collector fewer objects to move.
 /// </summary>
+/// <remarks>
+/// AllocateNode reserves a generous slice at the end of the current block. When the node is full, SealNode shrinks the
+/// slice, and the next node begins right after it:
+/// <code>
+/// | gap of a removed node | sealed node | sealed node | last node, still growing | free |
+/// </code>
+/// Gaps are never filled. Instead, the remaining nodes of a block with many gaps are copied to arrays of their own, so
+/// that the whole block can be dropped or reused. In all methods, streamBytes is the size of all the stream's nodes.
+/// </remarks>
 internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 {
     // The default of stream-node-max-bytes, and the space reserved for a node. The reserved space is larger because a
@@ -23,7 +32,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     // A block is no larger than the stream's size divided by this number, which bounds the unused space.
     private const int MinBlockCount = 8;
 
-    // The two minimums with SavesMemory.
+    // These replace MinBlockSize and MinBlockCount while SavesMemory is set. A stream then uses blocks from a size of
+    // 2 MB on (32 times 64 KB), instead of 128 KB (8 times 16 KB).
     private const int SavingMinBlockSize = 64 * 1024;
     private const int SavingMinBlockCount = 32;
 
@@ -38,14 +48,14 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     private byte[]? _spareNode;
 
     /// <summary>
-    /// Whether blocks are not used, and a new node reuses the array of the last removed node. This is for the stream of
-    /// changes, which is trimmed as it grows, and then allocates no arrays for nodes at any length.
+    /// Whether a new node takes the array of the last removed node, instead of a slice. It is set for the server's
+    /// stream of key changes, which loses old nodes as fast as it gains new ones, and so needs no new arrays.
     /// </summary>
     public bool ReusesNodes { get; set; }
 
     /// <summary>
-    /// Whether less space is reserved ahead. It is off under old group versions, because it changes MEMORY USAGE, whose
-    /// result their scripts may store.
+    /// Whether blocks are a smaller share of the stream, and a small stream's nodes grow on demand. The stream sets it
+    /// from GroupVersion.MemoryBudget on. Older log entries must keep their MEMORY USAGE, which scripts may store.
     /// </summary>
     public bool SavesMemory { get; set; }
 
@@ -122,7 +132,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         return new NodeBlocks(copy) { UnusedBytes = UnusedBytes };
     }
 
-    /// <summary>Called before a node is removed or copied to an array of its own.</summary>
+    /// <summary>Counts a node's slice as a gap, when the node is removed or about to get its own array.</summary>
     public void OnNodeLeaving(in StreamNode node) => UnusedBytes += node.Pack.IsSlice ? node.Pack.Capacity : 0;
 
     /// <summary>
@@ -180,6 +190,9 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
     private bool MayBeSharedWithCopy(in StreamNode node) => !node.IsUnshared(nodes.Generation);
 
+    /// <summary>
+    /// Moves the other nodes out of a removed node's block if few remain, and returns the change in their memory size.
+    /// </summary>
     private long VacateBlockIfNearlyEmpty(StreamId id, in StreamNode removed, long streamBytes)
     {
         // Find the removed node's neighbors that lie in the same block, from first up to end.
@@ -206,6 +219,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (_currentBlock == block)
             _currentBlock = null;
 
+        // Reuse overwrites the block, so neither a copy of the stream nor a more distant node may still lie in it.
         bool isUnreferenced = !MayBeSharedWithCopy(removed) && IsBlockBoundary(before) && IsBlockBoundary(end);
         if (isUnreferenced && AllowsSpareBlock(streamBytes))
             _spareBlock = block;

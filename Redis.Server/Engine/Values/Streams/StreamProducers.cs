@@ -1,9 +1,9 @@
 namespace Redis.Server.Engine.Values;
 
 /// <summary>
-/// The idempotency ids of recently added entries, which deduplicate XADD with IDMP. An id is kept for
-/// <see cref="Duration"/> seconds from its entry's timestamp, and each producer keeps at most <see cref="MaxSize"/>
-/// ids.
+/// Makes "XADD key IDMP producer id ..." safe to retry. It remembers which stream entry was added for each recent pair
+/// of a producer's name and an idempotency id, so that a retry gets that entry instead of adding another. An id is kept
+/// for <see cref="Duration"/> seconds from its entry's timestamp, and at most <see cref="MaxSize"/> per producer.
 /// </summary>
 internal sealed class StreamProducers
 {
@@ -20,6 +20,8 @@ internal sealed class StreamProducers
 
     // An index of _records by producer name. It is built on first use, so a copy made for a snapshot never builds it.
     private Dict<Producer>? _producers;
+
+    // What AddMemory has added to _memory. A copy adds the same amounts to the counter of its own stream.
     private long _bytes;
     private long _countedBytes;
 

@@ -33,6 +33,8 @@ internal sealed class StreamValue : RedisObject
     private readonly NodeBlocks _blocks;
     private readonly NameTable<StreamGroup> _groups;
     private int _count;
+
+    // The nodes' share of MemoryBytes, by their capacity, and of CountedBytes, by the bytes in use.
     private long _nodeBytes;
     private long _countedNodeBytes;
 
@@ -191,9 +193,8 @@ internal sealed class StreamValue : RedisObject
     }
 
     /// <summary>
-    /// Trims the oldest entries, adds their ids to <paramref name="removed"/>, and returns how many were trimmed. With
-    /// ACKED (trim only what all groups have acknowledged), the caller must pass an empty list. Otherwise it is
-    /// optional.
+    /// Trims the oldest entries, and returns their number. Their ids are added to <paramref name="removed"/>, if given.
+    /// A rule with ACKED (trim only what all groups have acknowledged) requires that list, and it must be empty.
     /// </summary>
     public long Trim(in StreamTrim rule, List<StreamId>? removed = null)
     {
@@ -276,9 +277,15 @@ internal sealed class StreamValue : RedisObject
 
     /// <summary>
     /// Returns how many entries were ever added up to and including this id, which is the entries-read of a group at
-    /// that id; -1 if it is unknown. For example, after 10 entries are added and 3 trimmed, it is 3 below FirstId, 4 at
-    /// FirstId, 10 at LastId, and unknown between those two.
+    /// that id; -1 if it is unknown.
     /// </summary>
+    /// <remarks>
+    /// For example, after the ids 1 to 10 are added and the first three are trimmed:
+    /// <code>
+    /// id       1 to 3   4 (FirstId)   5 to 9   10 (LastId)
+    /// result   3        4             -1       10
+    /// </code>
+    /// </remarks>
     public long EntriesReadAt(StreamId id)
     {
         if (EntriesAdded == 0)
@@ -308,7 +315,7 @@ internal sealed class StreamValue : RedisObject
             return _count;
         bool isCountExact = group.EntriesRead != StreamGroup.UnknownCount && !HasDeletedFrom(group.LastDeliveredId);
         long read = isCountExact ? group.EntriesRead : EntriesReadAt(group.LastDeliveredId);
-        // XSETID can lower the count of added entries below what the group has read.
+        // XSETID can lower EntriesAdded below what the group has read. Older versions then return a negative lag.
         if (read > EntriesAdded && groupVersion >= GroupVersion.Redis88Details)
             return group.LastDeliveredId >= LastId ? 0 : StreamGroup.UnknownCount;
         return read == StreamGroup.UnknownCount ? StreamGroup.UnknownCount : EntriesAdded - read;
