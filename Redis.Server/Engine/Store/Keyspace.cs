@@ -4,16 +4,29 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// The keys of one database, as a deterministic state machine whose time is cluster time (<see cref="Databases.Now"/>,
-/// the leader's timestamp in the current log entry). Reads never change replicated state: an expired key appears
-/// absent, but stays until a log entry removes it. Every modification goes through
-/// BeforeModify, so that a snapshot or digest in progress sees the old value first. Expiry is judged by
-/// Databases.ExpiryCutoff, which is cluster time, except that nothing expires for the commands of an upstream Redis.
+/// The keys, values and expiry times of one database. Only log entries change them, so all nodes agree. To a read, an
+/// expired key appears absent, but it stays until a log entry removes it.
 /// </summary>
 /// <remarks>
-/// A key's index is its place in the KeyTable. Its ExpirySlot is its place in the heap of expiries, or 0
-/// if it has no expiry. A small value is packed into one record with its key. Large values, streams and hashes with
-/// expiring fields are always "out of line", so code that looks only for these uses OutOfLineValueAt.
+/// A write calls FindForWrite, Set or Remove, which let a snapshot or digest in progress see the old value first
+/// (BeforeModify). The command must then call SignalModified itself, for WATCH and client tracking. After each log
+/// entry, Databases calls RepackModified and then EndEntry.
+/// <para>
+/// A key's index is its position in the KeyTable. Its ExpirySlot is its position in the heap of expiries, or 0 if it
+/// has no expiry. Its usage is the time of its last access, or its LFU counter, and is local to this node.
+/// </para>
+/// <para>
+/// A small value is packed with its key into a "record", a slice of a shared block of memory. Large values, streams and
+/// hashes with expiring fields are separate objects. Code that looks only for these uses OutOfLineValueAt.
+/// </para>
+/// <para>
+/// Expiry involves three times, which are properties of Databases:
+/// </para>
+/// <code>
+/// Now            cluster time: the leader's timestamp in the current or last log entry
+/// ExpiryCutoff   keys that expire earlier are absent; Now, but long.MinValue for a command of an upstream Redis
+/// LeaderClock    the leader's present time during the first run of a read, otherwise 0; see CheckExpired
+/// </code>
 /// </remarks>
 internal sealed class Keyspace : IFieldExpiryObserver
 {
@@ -63,7 +76,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     /// <summary>The <see cref="CountedSize"/> of all keys, values and tables.</summary>
     public long UsedMemory => _keys.DataBytes + TableBytes;
 
-    /// <summary>An estimate of the memory that EndEntry would free.</summary>
+    /// <summary>An estimate of the memory that RepackModified and EndEntry would free.</summary>
     public long GarbageBytes => _keys.GarbageBytes;
 
     /// <summary>The index of keys by hash slot; null unless <see cref="IndexSlots"/> has enabled it.</summary>
@@ -147,8 +160,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     }
 
     /// <summary>
-    /// Like <see cref="Find"/>, but without counting a hit or miss or updating the access time (OBJECT, TYPE, SCAN,
-    /// DEBUG).
+    /// Like <see cref="Find"/>, but without counting a hit or miss or updating the key's usage (OBJECT, TYPE, SCAN,
+    /// DEBUG). It can still cause the current read to be repeated: see CheckExpired.
     /// </summary>
     public RedisValue Peek(ReadOnlySpan<byte> key)
     {
@@ -618,8 +631,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void Defragment(int bytes) => _keys.Defragment(bytes);
 
     /// <summary>
-    /// The first phase of finishing a log entry: packs the small values that the entry modified back into their compact
-    /// form.
+    /// The first phase of finishing a log entry: packs the small values that the entry modified back into records. With
+    /// <c>shrinks</c>, values also give back their unused capacity.
     /// </summary>
     public void RepackModified(bool shrinks) => _keys.RepackModified(shrinks);
 
@@ -627,7 +640,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     public void MeasureModified() => _keys.MeasureModified();
 
     /// <summary>
-    /// The second phase of finishing a log entry. Values that were looked up earlier must not be used afterwards.
+    /// The second phase of finishing a log entry: makes the memory of replaced and removed records reusable. Values
+    /// that were looked up earlier must not be used afterwards.
     /// </summary>
     public void EndEntry()
     {
@@ -747,6 +761,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private void Touch(ref KeyEntry entry, int index, bool isWrite)
     {
+        // Databases.Usage is null unless the eviction policy needs more than the time of the last access.
         if (_databases.Usage is { } usage)
             entry.Usage = usage.OnAccess(entry.Usage, Number, _keys.HashAt(index), isWrite);
         else
@@ -783,6 +798,8 @@ internal sealed class Keyspace : IFieldExpiryObserver
     {
         if (_keys.OutOfLineValueAt(index).Object is not { } value)
             return false;
+
+        // As for a key, repeat the read if the first field has expired by the leader's clock, but not by cluster time.
         _databases.SawExpiredKey |= value.EarliestExpiry < _databases.LeaderClock
             && value.EarliestExpiry >= _databases.Now;
         return value.IsFullyExpiredAt(_databases.ExpiryCutoff);

@@ -2,7 +2,10 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Store;
 
-/// <summary>Computes a <see cref="Digest"/> from the keyspace, all at once.</summary>
+/// <summary>
+/// Hashes all data in one blocking pass, so that a debugging command can compare nodes. This server's own
+/// <see cref="Digest"/> covers more than Redis's does, such as expiry times and consumer groups.
+/// </summary>
 internal static class KeyspaceDigests
 {
     extension(Digest)
@@ -22,6 +25,7 @@ internal static class KeyspaceDigests
                 all.AddUnordered(one);
             }
 
+            // The replies that are kept for idempotent retries (RAFT.ONCE) are replicated state too.
             databases.StoredReplies.AddTo(ref all, databases.Now);
             return all;
         }
@@ -44,7 +48,10 @@ internal static class KeyspaceDigests
     }
 }
 
-/// <summary>Computes a <see cref="RedisDigest"/> from the keyspace, all at once.</summary>
+/// <summary>
+/// Computes the <see cref="RedisDigest"/> of DEBUG DIGEST and DIGEST-VALUE, which equals that of a Redis with the same
+/// data. It covers whether a key expires, but not when.
+/// </summary>
 internal static class KeyspaceRedisDigests
 {
     extension(RedisDigest)

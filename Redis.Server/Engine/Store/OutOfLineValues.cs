@@ -14,15 +14,16 @@ internal struct OutOfLineValue
     public byte[]? Name;
 
     /// <summary>
-    /// The address of the key's former record, which keeps the name and the previous value until the current log entry
-    /// has been applied. In a free slot, this field holds the index of the next free slot instead.
+    /// The address of the key's former record, if the current log entry has moved the value out of it, as HSET does
+    /// with a small hash. That record keeps the name and the previous value until the entry has been applied. In a free
+    /// slot, this field holds the index of the next free slot instead.
     /// </summary>
     public uint Record;
 
     /// <summary>The key's index in the keyspace's hash table, or -1 if this slot is free.</summary>
     public int KeyIndex;
 
-    /// <summary>The key's <see cref="CountedSize"/> when it was last measured.</summary>
+    /// <summary>The key's size for the memory limits (<see cref="CountedSize"/>), as last measured.</summary>
     public long CountedBytes;
 
     /// <summary>The size for MEMORY USAGE, as of the end of the last log entry.</summary>
@@ -43,7 +44,7 @@ internal sealed class OutOfLineValues
 
     public ref OutOfLineValue this[int number] => ref _chunks[number >> ChunkBits][number & (ChunkSize - 1)];
 
-    /// <summary>Allocates a slot and returns its index.</summary>
+    /// <summary>Allocates a slot and returns its index. The caller must initialize the slot.</summary>
     public int Add()
     {
         if (_free >= 0)

@@ -10,9 +10,13 @@ namespace Redis.Server.Engine.Store;
 /// </summary>
 /// <remarks>
 /// <para>
-/// The record can prove only the absence of a change. After a hash collision, a flush or an overflow, the proof fails.
-/// The transaction is then not aborted, but needs a second log entry. Expired keys are not recorded, because the
-/// transaction's entry carries the earliest expiry of its keys.
+/// For example, the client's node has seen no change up to log index 100, and the transaction becomes entry 105. It
+/// runs if none of its watched keys has a hash that was recorded for the entries 101 to 104.
+/// </para>
+/// <para>
+/// The proof also fails for unchanged keys if hashes collide, or if the changes of those entries are forgotten. A
+/// failure therefore aborts nothing: the client's node proposes the transaction again, unless it has seen a change.
+/// Expired keys are not recorded, because the transaction's entry carries the earliest expiry of its keys.
 /// </para>
 /// <para>
 /// This is replicated state: changing the hash function, or when changes are forgotten, would change the results of
@@ -86,6 +90,9 @@ internal sealed class RecentChanges : ISnapshotPart
         _isInRecordedEntry = false;
     }
 
+    /// <summary>
+    /// Call this before each log entry. When a period ends, it forgets the changes from before that period.
+    /// </summary>
     public void BeginEntry(long index, long time)
     {
         if (!IsRecording)
@@ -114,7 +121,10 @@ internal sealed class RecentChanges : ISnapshotPart
             Add(database, key);
     }
 
-    /// <summary>A database is flushed, swapped or replaced, which may change any key.</summary>
+    /// <summary>
+    /// A database is flushed, swapped or replaced, which may change any key. Forgetting all changes makes every proof
+    /// that spans this entry fail.
+    /// </summary>
     public void OnDatabaseReplaced()
     {
         if (_isInRecordedEntry)
@@ -161,7 +171,10 @@ internal sealed class RecentChanges : ISnapshotPart
         extras.Add(FieldName, field);
     }
 
-    /// <summary>Saves a sum of the changes, so that their order within an entry does not affect the digest.</summary>
+    /// <summary>
+    /// Like Save, for the hash by which nodes compare their states. It saves only a sum of the changes, so that their
+    /// order within an entry does not matter.
+    /// </summary>
     public void SaveForDigest(RdbExtras extras)
     {
         if (!IsRecording)

@@ -16,14 +16,20 @@ internal sealed class Reservation(BlockedClient waiter)
     /// <summary>What to put back: one item for a pop, and one for each stream that XREADGROUP NOACK has read.</summary>
     public List<TakenElements> Taken { get; } = new(1);
 
-    /// <summary>The reply that the claim stores under the waiter's idempotency token; empty if there is none.</summary>
+    /// <summary>
+    /// The command's reply, if it was sent with an idempotency token (RAFT.ONCE, in Waiter.Once); otherwise empty. When
+    /// the reservation is claimed, this reply is stored for retries with that token.
+    /// </summary>
     public byte[] TokenReply { get; set; } = [];
 
     /// <summary>Orders the reservations by age. Only that order is replicated state.</summary>
     public long Sequence { get; set; }
 }
 
-/// <summary>The reservations of all nodes' clients, by the ids of their waiters. They are replicated state.</summary>
+/// <summary>
+/// The reservations of all nodes' clients, which are replicated state. A waiter's id is the position of the log entry
+/// in which its command blocked.
+/// </summary>
 internal sealed class Reservations
 {
     private readonly Dictionary<EntryPosition, Reservation> _byWaiter = [];
@@ -50,7 +56,10 @@ internal sealed class Reservations
         return token.SequenceEqual(reservation.Waiter.Once!.Token) ? reservation : null;
     }
 
-    /// <summary>Whether no later reservation belongs to a client of the same node.</summary>
+    /// <summary>
+    /// Whether no later reservation belongs to a client of the same node. Only then may a client's disconnection put
+    /// the elements back at once, because a node must undo its pops newest first.
+    /// </summary>
     public bool IsNewestOfItsNode(Reservation reservation) => !_byWaiter.Values.Any(
         other => other.Sequence > reservation.Sequence && other.Waiter.Node == reservation.Waiter.Node);
 
@@ -81,14 +90,20 @@ internal sealed class Reservations
     /// <summary>Nothing is put back into a flushed database. The reservations can still be claimed.</summary>
     public void OnFlushing(int database) => Update(taken => taken.Database == database ? null : taken);
 
-    /// <summary>Applies a change to all taken elements. Those for which it returns null are never put back.</summary>
+    /// <summary>
+    /// Makes all reserved elements follow a command such as SWAPDB. The function returns an item's replacement, or null
+    /// if its elements must never be put back.
+    /// </summary>
     public void Update(Func<TakenElements, TakenElements?> change)
     {
         foreach (Reservation reservation in _byWaiter.Values)
             Update(reservation, database: null, key: default, change);
     }
 
-    /// <summary>Applies a change to the elements taken from one key, without visiting other reservations.</summary>
+    /// <summary>
+    /// The same for the elements of one key. For example, RENAME changes the key to which they would be put back, and
+    /// DEL returns null.
+    /// </summary>
     public void Update(int database, ReadOnlySpan<byte> key, Func<TakenElements, TakenElements?> change)
     {
         foreach (Reservation reservation in _byKey.GetValueOrDefault(SipHash.Hash(key))?.ToArray() ?? [])

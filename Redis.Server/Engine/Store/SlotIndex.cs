@@ -4,10 +4,14 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// An index of keys by hash slot: one doubly linked list of key indexes per slot, at 8 bytes per key. A key index is a
-/// position in the <see cref="KeyTable"/>. The slot index is optional, because of its memory cost. It is built
-/// incrementally: only the first <see cref="_indexed"/> keys of the table are linked so far.
+/// Counts and lists the keys of a cluster hash slot without a scan of the database, as CLUSTER GETKEYSINSLOT needs.
+/// Each slot has a doubly linked list of keys. That costs 8 bytes per key, so the lists exist only while needed.
 /// </summary>
+/// <remarks>
+/// A key is identified by its index in the <see cref="KeyTable"/>, which the parameters call <c>entry</c>. The lists
+/// are built in steps, and hold only the first <see cref="_indexed"/> keys of the table. Results are therefore partial
+/// until IsComplete.
+/// </remarks>
 internal sealed class SlotIndex(KeyTable keys)
 {
     private const int ChunkBits = 12;

@@ -7,15 +7,18 @@ namespace Redis.Server.Engine.Store;
 /// Tracks the progress of saving one database in a snapshot (<see cref="Rdb.SnapshotView"/>). The snapshot walks the
 /// key table by index while writes continue. A key that is about to change before the walk reaches it is saved early.
 /// </summary>
+/// <remarks>
+/// All nodes must keep their keys in the same order, so the file records where an early key belongs. For example, the
+/// table holds A, B, C, and C changes after the walk has saved A. The file then holds A, C, B, and the pair (1, 2): the
+/// key at position 1 belongs at index 2.
+/// </remarks>
 /// <param name="number">The database's number when the snapshot began.</param>
 /// <param name="saveEarly">
 /// Saves the key at an index out of order, before the snapshot's walk through the table reaches it.
 /// </param>
 internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> saveEarly)
 {
-    // Keys that are saved early appear out of order in the file. They are listed in auxiliary RDB fields, so that the
-    // loader can restore the order. Each key takes two 4-byte numbers: its position in the file, and its original table
-    // index. This constant is the maximum size of one auxiliary field.
+    // The pairs, of 4 + 4 bytes, are buffered in _order, and written as auxiliary RDB fields of at most this size.
     private const int OrderFieldLength = 64 * 1024;
 
     private ExpiryHeap _expiries = null!;
@@ -40,8 +43,8 @@ internal sealed class SnapshotSection(int number, Action<SnapshotSection, int> s
     public bool IsSizeWritten { get; set; }
 
     /// <summary>
-    /// Captures the tables to save. <paramref name="epoch"/> identifies this snapshot: a key is stamped with it once
-    /// the key is saved.
+    /// Captures the tables to save, and must be called first. <paramref name="epoch"/> identifies this snapshot. A key
+    /// is stamped with it when it is saved or newly created, so that the walk skips it.
     /// </summary>
     public void Begin(KeyTable keys, ExpiryHeap expiries, byte epoch)
     {

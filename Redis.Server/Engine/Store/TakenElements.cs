@@ -13,14 +13,19 @@ internal enum ElementSource : byte
     ConsumerGroup = 3,
 }
 
-/// <summary>The elements that a <see cref="Reservation"/> has taken from one key.</summary>
-/// <param name="Source">Where they were.</param>
+/// <summary>
+/// What is needed to undo a blocked command's pop from one key, in case its client leaves before it gets the reply
+/// (<see cref="Reservation"/>). The pop is undone by running LPUSH, RPUSH, ZADD, XGROUP SETID or XCLAIM, so the data is
+/// kept as arguments ("words") for these commands.
+/// </summary>
+/// <param name="Source">The kind of value, or the end of the list, that the elements came from.</param>
 /// <param name="Database">The database that the key is in now.</param>
-/// <param name="Key">The key's present name.</param>
+/// <param name="Key">The key's present name, which RENAME may have changed since the pop.</param>
 /// <param name="Expiry">The key's expiry, which is kept even if the pop has deleted the key; -1 for none.</param>
 /// <param name="Words">
 /// For a list, the elements in the order of their pops. For a sorted set, pairs of score and member. For a consumer
-/// group: its name, the consumer, the group's previous id and read count, and the ids that were read.
+/// group: its name, the consumer, the group's last-delivered-id and entries-read from before the read, and the ids
+/// that were read.
 /// </param>
 internal sealed record TakenElements(ElementSource Source, int Database, byte[] Key, long Expiry, List<byte[]> Words)
 {
@@ -54,7 +59,10 @@ internal sealed record TakenElements(ElementSource Source, int Database, byte[] 
         return new(ElementSource.SortedSet, keyspace.Number, key.ToArray(), keyspace.ExpiryOf(key), pairs);
     }
 
-    /// <summary>Records the entries that XREADGROUP NOACK is about to read.</summary>
+    /// <summary>
+    /// Records the entries that XREADGROUP NOACK is about to read. They do not become pending, so the group would lose
+    /// them together with the reply.
+    /// </summary>
     public static TakenElements OfGroup(
         Keyspace keyspace, ReadOnlySpan<byte> key, StreamValue stream, StreamGroup group, StreamConsumer consumer,
         long maxCount)

@@ -4,11 +4,12 @@ namespace Redis.Server.Engine.Store;
 
 /// <summary>
 /// Chooses the keys to evict (the victims). Like Redis, it samples a few random keys for each victim, and takes those
-/// of the lowest worth under the eviction policy. It chooses many victims at once, because they share a log entry. The
-/// choice depends on this node's <see cref="KeyUsage"/>, so only the leader makes it.
+/// of the lowest "worth": the longest idle time, lowest LFU counter or shortest TTL, according to the policy. It
+/// chooses many victims at once, because they share a log entry. Nodes differ in their access statistics
+/// (<see cref="KeyUsage"/>), so only the leader chooses.
 /// </summary>
 /// <param name="databases">The keys.</param>
-/// <param name="mayEvict">Whether the group may delete a key now.</param>
+/// <param name="mayEvict">False for a key that must stay, such as one whose hash slot is migrating.</param>
 internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnlySpan<byte>, bool> mayEvict)
 {
     // These bound the time for which one choice, and its entry, hold up the apply loop.
@@ -27,8 +28,9 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
     private Victim[] _samples = [];
 
     /// <summary>
-    /// Returns keys whose removal frees about <paramref name="bytes"/>. The list is valid until the next log entry or
-    /// the next call.
+    /// Returns keys whose removal frees about <paramref name="bytes"/>. Scope and order are the two halves of a
+    /// maxmemory-policy such as volatile-lru, and the keys within the scope are the candidates. The list is valid until
+    /// the next log entry or the next call.
     /// </summary>
     public IReadOnlyList<Victim> Choose(long bytes, EvictionScope scope, EvictionOrder order, int samplesPerVictim)
     {
@@ -98,7 +100,9 @@ internal sealed class VictimSampler(Databases databases, Func<Keyspace, ReadOnly
         _worths.AsSpan(0, count).Sort(_samples.AsSpan(0, count));
     }
 
-    /// <summary>Makes the samples of least worth the victims, and returns the bytes that they take.</summary>
+    /// <summary>
+    /// Refills _victims from the start of the sorted samples, and returns the bytes that their eviction would free.
+    /// </summary>
     private long Take(int samples, long victimLimit, long bytes)
     {
         _victims.Clear();

@@ -20,6 +20,8 @@ internal sealed class WatchSet(Action? onChange = null)
 
     private readonly List<WatchedKeys> _databases = [];
     private volatile bool _isDirty;
+
+    // The number of WATCH commands that the client has sent, and that are still in flight or have failed.
     private volatile int _unconfirmed;
 
     /// <summary>Whether the set belongs to a local client rather than to the replicated state.</summary>
@@ -67,7 +69,8 @@ internal sealed class WatchSet(Action? onChange = null)
     public void OnWatchConfirmed() => _unconfirmed = Math.Max(_unconfirmed - 1, 0);
 
     /// <summary>
-    /// Encodes each key as its database (4 bytes), whether it existed (1 byte), its length (4 bytes) and its name.
+    /// Encodes the keys for a transaction's log entry or a snapshot. Each has its database (4 bytes), whether it
+    /// existed at WATCH (1 byte), its length (4 bytes) and its name.
     /// </summary>
     public byte[] EncodeKeys()
     {
@@ -83,7 +86,10 @@ internal sealed class WatchSet(Action? onChange = null)
         return writer.ToArray();
     }
 
-    /// <summary>Watches the keys that <see cref="EncodeKeys"/> encoded.</summary>
+    /// <summary>
+    /// Watches the keys that <see cref="EncodeKeys"/> encoded. They get no expiry here (long.MaxValue), because the
+    /// transaction's entry carries the earliest one.
+    /// </summary>
     /// <exception cref="FormatException">The encoded bytes are corrupt.</exception>
     public void AddEncodedKeys(ReadOnlySpan<byte> encoded, Databases databases)
     {
@@ -119,7 +125,10 @@ internal sealed class WatchSet(Action? onChange = null)
         return null;
     }
 
-    /// <summary>Adds a key. Returns false if it is already watched.</summary>
+    /// <summary>
+    /// Adds a key, or returns false if it is already watched. The caller must also register the set in the database's
+    /// WatchTable, which calls MarkDirty. An expiry of long.MaxValue means none.
+    /// </summary>
     public bool Add(int database, ReadOnlySpan<byte> key, bool exists, long expiry)
     {
         WatchedKeys? keys = GetKeys(database);

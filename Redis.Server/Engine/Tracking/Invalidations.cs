@@ -10,14 +10,25 @@ namespace Redis.Server.Engine.Tracking;
 /// changes, expires or is deleted, or has to leave the table.
 /// </summary>
 /// <remarks>
-/// The table is node-local, not replicated. It is used by a single thread, which both applies log entries and runs
-/// reads, so no change is missed. A <see cref="TrackingSession"/> is one client's CLIENT TRACKING state, and an item of
-/// the table is a (key, session) pair. A session's invalidations go to its "receiver": the client or its REDIRECT
-/// target. See https://redis.io/docs/latest/develop/reference/client-side-caching/
+/// A <see cref="TrackingSession"/> is one client's CLIENT TRACKING state. Its invalidations go to its "receiver": the
+/// client or its REDIRECT target. See https://redis.io/docs/latest/develop/reference/client-side-caching/
+/// <para>
+/// The table holds (key, session) pairs, called items. It is local to this node, and is used on the apply loop, which
+/// runs both writes and reads, so no change is missed. It has a guaranteed share of the heap, and may borrow memory
+/// that the data does not use. As the data grows, Trim returns that memory by evicting keys from the table.
+/// </para>
+/// <para>
+/// A change is reported at one of three points:
+/// </para>
+/// <code>
+/// for a session in BCAST mode            in Broadcast, after a batch of requests
+/// for the client whose command runs      in FlushOwnChanges, after that command's reply
+/// for any other client                   at once
+/// </code>
 /// </remarks>
 internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 {
-    // These bound one call to Trim: the bytes that it evicts (a few thousand keys), and the items that it sweeps.
+    // These bound one call to Trim: the bytes that it evicts (a few thousand keys), and the items that it examines.
     private const int TrimBytes = 128 * 1024;
     private const int SweptItems = 8192;
 
@@ -176,7 +187,10 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
         EvictExcess(downToBytes: _table.Bytes); // evicts only for maxKeys, and leaves excess bytes to Trim
     }
 
-    /// <summary>Takes one short step towards a table that has no stale items, and fits into its memory.</summary>
+    /// <summary>
+    /// Removes some items of clients that have left, and evicts some keys if the table has borrowed too much. It is
+    /// called repeatedly, so that each call is short.
+    /// </summary>
     public void Trim()
     {
         _table.Sweep(SweptItems);
@@ -194,13 +208,14 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
 
     public void OnFlushed() => InvalidateAll();
 
+    // Keyspace notifications are not needed, because OnModified reports the changes.
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
     }
 
     /// <summary>
-    /// Invalidates every client's whole cache. Used when the data was replaced, or when this node lost leadership and
-    /// may learn of changes late.
+    /// Invalidates every client's whole cache, and empties the table. Used when the data was replaced, when the heap is
+    /// full, or when this node has lost the leader and may learn of changes late.
     /// </summary>
     public void InvalidateAll()
     {

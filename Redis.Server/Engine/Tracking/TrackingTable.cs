@@ -3,7 +3,10 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Tracking;
 
-/// <summary>Records which sessions have read which keys. Each further reader of a key costs about ten bytes.</summary>
+/// <summary>
+/// Records which clients (sessions) have read which keys under CLIENT TRACKING, so that they can be notified when a key
+/// changes. Each further reader of a key costs about ten bytes.
+/// </summary>
 /// <remarks>
 /// An item is one pair of key and session. There is no index from a session to its keys, because that would take most
 /// of the memory. The items of a session that has left therefore stay in the table as stale items, until
@@ -11,18 +14,19 @@ namespace Redis.Server.Engine.Tracking;
 /// </remarks>
 internal sealed class TrackingTable
 {
-    // When a session leaves, this many items are swept for each item that it had. That bounds the share of stale items.
+    // When a session leaves, Sweep examines this many items for each one that it had, so stale items cannot pile up.
     private const int SweptPerItem = 4;
 
     // Orders an array of readers by id. Its unused (null) elements come last.
     private static readonly Comparer<Reader?> ById = Comparer<Reader?>.Create(
         static (one, other) => (one?.Id ?? long.MaxValue).CompareTo(other?.Id ?? long.MaxValue));
 
-    // A key's value is its only reader, or else a sorted array of them.
+    // A key's value is a Reader if it has only one, which saves an array. Otherwise it is a Reader?[], sorted by id.
+    // Keys have the indexes 0 to Count - 1. A new key is appended, and a removal moves the last key into the gap.
     private readonly Dict<object> _keys = new();
 
-    // The index of the next key to evict. A removal moves the last key, which is the newest, into the gap. A full table
-    // thus works as a first-in, first-out ring.
+    // The index of the next key to evict. The newest key fills the gap, and this index moves past it, so a full table
+    // evicts first in, first out: [A B C D] loses A and becomes [D B C], and B is next.
     private int _nextToEvict;
 
     // The index of the last key that was swept. The sweep runs downwards, so that a removal cannot move an unswept key
@@ -129,6 +133,7 @@ internal sealed class TrackingTable
     private static long ArrayBytesOf(object readers) =>
         readers is Reader?[] several ? HeapSize.Array(several.Length * IntPtr.Size) : 0;
 
+    /// <summary>Views either form of a key's value as a span, without allocating.</summary>
     private static ReadOnlySpan<Reader?> AsSpan(ref object readers) => readers is Reader?[] several
         ? several.AsSpan() : new ReadOnlySpan<Reader?>(ref Unsafe.As<object, Reader?>(ref readers));
 
@@ -144,6 +149,7 @@ internal sealed class TrackingTable
         return (live, stale);
     }
 
+    /// <summary>Adds a reader to a key's value. Returns false if it is there already.</summary>
     private bool TryInsert(ref object readers, Reader reader)
     {
         if (AsSpan(ref readers).BinarySearch(reader, ById) >= 0)

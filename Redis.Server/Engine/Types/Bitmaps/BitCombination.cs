@@ -6,6 +6,10 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>Computes the result of BITOP. Shorter sources are padded with zeros to the longest.</summary>
+/// <remarks>
+/// Budget.NewArray ends the command with an OOM reply if the array does not fit. With isTemporary, the array needs only
+/// free heap, and does not count towards the limit for stored data.
+/// </remarks>
 internal static class BitCombination
 {
     // The index of the first source key, after the destination.
@@ -42,6 +46,8 @@ internal static class BitCombination
             case BitOperation.Diff or BitOperation.Diff1 or BitOperation.AndOr:
                 return CombineFirstWithOthers(context, args, operation, length);
             case BitOperation.Not:
+
+                // NOT has one source, so this only copies it.
                 byte[] inverted = Fold(context, args, BitOperation.Or, FirstSource, length);
                 Bitmap.Invert(inverted);
                 return inverted;
@@ -103,6 +109,8 @@ internal static class BitCombination
         for (int i = FirstSource; i < args.Count; i++)
         {
             ReadOnlySpan<byte> source = Source(context, args[i], scratch);
+
+            // seenAgain = seen & source; seenTwice |= seenAgain; seen |= source. The result is seen & ~seenTwice.
             seen.AsSpan(0, source.Length).CopyTo(seenAgain);
             Bitmap.Combine(BitOperation.And, seenAgain, source);
             Bitmap.Combine(BitOperation.Or, seenTwice, seenAgain.AsSpan(0, source.Length));
@@ -113,6 +121,7 @@ internal static class BitCombination
         return seen;
     }
 
+    /// <summary>A key's bytes; empty if it is absent. A value stored as an integer is formatted into scratch.</summary>
     private static ReadOnlySpan<byte> Source(CommandContext context, ReadOnlySpan<byte> key, Span<byte> scratch)
     {
         RedisValue value = context.Keyspace.Peek(key);

@@ -3,7 +3,10 @@ using Redis.Server.Engine.Store;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>Picks elements at random.</summary>
+/// <summary>
+/// Picks random positions in a collection, for commands such as SPOP and HRANDFIELD. The generator is seeded from the
+/// log entry, so all nodes pick the same ones.
+/// </summary>
 internal static class Sample
 {
     /// <summary>
@@ -12,6 +15,7 @@ internal static class Sample
     /// </summary>
     public static IReadOnlySet<int> Distinct(CommandContext context, int count, int size)
     {
+        // The command ends with an OOM reply if the HashSet would not fit into memory.
         const int bytesPerNumber = 20;
         context.Budget.Charge((long)count * bytesPerNumber);
         DeterministicRandom random = context.Step.Random;

@@ -10,6 +10,10 @@ namespace Redis.Server.Engine.Types;
 /// first removes a bounded number of expired fields, and also any expired field among its arguments. The background
 /// expiry cycle removes the rest.
 /// </summary>
+/// <remarks>
+/// context.Version is the group version: the feature level at which all nodes apply the current log entry. An entry
+/// must keep its result when it is replayed, so the rules of older versions remain.
+/// </remarks>
 internal static class HashAccess
 {
     /// <summary>The most expired fields that a write removes in addition to the fields among its arguments.</summary>
@@ -30,17 +34,21 @@ internal static class HashAccess
         return true;
     }
 
-    /// <summary>Like <see cref="TryRead"/>, but finds the command's hash for modification in place.</summary>
+    /// <summary>
+    /// Like <see cref="TryRead"/>, but finds the hash at args[1] for modification in place. It also removes expired
+    /// fields, publishes their events, and deletes the key if no field is left.
+    /// </summary>
     public static bool TryWrite(CommandContext context, CommandArgs args, out HashValue? hash)
     {
         ReadOnlySpan<byte> key = args[1];
         if (!context.TryWrite(key, out hash))
             return false;
-        // A small hash table is normally stored flat, without buckets. But HSCAN of release 0.1.0 exposes the order
-        // within each bucket, and only a real table preserves that order when fields are removed.
+        // A small hash of the encoding "hashtable" is normally stored "flat", as a list without buckets. Entries of
+        // release 0.1.0 need a real table: their HSCAN exposes the order within each bucket, which a flat hash does not
+        // preserve when fields are removed.
         if (context.Version == GroupVersion.Oldest)
             hash?.Unflatten();
-        // Older nodes remove all expired fields at once. Replicas must agree, so do the same until all are upgraded.
+        // Before this group version, a write removes all expired fields at once.
         int budget = context.Version >= GroupVersion.BoundedFieldExpiry ? ExpiriesPerWrite : int.MaxValue;
         if (hash?.Expiry == null)
             return true;

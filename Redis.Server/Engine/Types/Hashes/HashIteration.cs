@@ -6,6 +6,10 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>HRANDFIELD and HSCAN.</summary>
+/// <remarks>
+/// A read cannot remove expired fields, so it must skip them. A hash's Count and FieldAt include them, whereas CountAt
+/// and EnumerateFields see only the unexpired ("live") fields. Packed is null unless the hash is a listpack.
+/// </remarks>
 internal static class HashIteration
 {
     public static void HRandField(CommandContext context, CommandArgs args)
@@ -93,7 +97,8 @@ internal static class HashIteration
     {
         ReplyHeader(context.Reply, count, hasValues);
 
-        // Nodes that discard the reply skip the loop, so it must not draw from the replicated generator.
+        // In a log entry, nodes without the client discard the reply (IsMuted) and skip the loop. It therefore has its
+        // own generator, so that Step.Random gives later commands the same numbers on all nodes.
         DeterministicRandom random = context.Step.RandomForReply;
         int firstLive = 0;
         for (long left = count; left > 0 && !context.Reply.IsMuted; left--)
@@ -111,8 +116,9 @@ internal static class HashIteration
             return;
         }
 
-        // A hash table, unlike a listpack, can be sampled by index. The methods below pick different fields, so an
-        // older group version keeps its rule: it never samples by index if a field has an expiry.
+        // Drawing by index avoids a walk through all fields, but is fast only in a hash table. Before the group version
+        // Redis88Details, a hash with expiring fields is always walked. That rule must stay, because the methods pick
+        // different fields, and a script in the log may have stored them.
         bool canDrawByIndex = hash.Packed == null
             && (hash.Expiry == null || context.Version >= GroupVersion.Redis88Details);
         bool hasExpiredFields = liveCount < hash.Count;
@@ -201,6 +207,7 @@ internal static class HashIteration
 
     private static void ScanTable(CommandContext context, HashValue hash, ScanOptions options)
     {
+        // Cursors refer to buckets. For a small hash that is stored without any, this builds a temporary table.
         ElementTable<byte> table = hash.ToTable();
         // In log entries of release 0.1.0, scripts must get that release's cursors (ScanBuckets).
         List<int> found = CollectionScan.Collect(

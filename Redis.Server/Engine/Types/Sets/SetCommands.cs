@@ -26,7 +26,8 @@ internal static class SetCommands
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete)) { Effect = EffectForm.PoppedMembers },
         new("srandmember", -2, CommandFlags.ReadOnly, AclCategories.Set, SetRandom.SRandMember,
             Keys.At(1, KeyFlags.ReadOnly | KeyFlags.Access)),
-        // Despite its key flags, SMOVE is not a pop (PopsIf): its reply is not the only copy of what it removes.
+        // With these key flags, a command counts as a pop, whose reply is protected in an outage because it is the only
+        // copy of the removed data. SMOVE keeps the member in another set, hence PopsIf = null.
         new("smove", 4, CommandFlags.Write | CommandFlags.Fast, AclCategories.Set, SMove,
             Keys.At(1, KeyFlags.ReadWrite | KeyFlags.Access | KeyFlags.Delete),
             Keys.At(2, KeyFlags.ReadWrite | KeyFlags.Insert)) { Traits = CommandTraits.MayGrow, PopsIf = null },

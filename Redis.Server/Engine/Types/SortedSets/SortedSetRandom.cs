@@ -4,7 +4,7 @@ using Redis.Server.Engine.Values;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>ZRANDMEMBER.</summary>
+/// <summary>ZRANDMEMBER key [count [WITHSCORES]]. A negative count allows a member to be picked repeatedly.</summary>
 internal static class SortedSetRandom
 {
     public static void ZRandMember(CommandContext context, CommandArgs args)
@@ -38,8 +38,8 @@ internal static class SortedSetRandom
     private static void ReplyWithRepeats(CommandContext context, SortedSetValue set, long count, bool hasScores)
     {
         SortedSetReplies.Header(context.Reply, count, hasScores);
-        // Most nodes mute the reply and skip this loop. RandomForReply keeps the replicated random generator in the
-        // same state on all nodes regardless.
+        // In a log entry, nodes without the client discard the reply (IsMuted) and skip the loop. It therefore has its
+        // own generator, so that Step.Random gives later commands the same numbers on all nodes.
         DeterministicRandom random = context.Step.RandomForReply;
         for (; count > 0 && !context.Reply.IsMuted; count--)
         {

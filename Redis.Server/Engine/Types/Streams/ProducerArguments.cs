@@ -7,7 +7,10 @@ using Redis.Server.Engine.Legacy;
 
 namespace Redis.Server.Engine.Types;
 
-/// <summary>XADD's IDMP and IDMPAUTO options, which make a retried XADD idempotent.</summary>
+/// <summary>
+/// XADD's options "IDMP producer id" and "IDMPAUTO producer". A stream remembers each producer's recent idempotency
+/// ids, so that a retried XADD adds no second entry. IDMPAUTO uses a hash of the fields and values as the id.
+/// </summary>
 internal ref struct ProducerArguments
 {
     private const int AutomaticIdLength = 16;
@@ -20,7 +23,7 @@ internal ref struct ProducerArguments
     /// <summary>The producer's name.</summary>
     public ReadOnlySpan<byte> Name { get; private set; }
 
-    /// <summary>The producer's idempotency id for the entry.</summary>
+    /// <summary>The producer's idempotency id for the entry. With IDMPAUTO, it is empty until Complete.</summary>
     public ReadOnlySpan<byte> Id { get; private set; }
 
     /// <summary>
@@ -76,7 +79,10 @@ internal ref struct ProducerArguments
         return true;
     }
 
-    /// <summary>For IDMPAUTO, computes the id from the fields and values, independent of their order.</summary>
+    /// <summary>
+    /// Call this after parsing, with the entry's fields and values. For IDMPAUTO, it computes the id from them,
+    /// independent of the order of the pairs.
+    /// </summary>
     public void Complete(CommandArgs pairs, int groupVersion)
     {
         if (!_isAutomatic)

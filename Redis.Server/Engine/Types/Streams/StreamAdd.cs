@@ -123,10 +123,13 @@ internal static class StreamAdd
     }
 
     /// <summary>
-    /// Returns whether the XADD is a duplicate, and replies with the original entry's id if that is known. An XADD from
-    /// an upstream Redis has an explicit id if it added an entry there. This method sees only commands without an id,
-    /// so one from upstream was a duplicate there, and counts as one here.
+    /// Returns whether an XADD with IDMP or IDMPAUTO and the entry id "*" repeats an earlier one. If the stream still
+    /// knows the earlier entry, replies with its id.
     /// </summary>
+    /// <remarks>
+    /// An upstream Redis (IsFromSource) replaces "*" with the real id whenever it adds an entry. If its command still
+    /// has "*", it has added nothing. So this server must add nothing either, even if it finds no earlier entry.
+    /// </remarks>
     private static bool TryReplyDuplicate(CommandContext context, StreamProducers? producers,
         ProducerArguments producer)
     {

@@ -11,8 +11,9 @@ internal static class StreamClaimWait
 {
     /// <summary>
     /// Returns the earliest time at which a pending entry can be claimed, or long.MaxValue if the command has no CLAIM.
-    /// It assumes that no XCLAIM backdates a delivery. If an entry can be claimed now, <paramref name="key"/> is the
-    /// key of its stream; otherwise it is empty. Has no side effects.
+    /// For example, with CLAIM 500 and an oldest delivery at time 1000, it returns 1500. A later XCLAIM with IDLE or
+    /// TIME can make an entry claimable sooner, which this cannot foresee. If an entry can be claimed now,
+    /// <paramref name="key"/> is the key of its stream; otherwise it is empty. Has no side effects.
     /// </summary>
     public static long NextTime(CommandContext context, CommandArgs args, int database, out ReadOnlySpan<byte> key)
     {
@@ -31,6 +32,7 @@ internal static class StreamClaimWait
             if (stream.FindGroup(args[read.Group]) is not { } group)
                 continue;
 
+            // Without a minimum idle time, this finds the pending entry that is next to be claimed.
             List<StreamId> oldest = StreamDelivery.FindClaimable(context, stream, group, minIdle: 0, maxCount: 1);
             if (oldest.Count == 0)
                 continue;
