@@ -8,9 +8,14 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Eviction;
 
 /// <summary>
-/// On the leader, proposes the deletion of keys while the data exceeds maxmemory. Writes may exceed maxmemory a little,
-/// and then wait (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
+/// Implements maxmemory-policy. All nodes must evict the same keys, so the leader chooses them (the "victims") and
+/// proposes their deletion as a log entry. Until that is applied, the data may exceed maxmemory a little, and further
+/// writes then wait (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
 /// </summary>
+/// <remarks>
+/// A round begins when a write or a tick finds too much data. OnDue schedules Propose, which appends the entry. When
+/// its outcome is known, OnResolved begins the next round if there is still too much.
+/// </remarks>
 internal sealed class Evictor
 {
     private readonly CommandContext _context;
@@ -60,8 +65,8 @@ internal sealed class Evictor
 
     private long TlsDataLimit => _tlsMemory?.DataLimit ?? MemoryBudget.Unlimited;
 
-    // The size below maxmemory to which the data must shrink, or Unlimited. A large waiting write, the leader's full
-    // heap or its TLS connections can require that.
+    // A size below maxmemory to which the data must shrink. A large waiting write, the leader's full heap or its TLS
+    // connections can require that. It is Unlimited if maxmemory itself is the goal.
     private long Target
     {
         get

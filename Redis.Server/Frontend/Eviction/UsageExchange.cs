@@ -7,11 +7,14 @@ using Redis.Server.Frontend.Requests;
 namespace Redis.Server.Frontend.Eviction;
 
 /// <summary>
-/// Sets up the <see cref="KeyUsage"/> that the eviction policy needs, and reports to all other members which keys were
-/// used here. Reads at a follower thus count for LRU and LFU, and any member can take over as the leader. A report is
-/// sent as the request <c>USED report</c> of <see cref="GroupClients"/>. Reports for a member that fails or lags are
-/// dropped. Apply thread only, unless stated otherwise.
+/// Lets reads at any member count for LRU and LFU eviction. The leader chooses the keys to evict, but sees only its own
+/// reads. So each node reports the keys that it has read to all other members, any of which may become the leader. This
+/// class also sets up the <see cref="KeyUsage"/> that collects the reports. Apply thread only, unless stated otherwise.
 /// </summary>
+/// <remarks>
+/// A "feed" is the connection to one member, with the reports queued for it. They are sent as the request
+/// <c>USED report</c> of <see cref="GroupClients"/>. Reports for a member that fails or lags are dropped.
+/// </remarks>
 internal sealed class UsageExchange
 {
     // A report of this size is sent without waiting for a tick, because a busy cache turns over within a few ticks.
@@ -64,8 +67,8 @@ internal sealed class UsageExchange
         EvictionSection options = _options.Data.Eviction;
         Databases databases = _context.Databases;
 
-        // Only LRU and LFU depend on reads, which the other members do not see. LFU and LRM are tracked even while
-        // nothing is evicted.
+        // Only LRU and LFU depend on reads, so only they share reports. LFU and LRM (least recently modified) are
+        // tracked even while nothing is evicted.
         bool shares =
             _options.Data.Evicts != EvictionScope.None && options.Order is EvictionOrder.Lru or EvictionOrder.Lfu;
         bool tracks = shares || options.Order is EvictionOrder.Lfu or EvictionOrder.Lrm;
@@ -83,6 +86,7 @@ internal sealed class UsageExchange
         _hasWork |= _feeds.Count > 0; // the new policy may need no feeds
     }
 
+    /// <summary>Called when a read was added to the unsent report, with the new length of that report.</summary>
     private void OnReported(int bytes)
     {
         _hasWork = true;

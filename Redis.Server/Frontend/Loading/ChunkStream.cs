@@ -1,6 +1,9 @@
 namespace Redis.Server.Frontend.Loading;
 
-/// <summary>A blocking stream over chunks that another thread adds.</summary>
+/// <summary>
+/// Lets the RDB parser read a file as a stream while the file is still arriving. One thread adds its chunks, and
+/// another reads them. The reader blocks while the queue is empty, and the writer while it is full.
+/// </summary>
 internal sealed class ChunkStream : StreamBase
 {
     private readonly object _gate = new();

@@ -11,6 +11,8 @@ internal sealed class GarbageLimit(IManagedHeap heap, ResidentLimit? resident = 
     public const long MinGrowthBytes = 24 << 20;
 
     private const int GrowthDivisor = 10;
+
+    // If the heap changes by less than this between two checks, the next check comes after IdleInterval.
     private const long IdleBytes = 256 << 10;
     private static readonly TimeSpan BusyInterval = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IdleInterval = TimeSpan.FromMilliseconds(500);
@@ -28,6 +30,7 @@ internal sealed class GarbageLimit(IManagedHeap heap, ResidentLimit? resident = 
     /// <summary>Starts a collection if one is due, and returns the time until the next check.</summary>
     public TimeSpan Check()
     {
+        // With 0 bytes, this only releases unused memory if the process is already near its container's limit.
         resident?.MakeSpaceFor(0);
         long used = heap.UsedBytes;
         bool isIdle = Math.Abs(used - _lastUsed) < IdleBytes;

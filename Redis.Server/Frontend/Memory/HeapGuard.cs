@@ -4,14 +4,15 @@ using Redis.Server.Frontend.Statistics;
 namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
-/// Ends a load shortly before it exhausts the heap. Catching the runtime's exception is not enough: it may hit any
-/// other thread first, and end the process. Used by one thread.
+/// Aborts the loading of an RDB file shortly before its keys exhaust the heap. Catching OutOfMemoryException is not
+/// enough: it may hit any other thread first, and end the process. Used by one thread.
 /// </summary>
 internal sealed class HeapGuard
 {
     private const long CheckIntervalBytes = 128 * 1024;
 
-    // The rest of the process keeps an eighth of the heap, within these bounds, but at most a sixth of a small one.
+    // The headroom is the part of the heap that loading must leave free. It is an eighth, within the two bounds, but
+    // never more than a sixth. Heaps of 96 MB, 512 MB and 4 GB thus keep 16, 64 and 128 MB.
     private const int HeadroomDivisor = 8;
     private const int SmallHeadroomDivisor = 6;
     private const long MinHeadroom = 32 << 20;
@@ -20,6 +21,7 @@ internal sealed class HeapGuard
     private readonly long _memory = NodeHeap.OfProcess.Bytes;
     private long _uncheckedBytes;
 
+    /// <summary>Called by the RDB reader before it allocates this many bytes. May collect garbage.</summary>
     /// <exception cref="InsufficientMemoryException">The rest of the process would have too little left.</exception>
     public void OnAllocating(long bytes)
     {

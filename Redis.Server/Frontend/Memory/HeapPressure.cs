@@ -4,9 +4,10 @@ using Redis.Server.Frontend.Statistics;
 namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
-/// Frees memory that only this node holds, before an entry needs it. The <see cref="MemoryBudget"/> cannot count such
-/// memory: unsent replies, or old values that a snapshot has yet to write. Applying an entry must not fail, whereas a
-/// connection or a snapshot may.
+/// Keeps a node from running out of heap while it applies an entry, which must not fail. The replicated
+/// <see cref="MemoryBudget"/> cannot count memory that only this node holds, such as unsent replies, or old values that
+/// a snapshot has yet to write. The owners of such memory register here as "holders". When space is short, they must
+/// release it, even if that ends a connection or a snapshot. If the heap stays full, DataLimit limits the data.
 /// </summary>
 /// <remarks>
 /// The heap is judged in two ways. An allocation "fits" if the committed memory, including gaps and empty regions,
@@ -55,8 +56,8 @@ internal sealed class HeapPressure
     private long _nextMeasurement;
 
     /// <summary>
-    /// How much data, as counted for maxmemory, fits into the heap. It is Unlimited unless live objects fill the heap.
-    /// This defends against data that takes more memory than is counted for it. Thread-safe.
+    /// How much data, as counted for maxmemory, fits into the heap. Beyond it, keys are evicted or writes refused. It
+    /// is Unlimited unless live objects fill the heap, as when data takes more memory than is counted. Thread-safe.
     /// </summary>
     public long DataLimit => Volatile.Read(ref _dataLimit);
 
@@ -71,9 +72,9 @@ internal sealed class HeapPressure
     public void Add(Func<bool> isHolding, Action release) => _holders.Add((isHolding, release));
 
     /// <summary>
-    /// Registers a keeper: a holder, such as a running snapshot or digest, that keeps the old values of changed keys.
-    /// It grows with every write, beyond the space that is made for that write. So it is asked as soon as a small heap
-    /// is full, even if the next allocation would fit.
+    /// Registers a "keeper": a holder that keeps the old values of changed keys, such as a running snapshot or digest.
+    /// Each write makes it grow by more than MakeSpaceFor was told. So in a heap of up to MaxSmallHeap, it must release
+    /// memory as soon as the heap is full, even if the next allocation would fit.
     /// </summary>
     public void AddKeeper(Func<bool> isHolding, Action release)
     {
@@ -119,8 +120,9 @@ internal sealed class HeapPressure
     }
 
     /// <summary>
-    /// How many bytes a snapshot must write for each one that writes allocate, so that it ends before the old values
-    /// that it keeps fill the heap. It is 0 while the heap has ample space. Thread-safe.
+    /// How many bytes a snapshot must save for each byte that commands allocate, so that it ends before the old values
+    /// that it keeps fill the heap. With 300 MB of data and 50 MB free, that is 6. It is 0 while the heap has ample
+    /// space. Thread-safe.
     /// </summary>
     public static long SnapshotPaceFor(long data)
     {
@@ -128,9 +130,15 @@ internal sealed class HeapPressure
         return pace < MinSnapshotPace ? 0 : Math.Min(pace, MaxSnapshotPace);
     }
 
-    /// <summary>Updates <see cref="DataLimit"/>. Apply thread only, between entries.</summary>
-    /// <param name="data">The counted data.</param>
-    /// <param name="groupMemory">The memory that the group relies on. A smaller node must not limit the others.</param>
+    /// <summary>
+    /// Updates <see cref="DataLimit"/> if a measurement is due. In a full heap, it first collects garbage and makes the
+    /// holders release memory. Apply thread only, between entries.
+    /// </summary>
+    /// <param name="data">The size of the data, as counted for maxmemory.</param>
+    /// <param name="groupMemory">
+    /// The heap size on which the group bases its limits. A node with less is judged as if it had that much, so that it
+    /// does not limit the others.
+    /// </param>
     public void Measure(long data, long groupMemory)
     {
         long memory = Math.Max(HeapBytes, groupMemory);

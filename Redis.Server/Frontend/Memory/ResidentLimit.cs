@@ -7,9 +7,12 @@ namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
 /// Keeps the whole process within its container. The runtime limits only the managed heap, and keeps garbage and empty
-/// regions up to that limit, even while Lua or OpenSSL need the memory. The kernel would then kill the process.
-/// Thread-safe.
+/// regions up to that limit, even while Lua or OpenSSL need the memory. The kernel would then kill the process. So near
+/// the limit, this class does a "release": it trims the C heap and compacts the managed one. Thread-safe.
 /// </summary>
+/// <remarks>
+/// The container's size is inferred from the heap limit, so the real container may be larger (see IsOutgrown).
+/// </remarks>
 /// <param name="container">The container's limit.</param>
 /// <param name="measure">Returns the resident bytes that the kernel cannot drop.</param>
 /// <param name="release">Returns all unused memory to the kernel. It stops the process for a moment.</param>
@@ -47,12 +50,12 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
 
     public long Container => container;
 
-    /// <summary>How far the process was below its limit at the last check, with all its garbage.</summary>
+    /// <summary>The bytes left below the limit at the last check, with garbage counted as used.</summary>
     public long UnusedBytes => _ceiling - Volatile.Read(ref _resident);
 
     /// <summary>
-    /// How far the process is below its limit without its garbage, as of the last release. Memory is released whenever
-    /// the process grows near its limit, so a small value is up to date.
+    /// The bytes left below the limit with garbage counted as free, as of the last release. Releases are frequent near
+    /// the limit, so a small value is up to date, whereas a large one may be stale.
     /// </summary>
     public long FreeBytes => _ceiling - Volatile.Read(ref _floor);
 
@@ -103,8 +106,8 @@ internal sealed class ResidentLimit(long container, Func<long> measure, Action r
     }
 
     /// <summary>
-    /// Makes new memory resident. Otherwise the process would seem small, until a collection moves these pages and
-    /// makes it grow by all of them at once.
+    /// Writes to each page of a new, zeroed buffer, because the kernel counts a page only after its first write.
+    /// Otherwise the process would seem small, until a collection moves these pages and adds all of them at once.
     /// </summary>
     public static void Touch(Span<byte> zeros)
     {

@@ -8,9 +8,15 @@ namespace Redis.Server.Frontend.Memory;
 /// Thread-safe, but only one thread may call <see cref="Check"/>.
 /// </summary>
 /// <remarks>
-/// A connection takes between a half and all of <see cref="ConnectionBytes"/>, and the heap has slack of its own. So
-/// the measured size of the process decides when to act. The number of connections only bounds how much of the shortage
-/// is attributed to them.
+/// The memory of a connection varies, so the measured size of the process decides when to act. To "measure" is to
+/// release all garbage, and then see how much is free. For example, a container of 512 MB always admits 256 TLS clients
+/// (the "guaranteed" ones). Beyond those, it acts as follows:
+/// <code>
+/// free memory below                     action                               see
+/// 28 MB                                 evict keys, if the policy allows it  _evictBelow, DataLimit
+/// 16 MB                                 refuse new TLS clients               _refuseBelow, IsExhausted
+/// 8 KB per client, but at most 8 MB     close TLS clients                    MustClose
+/// </code>
 /// </remarks>
 /// <param name="resident">The limit of the whole process.</param>
 /// <param name="countClients">Returns the number of TLS clients.</param>
@@ -95,9 +101,11 @@ internal sealed class TlsMemory(
         return !MustClose(countClients());
     }
 
-    /// <summary>Called ten times a second.</summary>
+    /// <summary>
+    /// Called ten times a second. Measures if that is due, closes clients if it must, and updates DataLimit.
+    /// </summary>
     /// <param name="data">The size of the data, as counted for maxmemory.</param>
-    /// <param name="maxData">The limit of a cache that this node leads; null if it cannot evict keys.</param>
+    /// <param name="maxData">maxmemory, if this node leads and its policy evicts keys; otherwise null.</param>
     public void Check(long data, long? maxData)
     {
         int clients = countClients();
@@ -139,7 +147,10 @@ internal sealed class TlsMemory(
         return free;
     }
 
-    /// <summary>Eviction frees at most what the excess clients can take, and at most half of the cache.</summary>
+    /// <summary>
+    /// The lower bound of DataLimit. Eviction frees at most what the excess clients can take, and at most half of
+    /// maxmemory.
+    /// </summary>
     private static long LeastDataFor(long? maxData, int excess)
     {
         if (maxData is not { } most)
@@ -177,7 +188,8 @@ internal sealed class TlsMemory(
         if (haveClientsArrived && FreeNow < _evictBelow)
             return true;
 
-        // A lower limit is of no use until the data has come down to the last one. Keys may be exempt from eviction.
+        // Lowering DataLimit again is of no use until eviction has reached the previous value. It may never reach it,
+        // because keys can be exempt from eviction.
         long stepBytes = (long)step * ConnectionBytes;
         bool hasReachedLastLimit = data - stepBytes <= _fittingData;
         bool mayLowerLimit = _fittingData > leastData;

@@ -9,6 +9,7 @@ namespace Redis.Server.Frontend.Peers;
 /// </summary>
 internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentity> self) : IMembershipProtocol
 {
+    /// <summary>A member can request a change of its address, with RAFT.NODE MOVE.</summary>
     public bool CanRequestMove => true;
 
     public async Task<BootstrapState> GetBootstrapStateAsync(string address, CancellationToken cancellationToken)
@@ -42,6 +43,10 @@ internal sealed class RespMembershipProtocol(NodeClient client, Func<PeerIdentit
         (await client.CallAsync(address, ["RAFT.HEALTH"], cancellationToken).ConfigureAwait(false))
             .Text == "leader ready";
 
+    /// <summary>
+    /// Verifies that the given member is at the address. Returns false if the reply says that this node was removed
+    /// from the cluster, and throws for any other failure.
+    /// </summary>
     public async Task<bool> HandshakeAsync(int nodeId, string address, CancellationToken cancellationToken)
     {
         try

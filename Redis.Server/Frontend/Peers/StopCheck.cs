@@ -14,17 +14,19 @@ internal static class StopCheck
     private const string DiskNote = "; not counted because of a stalled or full disk, or a long transfer: node ";
 
     /// <summary>
-    /// The voters that cannot stand in for the node that is to stop, because their disks are in a worse state. If all
-    /// disks are full or stalled, each node can therefore be stopped for its repair.
+    /// The voters that do not count towards the remaining majority, because their disks are worse than that of the node
+    /// that is to stop. The order is Healthy, Full, Stalled. An equally bad disk counts, so that the nodes can still be
+    /// stopped for repair when all disks are full.
     /// </summary>
     public static int[] FindUnable(IReadOnlyDictionary<int, DiskState> disks, int stopping) =>
         [.. disks.Keys.Where(voter => disks[voter] > disks.GetValueOrDefault(stopping)).Order()];
 
+    /// <summary>Whether the node may be stopped now, with the reason for the operator.</summary>
     /// <param name="isVoter">Whether the node that is to stop votes.</param>
     /// <param name="others">How many other voters there are.</param>
     /// <param name="running">How many of the other voters answer.</param>
     /// <param name="ready">How many of the other voters have caught up with a leader.</param>
-    /// <param name="unable">Those of the ready voters that <see cref="FindUnable"/> has returned.</param>
+    /// <param name="unable">The ids of the ready voters that <see cref="FindUnable"/> has returned.</param>
     public static (bool CanStop, string Reason) Decide(
         bool isVoter, int others, int running, int ready, params int[] unable)
     {

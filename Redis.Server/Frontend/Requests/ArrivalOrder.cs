@@ -22,9 +22,17 @@ internal enum Ordering : byte
 /// </para>
 /// <para>
 /// Connections that have waited would resume in any order, so they queue here, and later ones queue after them. The
-/// queue holds <i>tickets</i>, each of which covers a connection's input up to a position, in bytes from its start.
-/// A connection's state is its <i>place</i>. A queued connection waits for one of three things: its <i>turn</i>, the
-/// end of a pause (it is <i>parked</i>), or its own replies or barrier (its place is <i>held</i>).
+/// queue holds <i>tickets</i>, each of which covers a connection's input up to a position, in bytes from its start. If
+/// A sends 30 bytes during a pause, then B 20, and then A 30 more, the queue is A:30, B:20, A:60. The parameters
+/// requestEnd and received are such positions: the end of the next request, and of all input so far.
+/// </para>
+/// <para>
+/// A connection's state is its <i>place</i>. It joins the queue in one of three ways, and normally stays until Leave:
+/// <code>
+/// TryPass fails   it waits for its "turn": until its ticket is first and, for a write, no change is pending
+/// Park            it is "parked" until a pause ends; others may overtake it meanwhile
+/// Hold            its place is "held" while it waits for its own replies or a read index; others wait with it
+/// </code>
 /// </para>
 /// </remarks>
 internal sealed class ArrivalOrder
@@ -110,6 +118,7 @@ internal sealed class ArrivalOrder
         }
     }
 
+    /// <summary>Drops the tickets that a connection has used up, because its next request ends beyond them.</summary>
     public void DropTicketsBefore(Place place, long requestEnd)
     {
         lock (_lock)

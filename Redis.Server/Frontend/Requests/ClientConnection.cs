@@ -46,7 +46,8 @@ internal sealed class ClientConnection
     private volatile WaitReason _waitsFor;
     private volatile TaskCompletionSource? _drained;
 
-    // Since when SampleIdleTime has found MayTimeOut true; null while it is false. For a new client it always was true.
+    // Since when SampleIdleTime has found MayTimeOut true; null while it is false. The initial value lets a new
+    // client's idle time count from its last activity.
     private long? _mayTimeOutSince = long.MinValue;
 
     // The start time and the number of the request whose latency is being sampled. The number is 0 if there is none.
@@ -72,6 +73,7 @@ internal sealed class ClientConnection
 
     public ClientSocket Socket { get; }
 
+    /// <summary>The connection's state in the queue that orders requests across this node's connections.</summary>
     public ArrivalOrder.Place Place { get; }
 
     public ConnectionLifecycle Lifecycle => Requests.Lifecycle;
@@ -275,9 +277,17 @@ internal sealed class ClientConnection
     /// Moves the connection to a state on the way to its end. Only the apply thread may request those before Lingering.
     /// </summary>
     /// <remarks>
-    /// In their order: Retiring and Stopping (the node stops) end the connection once no reply is owed. Quiescing also
-    /// lets no request begin, and Dismissed (sent to another node) owes fewer replies. Lingering has written all of
-    /// them. Closing answers the requests in flight, Muted drops their replies, and Killed aborts the socket.
+    /// The state only moves down this list, which is also the order in which states compare:
+    /// <code>
+    /// Retiring    requests still run, and the connection ends once no reply is owed
+    /// Stopping    like Retiring, but the node is stopping, and has paused new requests
+    /// Quiescing   no further request may begin
+    /// Dismissed   the client should try another node, and is owed only some replies (OwesReply)
+    /// Lingering   all due replies are written, and the client gets time to read them
+    /// Closing     the requests in flight are answered, and then the socket is closed
+    /// Muted       the same, but the replies are dropped
+    /// Killed      the socket is aborted
+    /// </code>
     /// </remarks>
     public void End(ConnectionState next)
     {
@@ -319,8 +329,8 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Ends a retiring connection between two requests. Every pop either gets its reply or does not run, because it
-    /// would otherwise lose its element. Apply thread only.
+    /// Completes an End with a state from Retiring to Dismissed, unless a reply is still owed. The connection ends only
+    /// between two requests, because a pop that ran without a reply would lose its element. Apply thread only.
     /// </summary>
     public void EndIfIdle()
     {

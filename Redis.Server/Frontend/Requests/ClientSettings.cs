@@ -16,7 +16,10 @@ internal enum ReplyMode : byte
     Off,
 }
 
-/// <summary>Who a client is, and the settings that decide how its requests are submitted and answered.</summary>
+/// <summary>
+/// The base class of a client's RequestQueue: who the client is, and the settings that decide how its requests are
+/// submitted and answered.
+/// </summary>
 internal abstract class ClientSettings(IRequester client) : EngineClient, IClientIdentity
 {
     private static readonly byte[] Resp2Null = "*-1\r\n"u8.ToArray();
@@ -51,7 +54,10 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     /// </summary>
     public Refusal? LoginRefusal { get; set; }
 
-    /// <summary>The commands of the current EXEC with their passwords; null unless one of them is local.</summary>
+    /// <summary>
+    /// The commands of the current EXEC as they were sent, including passwords that are kept out of the log (see
+    /// UnloggedRequestAt). Null unless one of them runs only on this node.
+    /// </summary>
     public (Command Command, byte[] Frame)[]? OriginalCommands { get; set; }
 
     /// <summary>

@@ -14,7 +14,10 @@ internal enum ConnectionState : byte
     /// <summary>No further request may begin. One that began during the transition is still answered.</summary>
     Quiescing,
 
-    /// <summary>Like Quiescing, but only the requests that <see cref="OutageRules"/> names are awaited.</summary>
+    /// <summary>
+    /// Like Quiescing, but the client should try another node. Only the replies that <see cref="OutageRules"/> names
+    /// are awaited, such as that of a pop.
+    /// </summary>
     Dismissed,
 
     /// <summary>All due replies are written and the stream ends. Input is discarded until the client closes.</summary>
@@ -36,8 +39,17 @@ internal enum ConnectionState : byte
 /// that is further down the list wins.
 /// </summary>
 /// <remarks>
-/// The end of the input is a separate flag, because it can come in any state. A client that has closed its sending side
-/// may still expect replies to the requests that are buffered here.
+/// States may be skipped. These are typical paths from Open:
+/// <code>
+/// the role reported to the client has changed   Retiring, Quiescing, Lingering
+/// an outage lasts too long                      Dismissed, Lingering
+/// QUIT                                          Closing
+/// the socket fails                              Muted
+/// CLIENT KILL by another client                 Killed
+/// </code>
+/// To "end the stream" is to shut down the output once the queued replies are sent. The end of the input is a separate
+/// flag, because it can come in any state. A client that has closed its sending side may still expect replies to the
+/// requests that are buffered here.
 /// </remarks>
 internal sealed class ConnectionLifecycle(SendQueue output)
 {
@@ -105,7 +117,10 @@ internal sealed class ConnectionLifecycle(SendQueue output)
 
     public void OnInputEnded() => _hasInputEnded = true;
 
-    /// <summary>After a long wait, a client whose input has ended is presumed gone, not merely half-closed.</summary>
+    /// <summary>
+    /// Called after a pause, or a wait of at least an election timeout. A client whose input has ended by then has
+    /// probably left, and not merely half-closed, so MayBeginBlocking becomes false.
+    /// </summary>
     public void OnLongWaitEnded() => _isPresumedGone = IsGone;
 
     /// <summary>Discards the requests pipelined after a wait, if the client has left during that wait.</summary>

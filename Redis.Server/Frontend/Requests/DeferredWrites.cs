@@ -1,11 +1,15 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// On the leader, defers a write until eviction has made space for it and for the writes before it, or until
-/// <see cref="SnapshotBackpressure"/> releases it. The write waits in its node's queue of proposals, which
-/// <see cref="WriteBackpressure"/> bounds, and the nodes take turns. Called under the consensus lock, unless stated
-/// otherwise.
+/// Keeps writes out of the leader's log while memory is short. A write waits until eviction has made space for it and
+/// for the writes before it. A "paced" write waits for a running snapshot to catch up
+/// (<see cref="SnapshotBackpressure"/>). Called under the consensus lock, unless stated otherwise.
 /// </summary>
+/// <remarks>
+/// This class only decides, and stores no payloads. A deferred write stays in the queue of proposals on its client's
+/// node, which <see cref="WriteBackpressure"/> bounds, and is retried until TryAdmit returns true. Meanwhile, Target
+/// tells the evictor how far the data must shrink.
+/// </remarks>
 internal sealed class DeferredWrites(CommandContext context)
 {
     // If no key is evicted for this many milliseconds, writes stop waiting for eviction, because SCRIPT KILL may be
@@ -22,15 +26,19 @@ internal sealed class DeferredWrites(CommandContext context)
     // A retry is recognized by the hash of this many bytes at the start of its payload.
     private const int IdentifyingBytes = 256;
 
-    // The admitted writes that are not applied yet. The latest is kept in _last, because it may still be refused.
+    // The admitted writes that are not applied yet. The latest is kept apart in _last, because it may still be refused
+    // for another reason, and get no entry. _unappliedBytes is the sum of both.
     private readonly Queue<(long Index, long Bytes)> _unapplied = new();
 
     // For each node whose queue of proposals is waiting, the first write in that queue. The oldest comes first.
     private readonly List<DeferredWrite> _deferred = [];
     private long _unappliedBytes;
     private (long Index, long Bytes) _last;
+
+    // For StallTimeout: the count of evicted keys, and since when writes have not fitted without that count changing.
     private long _evictedKeysLastSeen;
     private long? _stalledSince;
+
     private long _target = MemoryBudget.Unlimited;
     private volatile bool _isDeferring;
 

@@ -13,7 +13,7 @@ internal sealed class MaxMemoryOption(string name, string summary)
 
     private long _automaticBytes;
 
-    /// <summary>The limit, whoever has chosen it; 0 for none.</summary>
+    /// <summary>The limit in bytes, whether automatic or set by the operator; 0 for none.</summary>
     public long Bytes => Value == Automatic ? _automaticBytes : Value;
 
     // The base class compares Text with DefaultText, but Text (for CONFIG GET) is a number even for "auto".
@@ -27,6 +27,7 @@ internal sealed class MaxMemoryOption(string name, string summary)
 
     public override IEnumerable<string> FileLines => Value == Automatic ? [] : base.FileLines;
 
+    /// <summary>Makes "auto" the default, and sets the limit that it stands for.</summary>
     public void SetAutomatic(long bytes)
     {
         _automaticBytes = bytes;

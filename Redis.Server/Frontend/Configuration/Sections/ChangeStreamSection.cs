@@ -1,6 +1,8 @@
 namespace Redis.Server.Frontend.Configuration;
 
-/// <summary>The options of the stream of changes.</summary>
+/// <summary>
+/// The change-stream options, which make the group append its keyspace events to a Redis stream (docs/changes.md).
+/// </summary>
 internal sealed class ChangeStreamSection(OptionTable table)
 {
     public const string KeyOption = "change-stream";
@@ -32,8 +34,8 @@ internal sealed class ChangeStreamSection(OptionTable table)
         ? new(key, _events.Value & ChangeStreamOptions.Changes, _patterns.Text, _maxLength.Value) : null;
 
     /// <summary>
-    /// The error for a CONFIG SET of change-stream if the group cannot record to that key now; otherwise null. A value
-    /// that comes from the group is not checked, because a node must adopt it in any state.
+    /// The error for "CONFIG SET name key" if the name is change-stream and the group cannot record to that key now;
+    /// otherwise null. A value that the group has replicated is not checked, because a node must always adopt it.
     /// </summary>
     public string? RefusalOf(string name, string key, CommandContext context)
     {

@@ -3,6 +3,7 @@ namespace Redis.Server.Frontend.Configuration;
 /// <summary>The options for memory and script limits, keyspace notifications and encoding thresholds.</summary>
 internal sealed class DataSection(OptionTable table)
 {
+    // Marks an option for which all members of the Raft group use one value.
     private const OptionFlags Group = OptionFlags.Group;
 
     private readonly MaxMemoryOption _maxMemory = table.BeginSection(OptionSection.Data).Add(new MaxMemoryOption(
@@ -15,8 +16,13 @@ internal sealed class DataSection(OptionTable table)
     public long MaxMemory => _maxMemory.Bytes;
 
     /// <summary>
-    /// The maxmemory that this node gives a group of this version. The default depends on this node's container and
-    /// must not limit other members, so it becomes 0 once the group derives its limit from a majority's memory.
+    /// The maxmemory that this node wants for its group, at the given feature level of the group. A number that the
+    /// operator has set always applies. The default comes from this node's container, and depends on the version:
+    /// <code>
+    /// below OldestPeer (no group yet)   this release's default
+    /// below MajorityMemory              the lower default of releases up to 0.5.0
+    /// from MajorityMemory on            0, because the group derives its limit from a majority's memory
+    /// </code>
     /// </summary>
     public long MaxMemoryIn(int groupVersion)
     {
@@ -33,7 +39,8 @@ internal sealed class DataSection(OptionTable table)
     }
 
     /// <summary>
-    /// Which keys may be evicted. None may under the default maxmemory, because Redis has no default limit.
+    /// Which keys may be evicted. As in Redis, none are unless the operator has set maxmemory to a positive number. The
+    /// automatic limit (a negative Value) only refuses writes.
     /// </summary>
     public EvictionScope Evicts => _maxMemory.Value > 0 ? Eviction.Scope : EvictionScope.None;
 

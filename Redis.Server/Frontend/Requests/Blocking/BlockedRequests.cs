@@ -9,9 +9,17 @@ namespace Redis.Server.Frontend.Requests;
 /// and delivers their replies. A waiter is identified by the log entry of its command. Apply thread only.
 /// </summary>
 /// <remarks>
-/// To serve a waiter, the engine calls Begin and writes the reply. It then calls End, OnStillBlocked, or OnReserved if
-/// the elements are only reserved. In that case the reply is held until this node has claimed them (OnClaimed).
+/// An element must not be popped for a client that has left, and only the client's node can know that. So a push only
+/// "reserves" the element. That node then proposes an entry that "claims" it for the client, or "releases" it.
+/// <para>
+/// To serve a waiter, the engine calls Begin, writes the reply, and then calls one of these:
+/// <code>
+/// End              the reply is sent
+/// OnStillBlocked   there was nothing to serve, and the client waits on
+/// OnReserved       the reply is held: OnClaimed sends it, or OnInterrupted drops it after a release
+/// </code>
 /// A wait can also end early: with a reply (Unblock), without one (Withdraw), or with an unknown outcome (Abandon).
+/// </para>
 /// </remarks>
 internal sealed class BlockedRequests : IWaiterReplies
 {
@@ -81,8 +89,8 @@ internal sealed class BlockedRequests : IWaiterReplies
     }
 
     /// <summary>
-    /// Returns why a waiter of this node has to be removed; null while its client waits for it. The connection of a
-    /// client that has left is closed, so that the requests that it has pipelined never run.
+    /// Returns why a waiter of this node has to be removed; null while its client waits for it. If the client has left,
+    /// this also closes its connection, so that the requests that it has pipelined never run.
     /// </summary>
     public UnblockReason? DecideRemoval(EntryPosition waiter)
     {

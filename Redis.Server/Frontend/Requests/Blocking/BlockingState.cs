@@ -2,7 +2,15 @@ using System.Runtime.CompilerServices;
 
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>Where one client waits, and what ends its wait early. Thread-safe, unless stated otherwise.</summary>
+/// <summary>
+/// What is needed to end one client's blocking command (such as BLPOP) or WAIT early, as CLIENT UNBLOCK does.
+/// Thread-safe, unless stated otherwise.
+/// </summary>
+/// <remarks>
+/// A blocking command is identified by its log entry, which is recorded at two stages. SetEntry records it when the
+/// command is appended, and may yet block. Entry is set once the command has been applied and has blocked. A "number"
+/// is the sequence number of a request on its connection.
+/// </remarks>
 internal sealed class BlockingState
 {
     private readonly Lock _lock = new();
@@ -30,7 +38,7 @@ internal sealed class BlockingState
         set => _entry = value is { } entry ? new StrongBox<EntryPosition>(entry) : null;
     }
 
-    /// <summary>The entry of a write that may block; null if it is not known.</summary>
+    /// <summary>The entry that SetEntry has recorded for this request; null if there is none.</summary>
     public EntryPosition? EntryOf(long number)
     {
         lock (_lock)
@@ -43,7 +51,7 @@ internal sealed class BlockingState
             _proposed = (number, entry);
     }
 
-    /// <summary>Undoes <see cref="SetEntry"/>, because the write is proposed again or was refused.</summary>
+    /// <summary>Undoes <see cref="SetEntry"/>, because that entry no longer stands for a waiting command.</summary>
     public void ForgetEntry(long number)
     {
         lock (_lock)

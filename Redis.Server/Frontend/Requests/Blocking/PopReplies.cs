@@ -3,19 +3,23 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>A write of this node's client whose entry a snapshot covers, and its place in that entry.</summary>
+/// <summary>
+/// A write of this node's client that the node never applies, because it gets a snapshot instead of the entry. Number
+/// is the request's sequence number on its connection, and Ordinal its position among the requests of the entry.
+/// </summary>
 internal readonly record struct MissedWrite(
     RequestQueue Queue, long Number, ProposalId Proposal, EntryPosition Entry, int Ordinal);
 
 /// <summary>
-/// The latest replies to the pops (LPOP, a script, …) of other nodes' clients, which are saved in snapshots. A node
-/// that gets its own pop's entry inside a snapshot cannot compute the reply, and finds it here. Apply thread only.
+/// Keeps popped elements from being lost when a node catches up by snapshot. Suppose that node A forwards an LPOP,
+/// lags, and gets a snapshot instead of that entry. The element is gone from the data, so A cannot compute the reply.
+/// The other nodes therefore record their latest replies to such pops (including scripts), and save them in their
+/// snapshots, where A finds its own. Apply thread only.
 /// </summary>
 /// <remarks>
-/// Applying an entry never depends on these replies, and members keep different ones. They are kept for each source:
-/// one run of a node that forwards proposals (a session), or one term of a leader. A node that is cut off proposes
-/// nothing more, so the replies that it lacks are the latest of its source. For a blocked command, the client's node
-/// already holds the reply, so the record only says that its claim was applied.
+/// Applying an entry never depends on these records, and members keep different ones. They are grouped by "source": one
+/// run of a node that forwards proposals (a session), or one term of a leader. A node that is cut off proposes nothing
+/// more, so the replies that it lacks are the latest of its source.
 /// </remarks>
 [SuppressMessage("Design", "CA1001", Justification = "The writer's buffer lives as long as the engine.")]
 internal sealed class PopReplies(CommandContext context) : ISnapshotPart
@@ -50,7 +54,10 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     public static PopReplies Of(CommandContext context) =>
         context.State.Parts.Get(static engine => new PopReplies(engine));
 
-    /// <summary>Captures the reply if the request is a pop. <see cref="EndReply"/> must then follow.</summary>
+    /// <summary>
+    /// If the request is a pop whose reply may be needed, replaces the engine's reply writer to capture it, and returns
+    /// true. <see cref="EndReply"/> must then follow.
+    /// </summary>
     /// <param name="payload">Another node's request with its headers.</param>
     /// <param name="request">The decoded request, which is about to run.</param>
     /// <param name="mayBeMissed">Whether the client's node may miss the entry. If false, the reply is needed only if a
@@ -78,16 +85,19 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Called when the running script waits for an answer. The client's node may never get that answer, so the reply is
-    /// captured after all, unless it has already been dropped.
+    /// Called when a long script pauses until the leader's next entry lets it continue. The client's node may miss that
+    /// entry, so the reply is captured after all, unless it has already been dropped.
     /// </summary>
     public void OnScriptWaits() => _reply.IsMuted = _reply.IsDropped;
 
-    /// <summary>Called after the request has run, and before it wakes any waiter.</summary>
+    /// <summary>
+    /// Records the captured reply, and restores the engine's writer. Called after the request has run, and before it
+    /// wakes any blocked command.
+    /// </summary>
     /// <param name="id">The entry's proposal id.</param>
     /// <param name="entry">The entry.</param>
     /// <param name="ordinal">The request's place in the entry.</param>
-    /// <param name="isNeeded">False if its node computes the reply for certain, or may propose it again.</param>
+    /// <param name="isNeeded">False if the client's node is sure to compute the reply, or may propose again.</param>
     public void EndReply(ProposalId id, EntryPosition entry, int ordinal, bool isNeeded)
     {
         if (isNeeded && HasFinalReply())
@@ -98,13 +108,17 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         _engineWriter = null;
     }
 
+    /// <summary>
+    /// Records that a blocked command has taken ("claimed") the elements reserved for it. Its client's node already
+    /// holds the reply, and only needs to learn that it may send it.
+    /// </summary>
     public void AddClaim(BlockedClient waiter)
     {
         if (IsEnabled)
             Add(RecordId.OfClaim(waiter.IncarnationId, waiter.Id), []);
     }
 
-    /// <summary>Empty if the reply is not known in the client's RESP version.</summary>
+    /// <summary>The recorded reply to a write; empty if there is none in the client's RESP version.</summary>
     public byte[] Find(MissedWrite write)
     {
         RecordId id = RecordId.OfReply(write.Proposal, write.Entry, write.Ordinal, write.Queue.ProtocolVersion);
@@ -114,7 +128,7 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     public bool WasClaimed(EntryPosition waiter) =>
         _sources.Keys.Any(source => Records.ContainsKey(RecordId.OfClaim(source, waiter)));
 
-    /// <summary>Also drops the sources that have had no record for KeptMilliseconds.</summary>
+    /// <summary>Adds the records to a snapshot, and drops the sources without a new one for KeptMilliseconds.</summary>
     public void Save(RdbExtras extras)
     {
         ByteBuilder writer = new ByteBuilder().Put(Format);

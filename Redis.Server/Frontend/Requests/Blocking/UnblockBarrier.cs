@@ -3,10 +3,14 @@ using Redis.Server.Frontend.Configuration;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Delays one connection's CLIENT UNBLOCK while its target, another client of this node, has sent a command that may
-/// yet block. Redis would have blocked that command already, but here it can be unblocked only once its log entry is
-/// known. Positions count bytes from the start of a connection's input. Network thread only.
+/// Keeps CLIENT UNBLOCK from overtaking the command that it should end. Suppose that client A (the "target") sends
+/// BLPOP to this node, and B then sends CLIENT UNBLOCK for A. Redis would have blocked A already, but here BLPOP can be
+/// unblocked only once its log entry is known. So B's request waits for that. Network thread only.
 /// </summary>
+/// <remarks>
+/// Each connection has one instance. If IsDue, the connection calls SetTarget and WaitAsync, and then checks its
+/// request again. Positions count bytes from the start of an input: requestEnd in B's, awaitedEnd and parsedEnd in A's.
+/// </remarks>
 internal sealed class UnblockBarrier(ServerOptions options, Scripts scripts)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(1);
@@ -61,6 +65,9 @@ internal sealed class UnblockBarrier(ServerOptions options, Scripts scripts)
         return hasUnparsedAwaitedInput && IsAboutToSubmit(target);
     }
 
+    /// <summary>
+    /// Whether the target is parsing its input, or waits only for its earlier replies or for other connections.
+    /// </summary>
     private static bool IsAboutToSubmit(ClientConnection target) =>
         (target.WaitsFor is WaitReason.Replies or WaitReason.Turn) || target.Requests.IsSubmitting;
 }
