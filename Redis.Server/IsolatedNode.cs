@@ -6,7 +6,10 @@ using Redis.Server.Tools.Subcommands;
 
 namespace Redis.Server;
 
-/// <summary>A replica without connections, for subcommands that replay a data directory.</summary>
+/// <summary>
+/// A node that neither listens nor connects to peers. Offline tools, such as <c>recover</c> and a point-in-time
+/// restore, use it to replay a log on a data directory. Call OpenAsync first.
+/// </summary>
 internal sealed class IsolatedNode : IIsolatedNode
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
@@ -20,12 +23,15 @@ internal sealed class IsolatedNode : IIsolatedNode
 
     public RaftStatus? Status => _host.Group.Status;
 
+    /// <summary>The replicated state, including the keyspace.</summary>
     public CommandContext State { get; }
 
     public long AppliedIndex => _host.ApplyLoop.AppliedIndex;
 
+    /// <summary>The error that has stopped the node, or null.</summary>
     public Exception? Failure => _host.Ended.Exception?.InnerException;
 
+    /// <summary>Opens the data directory, and waits until its snapshot is loaded. Throws if the node fails.</summary>
     public async Task OpenAsync()
     {
         _host.OpenForReplay();
@@ -36,16 +42,23 @@ internal sealed class IsolatedNode : IIsolatedNode
             await _host.Ended.ConfigureAwait(false);
     }
 
+    /// <summary>Hands entries to Raft, as if the leader with this id had sent them.</summary>
     public void Receive(int leader, AppendRequest request) => Replica.Step(server => server.Receive(leader, request));
 
+    /// <summary>
+    /// Leaves out a request that an operator has skipped in the original cluster, for example because it crashed the
+    /// nodes. Call it before the request's entry is received.
+    /// </summary>
     public void Skip(EntryPart part) => _host.Holds.Assume(part);
 
+    /// <summary>Makes this node the only member by force, applies the whole log, and writes a snapshot.</summary>
     public async Task RecoverAloneAsync()
     {
         if (await _host.RecoverAloneAsync().ConfigureAwait(false) is { } failure)
             throw new StorageException(failure);
     }
 
+    /// <summary>Bootstraps a cluster from the directory's RDB file, and returns its newly generated id.</summary>
     public Task<string> BootstrapAsync() => _host.Startup.InitAsync(null);
 
     public void Dispose() => _host.Dispose();

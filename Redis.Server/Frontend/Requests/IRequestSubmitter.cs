@@ -1,8 +1,12 @@
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>The way of clients' requests into Raft. Their outcomes arrive as <see cref="Work"/>.</summary>
+/// <summary>
+/// Passes clients' requests to Raft, which the frontend does not call directly. The outcomes arrive later, as
+/// <see cref="Work"/> items in the queue of the apply loop.
+/// </summary>
 internal interface IRequestSubmitter
 {
+    /// <summary>Makes requests wait instead of failing while this node knows no leader or is catching up.</summary>
     ElectionPause ElectionPause { get; }
 
     /// <summary>
@@ -11,9 +15,15 @@ internal interface IRequestSubmitter
     /// </summary>
     void Submit(RequestQueue queue);
 
-    /// <summary>Proposes a new entry for a connection's oldest unanswered request. Apply thread only.</summary>
+    /// <summary>
+    /// Proposes a new entry for a connection's oldest unanswered request, such as a blocking command whose wait was
+    /// interrupted. The request must be in the state Proposed. Apply thread only.
+    /// </summary>
     void ProposeAgain(RequestQueue queue, byte[] payload);
 
-    /// <inheritdoc cref="WriteBackpressure.WaitForCapacityAsync"/>
+    /// <summary>
+    /// Backpressure: while too many bytes wait to be committed, a connection that writes awaits this task before it
+    /// reads more input.
+    /// </summary>
     Task WaitForCapacityAsync();
 }

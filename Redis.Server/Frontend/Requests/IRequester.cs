@@ -2,6 +2,7 @@ using Redis.Server.Frontend.Security;
 
 namespace Redis.Server.Frontend.Requests;
 
+/// <summary>Whether the handler of a node-local command, such as CONFIG, has written its reply.</summary>
 internal enum LocalResult
 {
     Replied,
@@ -15,7 +16,7 @@ internal enum ClientPresence : byte
 {
     Present,
 
-    /// <summary>It is not known yet.</summary>
+    /// <summary>It is not known yet, for example because the client's node has not answered a probe.</summary>
     Pending,
 
     Gone,
@@ -51,13 +52,19 @@ internal interface IRequester : IDenialObserver
     /// <summary>Runs a local command that was queued by MULTI.</summary>
     void ExecuteInTransaction(Command command, CommandArgs args, RespWriter reply);
 
-    /// <summary>Asks the node that relays a blocked command whether its client still waits.</summary>
+    /// <summary>
+    /// Checks that a blocked client still waits, so that no element is popped for one that has left. A relayed session
+    /// asks the client's node, and returns Pending meanwhile. <c>waiter</c> is the blocked command's log entry.
+    /// </summary>
     ClientPresence Probe(EntryPosition waiter) => ClientPresence.Present;
 
     /// <summary>Whether the output limit allows a reply of this length.</summary>
     bool MayReceive(long bytes);
 
-    /// <summary>Called instead of <see cref="Respond"/> when a reply cannot be delivered.</summary>
+    /// <summary>
+    /// Called instead of <see cref="Respond"/> if a reply is too large. A client of this node is disconnected, and a
+    /// relayed session gets an error.
+    /// </summary>
     /// <param name="lacksMemory">True if memory ran out; false if the reply exceeded the output limit.</param>
     void CutOff(bool lacksMemory);
 

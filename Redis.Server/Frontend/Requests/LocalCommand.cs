@@ -2,7 +2,10 @@ using System.Text;
 
 namespace Redis.Server.Frontend.Requests;
 
-/// <summary>The local commands for which the request path has a rule of their own.</summary>
+/// <summary>
+/// Identifies the local commands that the request path treats specially, so that it need not compare names. SetUser and
+/// DeleteUser are ACL SETUSER and DELUSER, Unblock is CLIENT UNBLOCK, and GetOptions is CONFIG GET.
+/// </summary>
 internal enum LocalRole
 {
     None,
@@ -16,7 +19,7 @@ internal enum LocalRole
     Ping,
     Reset,
 
-    /// <summary>It changes which writes its client observes (<see cref="Ordering.Observer"/>).</summary>
+    /// <summary>MONITOR or CLIENT TRACKING, which change what a client is told about others' writes.</summary>
     Observe,
 }
 
@@ -32,17 +35,24 @@ internal delegate void NodeReplyHandler(CommandArgs args, RespWriter reply);
 /// <summary>Returns the position of an argument, or -1.</summary>
 internal delegate int ArgumentFinder(CommandArgs args);
 
-/// <summary>A command that never enters the log. The node that receives it executes it.</summary>
+/// <summary>A command that the receiving node executes itself, without a log entry, such as INFO or CLIENT.</summary>
+/// <remarks>
+/// The node may lack a write that a client has seen acknowledged. Even the leader may, because a follower can commit
+/// first. These properties decide where a call waits for a read index, so that it sees such writes:
+/// <code>
+/// property                              waits                                          example
+/// NeedsAllWrites                        at a leader that a follower may be ahead of    the default
+/// NeedsAllWrites and WaitsAtFollowers   there, and at followers                        SAVE
+/// ReadsReplicatedState                  at every node                                  PUBSUB NUMSUB
+/// </code>
+/// </remarks>
 internal abstract class LocalCommand(
     string name, int arity, CommandFlags flags, AclCategories categories, IReadOnlyList<KeySpec> keys)
     : Command(name, arity, flags | CommandFlags.Local, categories, handler: null, keys)
 {
     public LocalRole Role { get; init; }
 
-    /// <summary>
-    /// Whether a call at the leader must see every acknowledged write. It then waits for a read index if a follower may
-    /// have committed a write first.
-    /// </summary>
+    /// <summary>Whether this call must see every acknowledged write when it runs at the leader.</summary>
     public bool NeedsAllWrites(CommandArgs args) =>
         !Has(CommandFlags.NoBarrier) && NeedsAllWritesIf?.Invoke(args) != false;
 
@@ -58,10 +68,13 @@ internal abstract class LocalCommand(
     /// <summary>Whether the reply comes from replicated state, so that any node waits for a read index first.</summary>
     public bool ReadsReplicatedState { get; init; }
 
-    /// <summary>Finds the argument that names the client to unblock, for the UnblockBarrier.</summary>
+    /// <summary>
+    /// Finds the argument with the id of the client to unblock. The call waits while that client has sent a command
+    /// that may yet block. Null if the command unblocks no client.
+    /// </summary>
     public ArgumentFinder? AwaitedClientAt { get; init; }
 
-    /// <summary>Selects the calls that no pause holds back; null if there are none.</summary>
+    /// <summary>Selects the calls that run even during CLIENT PAUSE or an election; null if there are none.</summary>
     public CallPredicate? IgnoresPauseIf { get; init; }
 
     public abstract bool RunsInScripts { get; }
@@ -72,7 +85,10 @@ internal abstract class LocalCommand(
     /// </summary>
     public bool AllowsPipelining { get; init; }
 
-    /// <summary>Whether the command may change replicated state although it is not flagged as a write.</summary>
+    /// <summary>
+    /// Whether the handler may change replicated state although the command is not flagged as a write, like DEBUG. Such
+    /// a command cannot have an idempotency token.
+    /// </summary>
     public bool MayChangeCluster { get; init; }
 
     /// <summary>
@@ -87,13 +103,17 @@ internal abstract class LocalCommand(
     /// <summary>For SUBSCRIBE, UNSUBSCRIBE and their variants: what the command changes. Otherwise null.</summary>
     public (SubscriptionKind Kind, bool Subscribes)? Subscription { get; init; }
 
-    /// <inheritdoc cref="Ordering.Observer"/>
+    /// <summary>
+    /// Whether it changes what its client is told about others' writes. Later writes must not overtake it.
+    /// </summary>
     public bool ChangesObserver => Subscription is not null || Role is LocalRole.Observe or LocalRole.Reset;
 
     /// <summary>Whether a RESP2 client may call it in subscribed mode.</summary>
     public bool IsAllowedToSubscribers { get; init; }
 
-    /// <summary>Takes the handlers from the object that implements them, which must be among the given ones.</summary>
+    /// <summary>
+    /// Resolves the handlers for one node. The families are that node's objects that implement commands.
+    /// </summary>
     public abstract BoundCommand Bind(IEnumerable<object> families);
 }
 

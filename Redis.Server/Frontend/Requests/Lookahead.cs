@@ -1,9 +1,13 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Finds the requests that must keep their place in the <see cref="ArrivalOrder"/> although their connection waits for
-/// an earlier reply, as SUBSCRIBE does when it is pipelined after HELLO. One for each connection that needs it.
+/// Scans the unread input of one waiting connection for requests that other connections must not overtake.
 /// </summary>
+/// <remarks>
+/// For example, client A pipelines HELLO and SUBSCRIBE, and then client B sends PUBLISH. SUBSCRIBE stays unread until
+/// HELLO is answered, so A could miss a message that Redis would deliver. SUBSCRIBE therefore "keeps its place" in the
+/// node's <see cref="ArrivalOrder"/> queue, which makes PUBLISH wait for it.
+/// </remarks>
 internal sealed class Lookahead(ClientConnection client)
 {
     // The search is short, because other connections must wait for every request before the one that is found.
@@ -13,11 +17,12 @@ internal sealed class Lookahead(ClientConnection client)
     private readonly RequestParser _parser = new() { MaxBulkLength = MaxBytes };
 
     /// <summary>
-    /// Whether a request takes one round trip at most. Other clients do not wait for a slower request, and would not in
-    /// Redis either.
+    /// Whether a request takes at most one round trip within the group, unlike BLPOP or WAIT. The scan ends at a slower
+    /// request, because other clients must not wait for it, and would not in Redis either.
     /// </summary>
     public static bool IsPrompt(Command command, CommandArgs args)
     {
+        // Its reply waits until all shard groups have the change.
         if (command.IsForAllGroups)
             return false;
         if (command is not LocalCommand local)
@@ -45,10 +50,13 @@ internal sealed class Lookahead(ClientConnection client)
 
             CommandArgs args = _parser.Args(_parser.Frame(input[end..], length));
             end += length;
+
+            // Unwrap removes the prefixes RAFT and RAFT.ONCE. An unknown command needs no place.
             if (Gate.Unwrap(client, client.Commands.Lookup(args), ref args) is not { } command)
                 continue;
 
-            // EXEC keeps its place if a request that it may run would do so.
+            // ChangesObserver marks commands such as SUBSCRIBE. They take effect only at EXEC if they are in a
+            // transaction, so EXEC keeps its place if this scan has found a request, or MULTI has already queued one.
             bool isOrderedExec =
                 TransactionControl.IsExec(command) && (foundEnd > 0 || client.Transaction.ChangesObserver);
             bool keepsPlace;

@@ -9,9 +9,18 @@ namespace Redis.Server.Frontend.Requests;
 /// otherwise.
 /// </summary>
 /// <remarks>
-/// A write is judged up to three times. On arrival, the client's node may refuse it (IsOutOfMemoryFor). Right before
-/// it enters the log, the leader may refuse it (Check) or make it wait (Defers), wherever it comes from. Both lack the
-/// writes in flight, so the final check of maxmemory is made by <see cref="MemoryBudget"/> when the entry is applied.
+/// A write is judged up to three times. On arrival, the client's node may refuse it (IsOutOfMemoryFor). Right before it
+/// enters the log, the leader may refuse it (Check) or make it wait (Defers). Writes in flight may still add data, so
+/// <see cref="MemoryBudget"/> makes the final check of maxmemory when the entry is applied. A group whose version (the
+/// feature level of all members) is below GroupVersion.MemoryBudget has no such final check.
+/// <para>
+/// Three limits apply to the size of the data. A "cache" is a group whose maxmemory-policy has keys to evict.
+/// </para>
+/// <code>
+/// MaxMemory        above it, a cache evicts keys, and any other group refuses writes
+/// HardLimit        lies above MaxMemory; even a cache refuses writes there
+/// Heap.DataLimit   this node's own limit, set only if its heap is full because the data takes more than is counted
+/// </code>
 /// </remarks>
 internal sealed class NodeCapacity(ServerOptions options, CommandContext context, Func<RaftReplica> replica)
 {
@@ -58,21 +67,24 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public bool RefusesBeforeLog => (context.Version < GroupVersion.MemoryBudget && IsOutOfMemory)
         || (UsedMemory > Heap.DataLimit && !context.Budget.EvictsForWrites);
 
+    /// <summary>Tracks the writes that the leader makes wait for eviction or for a snapshot.</summary>
     public DeferredWrites Deferred { get; } = new(context);
 
+    /// <summary>Slows ("paces") writes while a snapshot is written in a nearly full heap.</summary>
     public SnapshotBackpressure Snapshot { get; } = new(options.Heap.Bytes / HeapBudget.SnapshotWindowDivisor);
 
     public HeapPressure Heap { get; } = new();
 
     /// <summary>
-    /// The heap size that limits data from a Redis, a backup or another group. During an upgrade, it is the smaller
-    /// heap of the earlier release, to which this node may be rolled back. Thread-safe.
+    /// The heap size that limits imports ("copies") from a Redis, a backup or another group. Below
+    /// GroupVersion.LargerShares, it is the smaller heap of the release to which this node may be rolled back.
+    /// Thread-safe.
     /// </summary>
     public long HeapForCopies => options.Heap.EarlierBytesIn(context.Version) ?? NodeHeap.OfProcess.Bytes;
 
     /// <summary>
-    /// Whether the policy has keys to evict. The budget's EvictsForWrites also needs a group that evicts them before a
-    /// write, to make space for it. Thread-safe.
+    /// Whether maxmemory-policy has keys to evict. Budget.EvictsForWrites is stricter: the group must also be recent
+    /// enough to evict before a write, to make space for it. Thread-safe.
     /// </summary>
     public bool CanEvict => context.Budget.CanEvict(options.Data.Evicts);
 
@@ -81,8 +93,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         new(options.Data.ScriptMaxInstructions, options.Data.ScriptMaxMemory, RefusesBeforeLog);
 
     /// <summary>
-    /// What <see cref="WriteLimit"/> leaves for the writes that all clients queue in MULTI. A cache evicts keys for
-    /// them at EXEC, so until then they need only a share of the heap beside its data. Thread-safe.
+    /// The bytes that all clients together may queue in MULTI, given <see cref="WriteLimit"/> as the limit. A cache may
+    /// queue more than the limit leaves free, because it evicts keys at EXEC. Thread-safe.
     /// </summary>
     public long SpaceForQueues(long limit)
     {
@@ -120,8 +132,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     }
 
     /// <summary>
-    /// Whether data from a Redis, a backup or another group fits beside the present data and a copy that is being
-    /// loaded. The limit is that of the heap, by default this node's. Thread-safe.
+    /// Whether this many imported bytes fit beside the present data, and beside the dataset that is being loaded
+    /// (copy), if any. The limit is on their total, and defaults to what HeapForCopies can hold. Thread-safe.
     /// </summary>
     public bool HasMemoryFor(long bytes, IncomingCopy? copy = null, long? limit = null)
     {
@@ -164,8 +176,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public ProposalRefusal Check(ReadOnlySpan<byte> payload) => CheckEntry(FirstRequestOf(payload), payload.Length);
 
     /// <summary>
-    /// Whether a write must wait for the leader's disk, eviction or a snapshot. If not, the write is recorded as
-    /// admitted, at the next log index.
+    /// Whether a write must wait for the leader's disk, eviction or a snapshot. This is not a pure query: when it
+    /// returns false, it counts the write as admitted at the next log index.
     /// </summary>
     /// <param name="lastIndex">The end of the leader's log.</param>
     /// <param name="payload">The entry, or its first request.</param>

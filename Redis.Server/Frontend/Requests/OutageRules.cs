@@ -3,8 +3,8 @@ using Redis.Server.Frontend.Cluster;
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// How costly it would be to give up on a request in an outage, from least to most. A request gets its policy when it
-/// is staged.
+/// How costly it would be to give up on a request in an outage (while the node cannot commit), from least to most. A
+/// request gets its policy on arrival.
 /// </summary>
 internal enum OutagePolicy : byte
 {
@@ -27,14 +27,14 @@ internal enum OutagePolicy : byte
 internal enum OutageEvent : byte
 {
     /// <summary>
-    /// The outage has reached <see cref="OutageStage.Overdue"/>, or the request has waited as long for a stalled script
-    /// or for the node that it was relayed to.
+    /// The outage has lasted for raft.proxy-response-timeout (<see cref="OutageStage.Overdue"/>), or the request has
+    /// waited as long for a stalled script or for the node that it was relayed to.
     /// </summary>
     Timeout,
 
     /// <summary>
-    /// Like Timeout, but for <see cref="OutageStage.Expired"/>. It also applies to a request that cannot wait until
-    /// then.
+    /// The wait has lasted twice as long as for Timeout (<see cref="OutageStage.Expired"/>). It also applies to a
+    /// request that cannot wait until then.
     /// </summary>
     Expiry,
 
@@ -60,6 +60,10 @@ internal enum OutageAction : byte
 }
 
 /// <summary>The one table that decides what becomes of a request whose outcome does not arrive.</summary>
+/// <remarks>
+/// The decision has two steps. When an event occurs, ClientRequest.GiveUp stores the result of Decide in the request's
+/// Action. Replies are sent in order, so the error may be due much later, and Conclude then makes the final choice.
+/// </remarks>
 internal static class OutageRules
 {
     /// <summary>After so many times raft.proxy-response-timeout, clients are sent to another node.</summary>
@@ -94,9 +98,9 @@ internal static class OutageRules
         Decide(what, policy, mayCommit) == OutageAction.Wait;
 
     /// <summary>
-    /// Decides what a local client gets for its oldest request, which was refused, and may update that request's
-    /// Action. Earlier requests may have delayed the error, so this looks at the node and the connection as they are
-    /// now. If endsOnError is set, an error that an outage has caused also ends the connection. Apply thread only.
+    /// Decides what a client of this node gets for its oldest request, which was refused, by the present state of the
+    /// node and the connection. It may set that request's Action. isFollowerProxy is the option raft.follower-proxy. If
+    /// endsOnError is set, an error that an outage has caused also ends the connection. Apply thread only.
     /// </summary>
     public static OutageAction Conclude(
         RequestQueue queue, Refusal refusal, IGroupView group, bool isFollowerProxy, bool endsOnError)
@@ -106,7 +110,8 @@ internal static class OutageRules
         if (!IsCausedByOutage(refusal, request, group))
             return OutageAction.Error;
 
-        // Nothing is staged after a blocking command, and nothing is proposed once the node has given up on a client.
+        // No later request can take effect: none is submitted after a blocking command, and none is proposed once the
+        // node has given up on the client.
         bool isLastToRun = request.MayBlock || !queue.Lifecycle.MayPropose;
 
         // A refused request cannot wait for the outage to expire. Treating it as expired now sets its Action, unless an
@@ -140,7 +145,10 @@ internal static class OutageRules
         return false;
     }
 
-    /// <summary>Whether a request that outlasts a timeout may ask for another read index.</summary>
+    /// <summary>
+    /// Whether a request that outlasts a timeout may ask for another read index. IsWithdrawn means that this node has
+    /// cancelled the client's blocking commands, as when it stops.
+    /// </summary>
     public static bool MayRepeatRead(RequestQueue queue, IGroupView group) => group.ForwardsRequests
         && group.Outage != OutageStage.Expired && !queue.Lifecycle.IsGone && !queue.Blocking.IsWithdrawn;
 
@@ -160,7 +168,7 @@ internal static class OutageRules
         RequestState.Proposed => true,
         RequestState.Resolved => request.Reply.Span is not [(byte)'-', ..],
         RequestState.Relayed => !request.MayBlock,
-        RequestState.Blocked => queue.Blocking.Entry is null, // it was served, and its claim may commit
+        RequestState.Blocked => queue.Blocking.Entry is null, // the entry that completes its pop may commit
         _ => false,
     };
 
@@ -180,6 +188,7 @@ internal static class OutageRules
     private static bool NodeGivesUp(IGroupView group, bool isFollowerProxy) =>
         isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None;
 
+    /// <summary>A script may call a pop, so Command.Pops can be true for scripts too.</summary>
     private static OutagePolicy PolicyOfPop(Command command) =>
         command is ScriptCommand ? OutagePolicy.Script : OutagePolicy.Pop;
 

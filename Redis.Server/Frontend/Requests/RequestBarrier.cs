@@ -17,7 +17,11 @@ namespace Redis.Server.Frontend.Requests;
 /// applied yet may have freed memory.
 /// </para>
 /// <para>
-/// A command's row may also require the barrier: see <see cref="LocalCommand.NeedsAllWrites"/>.
+/// A local command that must see all writes, such as SAVE, waits too (<see cref="LocalCommand.NeedsAllWrites"/>).
+/// </para>
+/// <para>
+/// For each request, the caller sets RequestEnd. If the request needs a barrier and IsDue is true, the caller awaits
+/// WaitAsync, and then checks the request again. One barrier covers all requests that were received before it began.
 /// </para>
 /// <para>
 /// Without a leader the barrier is skipped, and the node uses the users that it has. Operators and other nodes must be
@@ -32,7 +36,7 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     private long _coveredBytes;
     private long _requestEnd;
 
-    /// <summary>Where the current request ends in the client's input.</summary>
+    /// <summary>Where the current request ends, in bytes from the start of the client's input.</summary>
     public long RequestEnd { get => _requestEnd; set => _requestEnd = value; }
 
     /// <summary>
@@ -77,8 +81,8 @@ internal sealed class RequestBarrier(ServerOptions options, Scripts scripts, IGr
     }
 
     /// <summary>
-    /// Whether a command concerns more than its own connection. Subscriptions are left out, because their permissions
-    /// are checked again at their position in the log.
+    /// Whether a command concerns more than its own connection, as MONITOR and CLIENT TRACKING (Observe) do.
+    /// Subscriptions are left out, because their permissions are checked again at their position in the log.
     /// </summary>
     private static bool ReachesBeyondConnection(LocalCommand command) => command.Subscription is null
         && (command.Has(CommandFlags.Admin) || command.Role == LocalRole.Observe

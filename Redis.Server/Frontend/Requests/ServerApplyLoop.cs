@@ -13,6 +13,21 @@ namespace Redis.Server.Frontend.Requests;
 /// network thread or on a dedicated thread; whichever runs the loop is called the apply thread. Nothing else touches
 /// the keyspace or writes replies.
 /// </summary>
+/// <remarks>
+/// An entry may hold several pipelined requests, and a request's "ordinal" is its position among them. Three cases
+/// depart from applying each request and replying:
+/// <para>
+/// An operator may "skip" a request that crashes or hangs the nodes. Its client then gets an error.
+/// </para>
+/// <para>
+/// A long script pauses for the leader's "answers", which are later entries. If a snapshot arrives instead, the script
+/// is "abandoned" halfway, and entries are discarded until that snapshot has replaced the state.
+/// </para>
+/// <para>
+/// A node "misses" its client's write if it gets a snapshot instead of applying the entry. The reply to a pop such as
+/// LPOP is the only copy of the element, so the other nodes keep such replies in their snapshots (PopReplies).
+/// </para>
+/// </remarks>
 internal sealed class ServerApplyLoop : ApplyLoop<Work>
 {
     // The base class limits the entries that a network thread applies in one batch. This limits their requests.
@@ -111,14 +126,14 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     public long AllocatedBytes { get; private set; }
 
     /// <summary>
-    /// How many entries since the last snapshot began were only claims of reservations or reports of subscribers. Apply
-    /// thread only.
+    /// For INFO: how many entries since the last snapshot began only completed blocked clients' pops, or reported
+    /// numbers of subscribers. Apply thread only.
     /// </summary>
     public long BookkeepingEntries => _runner.BookkeepingEntries;
 
     /// <summary>
-    /// The requests applied since the last snapshot began, not counting one for each entry. INFO adds them to the
-    /// number of entries, because pipelined writes share an entry. Apply thread only.
+    /// For INFO: the requests applied since the last snapshot began, beyond one for each entry. An entry with three
+    /// pipelined writes adds 2. Apply thread only.
     /// </summary>
     public long JoinedRequests { get; private set; }
 
@@ -225,7 +240,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         ClientRequest request = write.Queue[write.Number];
         byte[] reply = request.ReplyHoldsRemovedData ? _pops.Find(write) : [];
 
-        // FailWrite sends the reply if one was found. Otherwise the client gets what GiveUp records.
+        // FailWrite sends the reply if one was found. GiveUp chooses the fallback: an error, or a closed connection.
         request.GiveUp(OutageEvent.Snapshot);
         Add(Work.FailWrite(queue, write.Number, reply));
 
@@ -368,8 +383,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>
-    /// Applies an application entry. An entry of a newer release stops the node, but does not count as a crash in that
-    /// entry, which would make the node hold it after restarts.
+    /// Applies an application entry. An entry of a newer release stops the node. That must not count as a crash in the
+    /// entry, because after repeated crashes a node waits before the entry for an operator.
     /// </summary>
     private bool TryApplyIfKnown(in Work work, bool isInline)
     {

@@ -1,14 +1,15 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// Holds writes back before they enter the log, while the leader's snapshot lags in a nearly full heap. The old values
-/// that the snapshot keeps would otherwise fill the heap. Once a write is committed, delaying it would delay every read
-/// too. Thread-safe.
+/// Slows writes while the leader takes a snapshot in a nearly full heap. The snapshot keeps the old value of each
+/// changed key until it is in the file, so fast writes could fill the heap. Writes wait before they enter the log,
+/// because delaying a committed write would delay every read too. Thread-safe.
 /// </summary>
 /// <remarks>
-/// The bytes that applied writes have allocated become a debt, which the snapshot pays by writing its file. Writes wait
-/// while the debt exceeds <c>windowBytes</c>. A write's cost is known only after it is applied, so only that many bytes
-/// of writes are admitted at a time.
+/// Applied writes create a "debt" of bytes that the snapshot must write. For example, at a pace of 4, writes that
+/// allocate 1 MB add 4 MB of debt. New writes wait while the debt exceeds <c>windowBytes</c>. A write's cost is known
+/// only after it is applied, so they also wait once <c>windowBytes</c> of writes have been admitted since the last
+/// batch.
 /// </remarks>
 internal sealed class SnapshotBackpressure(long windowBytes)
 {
@@ -20,9 +21,9 @@ internal sealed class SnapshotBackpressure(long windowBytes)
     private readonly Lock _gate = new();
     private volatile bool _isActive;
     private long _debt;
-    private long _admitted;
-    private long _writtenAt;
-    private long? _heldSince;
+    private long _admitted; // the bytes of writes that have entered the log since the last OnApplied
+    private long _writtenAt; // when the snapshot last made progress
+    private long? _heldSince; // when writes began to wait; null if none waits
 
     /// <summary>Called when the snapshot has caught up or ended, so that the writes that wait may be retried.</summary>
     public Action? Released { get; set; }
@@ -32,7 +33,7 @@ internal sealed class SnapshotBackpressure(long windowBytes)
 
     private bool IsLagging => _isActive && (_debt > windowBytes || _admitted >= windowBytes);
 
-    /// <summary>Whether the next write must wait.</summary>
+    /// <summary>Whether the next write must wait. It also times the wait, and forgives the debt at a timeout.</summary>
     public bool MustDefer()
     {
         lock (_gate)

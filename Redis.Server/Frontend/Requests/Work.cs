@@ -13,7 +13,10 @@ internal enum WorkKind : byte
     /// <summary>Run a client's requests that need neither a log entry nor a read index.</summary>
     Advance,
 
-    /// <summary>End a write whose entry is not applied here. Without a reply, its outcome is unknown.</summary>
+    /// <summary>
+    /// End a write whose entry this node does not expect to apply, as when a snapshot covers it. The item has the real
+    /// reply if the snapshot brought it. Otherwise the write's outcome is unknown.
+    /// </summary>
     FailWrite,
 
     /// <summary>Deliver a finished reply: the error for a refused write, or the reply to a forwarded request.</summary>
@@ -23,15 +26,19 @@ internal enum WorkKind : byte
     Run,
 }
 
-/// <summary>An item in the queue of the apply loop, the single thread that runs all commands.</summary>
+/// <summary>An item in the queue of the apply loop, which runs all commands one at a time.</summary>
 /// <param name="Kind">What to do.</param>
 /// <param name="Queue">The client's unanswered requests, if it is connected to this node.</param>
-/// <param name="Number">The sequence number of the client's request, or of the last request of a batch.</param>
-/// <param name="Entry">The entry to apply. When a request is resolved or fails, its payload is the reply.</param>
+/// <param name="Number">
+/// The request's sequence number in that queue: for Apply the entry's first request, and for ConfirmReads the last
+/// request of the batch. Advance and Run do not use it.
+/// </param>
+/// <param name="Entry">The entry to apply. For Resolve and FailWrite, a dummy whose payload is the reply.</param>
 /// <param name="Action">Runs after the entry, or alone.</param>
 /// <param name="Proposal">The entry's proposal id, if it has one.</param>
 /// <param name="MayBeMissed">
 /// Whether the client is on another node that may get a snapshot instead of this entry, and then lacks the replies.
+/// This node then keeps the replies to pops such as LPOP for its snapshots, so that no popped element is lost.
 /// </param>
 internal readonly record struct Work(
     WorkKind Kind, RequestQueue? Queue, long Number, LogEntry Entry = default, Action? Action = null,

@@ -1,8 +1,8 @@
 namespace Redis.Server.Frontend.Requests;
 
 /// <summary>
-/// The staged writes that become one log entry: a single write, or consecutive ones of a connection's batch
-/// (<see cref="PipelinePayload"/>). Raft then stores, sends and tracks them once, and they have one outcome.
+/// The parsed writes of a connection that become one log entry: a single write, or consecutive pipelined ones
+/// (<see cref="PipelinePayload"/>). Raft then stores, sends and tracks them once, and commits all or none of them.
 /// </summary>
 /// <param name="Queue">The connection's requests.</param>
 /// <param name="First">The first write.</param>
@@ -12,7 +12,10 @@ internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First
 {
     public ClientRequest this[int ordinal] => Queue[First.Number + ordinal];
 
-    /// <summary>The longest run that begins with a write.</summary>
+    /// <summary>
+    /// The longest run that begins with this write. Below GroupVersion.Pipelines, some member may be unable to decode a
+    /// shared entry, so every run has one write.
+    /// </summary>
     public static WriteRun From(RequestQueue queue, ClientRequest first, int groupVersion)
     {
         int count = 0;
@@ -51,6 +54,10 @@ internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First
         }
     }
 
+    /// <summary>
+    /// The leader accepts or refuses an entry whole, so its writes must be subject to the same checks of memory and
+    /// disk space (JudgesAlike). Those depend on the command, and on whether it has an idempotency token.
+    /// </summary>
     private static bool MayJoin(ClientRequest first, ClientRequest next)
     {
         if (next.Kind != RequestKind.Write)
@@ -61,8 +68,9 @@ internal readonly record struct WriteRun(RequestQueue Queue, ClientRequest First
     }
 
     /// <summary>
-    /// A blocking command, a transaction and an internal command are identified by their entry, so they need their
-    /// own. So does a command on whole databases, such as FLUSHALL, so that a restore can stop exactly before it.
+    /// Scripts, and ordinary commands with a key or channel, may share an entry. A blocking command, a transaction
+    /// (whose command is null) and an internal command are identified by their entry, so they need their own. So does a
+    /// command on whole databases, such as FLUSHALL, so that a restore can stop exactly before it.
     /// </summary>
     private static bool MayShareEntry(Command? command)
     {

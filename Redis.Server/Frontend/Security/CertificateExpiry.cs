@@ -3,7 +3,10 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Redis.Server.Frontend.Security;
 
-/// <summary>When a certificate in one of this node's chains expires.</summary>
+/// <summary>
+/// When a certificate that this node depends on expires, so that operators are warned in time. A chain is the node's
+/// server or client certificate, its intermediates, and the trusted CA (authority) that has issued them.
+/// </summary>
 /// <param name="Chain">The option that names the chain: tls-cert-file or tls-client-cert-file.</param>
 /// <param name="Option">The option that names the certificate's file: the chain's own option, or tls-ca-cert-file or
 /// tls-ca-cert-dir.</param>
@@ -16,7 +19,9 @@ internal sealed record CertificateExpiry(
 {
     public static readonly TimeSpan MaxNotice = TimeSpan.FromDays(14);
 
-    /// <summary>Why the node refuses a renewal that is in the chain's files; otherwise null.</summary>
+    /// <summary>
+    /// If the chain's files hold a renewed certificate that was not loaded, the reason; otherwise null.
+    /// </summary>
     public string? Refusal { get; init; }
 
     public TimeSpan Left => ExpiresAt - Platform.UtcNow.UtcDateTime;
@@ -38,6 +43,7 @@ internal sealed record CertificateExpiry(
     /// <summary>Quotes a path for redis-cli. Single quotes keep the backslashes of Windows.</summary>
     public static string Quote(string path) => $"'{path.Replace("'", @"\'", StringComparison.Ordinal)}'";
 
+    /// <summary>Lists the expiry of each certificate of one chain, from the node's own to the CA.</summary>
     /// <param name="file">The option that names the chain, and its value.</param>
     /// <param name="identity">The chain.</param>
     /// <param name="trusted">The authorities.</param>
@@ -64,14 +70,17 @@ internal sealed record CertificateExpiry(
         foreach ((int index, X509Certificate2 one) in certificates.Index())
         {
             TimeSpan notice = NoticeFor(one, own);
+
+            // An issuer is renewed in the CA file that has it, or else in the file of the chain.
             (string option, string path) = index == 0 ? file : files.GetValueOrDefault(one.Thumbprint, file);
             yield return new(file.Option, option, path, one.Subject, notice, one.NotAfter.ToUniversalTime());
         }
     }
 
     /// <summary>
-    /// Automatic renewals come after two thirds of the lifetime, so a short-lived certificate gets a warning only in
-    /// its last quarter. An issuer that expires well before the node's own certificate always gets MaxNotice.
+    /// How long before its expiry a certificate gets a warning: a quarter of its lifetime, up to MaxNotice. Automatic
+    /// renewals come after two thirds of the lifetime, so a 24-hour certificate is replaced after 16 hours, and causes
+    /// a warning only after 18. An issuer that expires well before the node's own certificate always gets MaxNotice.
     /// </summary>
     private static TimeSpan NoticeFor(X509Certificate2 certificate, X509Certificate2 own)
     {

@@ -8,8 +8,9 @@ using Redis.Server.Frontend.Configuration;
 namespace Redis.Server.Frontend.Security;
 
 /// <summary>
-/// A snapshot of the tls-* options and of the authorities. Handshakes use it until the options change. Only the node's
-/// own certificates change meanwhile, when their files are renewed.
+/// A snapshot of the tls-* options and of the trusted CAs ("authorities"). Handshakes use it until the options change.
+/// Only the node's own "pairs" (a certificate and its key) change meanwhile, when their files are renewed. A bad
+/// renewal would cut the node off, so it is first tried in a handshake within the process. A "fault" is why it fails.
 /// </summary>
 /// <remarks>
 /// A session is not resumed if the peer's certificate is verified. .NET verifies it again then, but a resumed session
@@ -24,7 +25,7 @@ internal sealed class TlsSettings
     private readonly bool _peersUseTls;
     private readonly bool _isUsedByModule; // a module connects to other servers with TLS
 
-    // A pair is a certificate and its key. Without tls-client-cert-file, these two are the same object.
+    // Without tls-client-cert-file, these two are the same object.
     private readonly RenewableCertificate _serverPair;
     private readonly RenewableCertificate _clientPair;
     private readonly string[] _pairOptions; // the files and passphrases of both
@@ -145,7 +146,10 @@ internal sealed class TlsSettings
     public SslClientAuthenticationOptions ClientTo(string host) =>
         Client(host, _clientPair.Current, verifies: true);
 
-    /// <summary>Loads renewed pairs that peers would accept (<see cref="RenewableCertificate.Poll"/>).</summary>
+    /// <summary>
+    /// Loads renewed pairs that peers would accept (<see cref="RenewableCertificate.Poll"/>). With isImmediate, the
+    /// files are loaded even if they are unchanged or have only just changed.
+    /// </summary>
     public void PollFiles(ILogger logger, bool isImmediate = false)
     {
         X509Certificate2Collection authorities = _trust.CustomTrustStore;
@@ -181,7 +185,10 @@ internal sealed class TlsSettings
         && TlsHandshake.IntermediatesOf(renewed).Length == 0
         && !IsIssuedByOwnAuthority(renewed, ServerUsage);
 
-    /// <summary>Why the servers that this node connects to would refuse a pair.</summary>
+    /// <summary>
+    /// Why the servers that this node connects to would refuse a renewed pair; null if they would not, or if that
+    /// cannot be tested.
+    /// </summary>
     private string? FindClientFault(SslStreamCertificateContext pair)
     {
         bool peersVerify = _peersUseTls && _authClients != TlsClientAuthentication.No;
@@ -193,7 +200,8 @@ internal sealed class TlsSettings
     }
 
     /// <summary>
-    /// The authorities of a module's server are unknown. If this node's own have issued the present pair, use those.
+    /// A module may connect to an external server, whose trusted CAs are unknown. If this node's CAs have issued the
+    /// present client certificate, a renewed one is tested against them instead.
     /// </summary>
     private bool CanVerifyForModule() => _isUsedByModule && IsIssuedByOwnAuthority(_clientPair.Current, ClientUsage);
 

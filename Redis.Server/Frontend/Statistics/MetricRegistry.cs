@@ -25,7 +25,10 @@ internal sealed class MetricRegistry : IDisposable
     /// <summary>Adds a value that <see cref="Read"/> returns but that is not exported.</summary>
     public void Unexported(string name, Func<double?> value) => _values.Add(name, value);
 
-    /// <summary>The current value; null if there is none, or if this build lacks the module that adds it.</summary>
+    /// <summary>
+    /// The current value of a name that was added with Unexported; gauges and counters cannot be read here. Null if
+    /// there is no value, or if this build lacks the module that adds it.
+    /// </summary>
     public double? Read(string name) => _values.GetValueOrDefault(name)?.Invoke();
 
     public void Dispose() => Meter.Dispose();

@@ -14,10 +14,13 @@ internal interface IShardRouter : IReplyRouter
     /// <summary>The groups and their slots; null while this group is alone and has all slots. Thread-safe.</summary>
     ITopology? Topology { get; }
 
-    /// <summary>Called on the first member of a new cluster, once its first entry is committed.</summary>
+    /// <summary>Gives a new cluster its slots. Called on its first member, once the first entry is committed.</summary>
     Task OnBootstrappedAsync();
 
-    /// <summary>Writes a reply about slot ownership, after a restart only once this node has caught up.</summary>
+    /// <summary>
+    /// Calls <c>answer</c> to write a reply about slot ownership. A restarted node may know only stale owners, so it
+    /// defers the call until it has caught up.
+    /// </summary>
     LocalResult AnswerWhenCaughtUp(ClientConnection client, RespWriter reply, Action<RespWriter> answer);
 
     /// <summary>
@@ -50,7 +53,10 @@ internal interface IConnectionRoute
     /// <summary>Whether the latest request goes to another group.</summary>
     bool IsRemote { get; }
 
-    /// <summary>Whether the latest request must be answered before the next one is staged.</summary>
+    /// <summary>
+    /// Whether the latest request must be answered before the next one is staged. A request for a migrating slot may be
+    /// redirected, and later requests must not overtake it.
+    /// </summary>
     bool MustDrainAfter { get; }
 
     /// <summary>

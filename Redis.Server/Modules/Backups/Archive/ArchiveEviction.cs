@@ -6,11 +6,17 @@ namespace Redis.Server.Modules.Backups;
 /// Makes space for a backup in a full store, at the expense of the cluster's log archive. Backups come first: only a
 /// new backup lets old files be deleted, so without it neither backups nor the archive would ever work again.
 /// </summary>
+/// <remarks>
+/// The archive serves point-in-time restores. It consists of segments (files of log entries) and base snapshots. A
+/// restore loads a "start", which is a backup or a base, and replays the later segments. A start "supersedes" the files
+/// before it: they are needed only to restore earlier moments.
+/// </remarks>
 internal static class ArchiveEviction
 {
     /// <summary>An upper bound of what the manifest and the tar headers add for each group.</summary>
     private const long OverheadBytes = 8192;
 
+    // To and Last are the timestamp and the index of a file's last entry.
     private static readonly Comparer<ArchiveName> OldestFirst =
         Comparer<ArchiveName>.Create(static (a, b) => (a.To, a.Last).CompareTo((b.To, b.Last)));
 
@@ -69,8 +75,8 @@ internal static class ArchiveEviction
     }
 
     /// <summary>
-    /// Whether the store has this much free space. A storage program does not report its free space, so it is sent a
-    /// probe file of that size.
+    /// Whether the store has this much free space. A store that is reached through an external program does not report
+    /// that, so a probe file of this size is uploaded and deleted.
     /// </summary>
     private static bool HasSpace(IBackupStore store, string group, long bytes)
     {

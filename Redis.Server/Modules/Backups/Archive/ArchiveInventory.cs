@@ -13,8 +13,9 @@ internal sealed record ArchiveStart(long Index, long Time, Func<bool> Verify)
 }
 
 /// <summary>
-/// What a store really holds of one group's history, as opposed to what leaders have recorded. Stored files never
-/// change, so whatever had to be read from them is cached across listings.
+/// Finds out which part of one Raft group's history can be restored from a backup store, and which files can be
+/// deleted. Files may have been lost since their upload, so it relies on a listing of the store: call Refresh first.
+/// Stored files never change, so whatever had to be read from them is cached across listings.
 /// </summary>
 /// <remarks>
 /// An archive file is a segment of entries, or a base snapshot. First and Last are the indexes that it covers, and From
@@ -43,7 +44,10 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     /// <summary>The group's archive files as of the last listing.</summary>
     public ArchiveListing Files { get; private set; } = ArchiveListing.Empty;
 
-    /// <summary>The other names of the last listing: backups, their markers, and records of skipped entries.</summary>
+    /// <summary>
+    /// The listed names that are not archive files: backups, markers of unfinished uploads, and records of the entries
+    /// that operators have skipped.
+    /// </summary>
     public IReadOnlySet<string> Names { get; private set; } = new HashSet<string>();
 
     /// <exception cref="IOException">The store cannot be listed.</exception>
@@ -119,11 +123,16 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         return Files.WithSizes.Where(file => !file.Name.IsBase && file.Name.Last > index).Sum(file => file.Size ?? 0);
     }
 
-    /// <summary>Gives the benefit of the doubt: the backup may be incomplete, or be dated slightly earlier.</summary>
+    /// <summary>
+    /// Whether the group has a backup from this time or later. To avoid false warnings, an incomplete backup counts,
+    /// and so does one that is dated up to ClockTolerance earlier.
+    /// </summary>
     public bool HasBackupSince(long time) =>
         _backups.Exists(backup => backup.Time >= time - ClockTolerance && backup.Contains(group));
 
-    /// <summary>Where a restore of the latest moment would start; null if it would need the first entry.</summary>
+    /// <summary>
+    /// The newest usable backup or base; null if there is none, so that a replay must begin at entry 1.
+    /// </summary>
     public ArchiveStart? NewestStart()
     {
         IEnumerable<ArchiveStart> newestBackup = StartsOf(_backups).Take(1);
@@ -147,10 +156,13 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     }
 
     /// <summary>
-    /// The last entry that a replay reaches from the newest start, or else from the empty state. Entries up to
-    /// <paramref name="verified"/> were read back after their upload. A segment that extends beyond that index is
-    /// read first, because a leader that was killed may have left it truncated. Later segments are ignored.
+    /// The last entry that a replay reaches from the newest start, or else from the empty state. With a backup at entry
+    /// 100 and the segments 90-150 and 200-250, that is entry 150.
     /// </summary>
+    /// <remarks>
+    /// Entries up to <paramref name="verified"/> were read back after their upload. A segment that straddles that index
+    /// is read first, because a leader that was killed may have left it truncated. Later segments are ignored.
+    /// </remarks>
     public (long Index, long Time) Reach(long verified)
     {
         // A range stands for consecutive segments without a gap.

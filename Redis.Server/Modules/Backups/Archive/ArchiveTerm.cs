@@ -4,7 +4,11 @@ using Raft.Core;
 
 namespace Redis.Server.Modules.Backups;
 
-/// <summary>The work of <see cref="LogArchiver"/> during one term of leadership, with one destination.</summary>
+/// <summary>
+/// Uploads committed entries to one backup store during one term of leadership, for point-in-time restores. Whenever
+/// IsDue is true, the thread of <see cref="LogArchiver"/> calls Upload, and after its success CoverImport and
+/// EnforceBudget.
+/// </summary>
 /// <remarks>
 /// A replay starts from a backup or from a <i>base</i>, a snapshot that this class stores, and continues through files
 /// of entries. The <i>budget</i> is the most that those files may take.
@@ -48,10 +52,10 @@ internal sealed class ArchiveTerm : IDisposable
     private long? _uploadedAt;
     private long? _gapBridgedAt;
     private bool _isStoreFull;
-    private bool _isImportCheckDue;
+    private bool _isImportCheckDue; // set by each inspection, until CoverImport has succeeded
     private bool _isImportCovered;
     private long _loggedGapEnd;
-    private long _lackedFilesAt;
+    private long _lackedFilesAt; // when an inspection last found archived entries missing
     private volatile bool _lacksBackup;
 
     // When the store was last inspected, and the time of the newest backup then.
@@ -89,7 +93,9 @@ internal sealed class ArchiveTerm : IDisposable
     /// <summary>The last entry that is stored and verified.</summary>
     public LogPoint Position => _writer.Position;
 
-    /// <summary>The last entry copied from the log, which may be ahead of the checkpoint. Thread-safe.</summary>
+    /// <summary>
+    /// Log compaction should keep the entries after this index, which are not yet copied. Thread-safe.
+    /// </summary>
     public long RetainAfter => Volatile.Read(ref _retainAfter);
 
     /// <summary>Evidence that the nodes do not share their destination, or null. Thread-safe.</summary>
@@ -197,9 +203,9 @@ internal sealed class ArchiveTerm : IDisposable
     }
 
     /// <summary>
-    /// Stores a snapshot if an earlier release has begun the archive without one, because imported keys are in no log
-    /// entry. This node may lack those keys too, so its digest must first agree with those of all voters. This is tried
-    /// once per inspection.
+    /// Repairs an archive that an earlier release began without a base. Keys that were imported at bootstrap are in no
+    /// log entry, so a replay would lack them. This node may lack them too, so it stores its snapshot only if the
+    /// digest (hash) of its data agrees with those of all voters. This is tried once per inspection.
     /// </summary>
     /// <exception cref="IOException">The store has failed.</exception>
     public void CoverImport()
@@ -218,8 +224,9 @@ internal sealed class ArchiveTerm : IDisposable
     public void Dispose() => _writer.Dispose();
 
     /// <summary>
-    /// Entries can only be deleted up to a backup or base. So a base is stored once half of the budget lies after the
-    /// newest one, unless it would be larger than the entries that it replaces.
+    /// Deletes the oldest files that exceed the budget. Entries can only be deleted up to a backup or base, so this
+    /// also stores a new base once the entries after the newest one exceed both half the budget and the size of a
+    /// snapshot.
     /// </summary>
     private void Shrink(long budget)
     {
@@ -272,7 +279,7 @@ internal sealed class ArchiveTerm : IDisposable
     private bool HasElapsed(long? since, int intervals) =>
         since is not { } timestamp || Platform.ElapsedSince(timestamp) >= Interval * intervals;
 
-    /// <summary>Compares the store with the checkpoint, and goes back to where the store's history ends.</summary>
+    /// <summary>Lists the store. If it lacks archived entries, moves Position back to upload them again.</summary>
     private void Inspect()
     {
         _inspection = (Platform.Timestamp, Backups.LastAt);
@@ -332,8 +339,8 @@ internal sealed class ArchiveTerm : IDisposable
     }
 
     /// <summary>
-    /// Continues after an entry that the store has. Its term is unknown if the log no longer has it, but then a base
-    /// snapshot follows, and no segment refers to the term.
+    /// Makes uploads continue after an entry that the store has. If the log no longer has that entry, its term is
+    /// unknown. That is harmless, because the next upload is then a base, which does not record the preceding entry.
     /// </summary>
     private void MoveTo(long index, long time)
     {
@@ -416,8 +423,8 @@ internal sealed class ArchiveTerm : IDisposable
             return;
         }
 
-        // GAP, which older members know too, moves the checkpoint and records a gap that begins there. ReportGap
-        // records any other.
+        // GAP works with older members too, but only for a gap that begins at the checkpoint. ReportGap records any
+        // other gap with MISSING, which needs GroupVersion.ArchiveInspection.
         WarnOfGapOnce(before.Time, Position.Time);
         CommitCheckpoint(before == Checkpoint.Last ? "GAP" : "ARCHIVED");
         ReportGap(before.Time, Position.Time);
@@ -451,6 +458,13 @@ internal sealed class ArchiveTerm : IDisposable
     /// Proposes RAFT.BACKUP and waits for it. A failure is ignored: it only makes the next leader archive some entries
     /// twice, or find the gap again.
     /// </summary>
+    /// <remarks>
+    /// <code>
+    /// ARCHIVED term index time   advances the checkpoint to this entry
+    /// GAP term index time        does the same, and records a gap from the old checkpoint to the new one
+    /// MISSING from to            only records a gap between two times
+    /// </code>
+    /// </remarks>
     private void Commit(string kind, params long[] numbers)
     {
         string[] words = Array.ConvertAll(numbers, number => number.ToString(CultureInfo.InvariantCulture));

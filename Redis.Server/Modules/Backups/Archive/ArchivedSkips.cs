@@ -3,11 +3,15 @@ using System.Globalization;
 namespace Redis.Server.Modules.Backups;
 
 /// <summary>
-/// Publishes the entries that operators have skipped in a group's log, as the names of empty files:
-/// <c>archive-GROUP-skip-INDEX-ORDINAL-TERM</c>. A replay must know of a skip before it reaches the entry, but the log
-/// records the skip only later, perhaps long after the replay's target. The files are never deleted. The leader uses
-/// one instance for its term.
+/// Records in the backup store which requests an operator has skipped, for example because they crashed the nodes. A
+/// point-in-time restore must leave them out too. It cannot rely on the log for that, because the log records a skip
+/// only after the request, perhaps long after the moment that is restored.
 /// </summary>
+/// <remarks>
+/// Each skip is an empty file, <c>archive-GROUP-skip-INDEX-ORDINAL-TERM</c>, which is never deleted. INDEX is the log
+/// entry, and ORDINAL the request's position in it; together they are an EntryPart. TERM is that of the uploading
+/// leader, which uses one instance for its term.
+/// </remarks>
 internal sealed class ArchivedSkips(IBackupStore store, string group, long term)
 {
     private readonly HashSet<(long Index, int Ordinal)> _stored = [];
@@ -35,6 +39,7 @@ internal sealed class ArchivedSkips(IBackupStore store, string group, long term)
         _stored.UnionWith(Parse(names, group).Select(part => (part.Index, part.Ordinal)));
     }
 
+    /// <summary>Uploads a file for each of these skips that the store is not known to have.</summary>
     /// <exception cref="IOException">The store has failed.</exception>
     public void Store(IEnumerable<EntryPart> skipped)
     {
