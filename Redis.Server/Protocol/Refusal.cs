@@ -41,7 +41,9 @@ internal sealed class Refusal
     private const RefusalTraits Resend = RefusalTraits.Retryable | RefusalTraits.WholeNode;
     private const RefusalTraits Unavailable = Resend | RefusalTraits.NodeUnavailable;
 
-    // A prefix that ends with \r matches only a reply whose text ends there.
+    // The arguments are the prefix by which a reply is recognized, the traits, and the rest of the text. A prefix that
+    // ends with \r matches only a reply whose text ends there: a bare TRYAGAIN is KeysMigrating, not Overloaded. Held
+    // comes from a node that is stuck at an entry which it cannot apply. After InDoubt, the outcome is unknown.
     public static readonly Refusal Moved = new("MOVED ", Temporary | Resend | RefusalTraits.Redirects);
     public static readonly Refusal Ask =
         new("ASK ", RefusalTraits.Transient | RefusalTraits.Retryable | RefusalTraits.Redirects);
@@ -66,7 +68,8 @@ internal sealed class Refusal
     public static readonly Refusal NoSharding = Final("ERR RedisRaft sharding not enabled");
     public static readonly Refusal TooLarge = Final("ERR Command is too large for a log entry");
 
-    // The first row that matches counts. Each of the codes at the end gets two rows, one for the code with a text and
+    // Parse takes the first row that matches, so a prefix must precede any shorter one that it begins with. The codes
+    // at the end are listed to mark other errors as Transient. Each gets two rows: one for the code with a text, and
     // one for the code alone, which a script can return.
     private static readonly Refusal[] Table =
     [

@@ -10,10 +10,13 @@ namespace Redis.Server.Replica;
 /// that guards the Raft server) and only queue work for the <see cref="ServerApplyLoop"/>.
 /// </summary>
 /// <remarks>
-/// A waiter with a Queue stands for requests of a client. One with a Done callback stands for a proposal or read of the
-/// server itself; for a read, the fate Committed means confirmed. In an outage, the node may give up on a write: its
-/// Action is then no longer Wait, and it is not sent to another leader. A copy that was sent earlier may still commit
-/// (mayCommit), so the node may await the outcome even then.
+/// Each proposal or read has a waiter, which Raft hands back with the outcome (fate). A waiter with a Queue stands for
+/// requests of a client, and one with a Done callback for the server itself. For a read, Committed means confirmed.
+/// <para>
+/// In an outage, the node may give up on a write: its Action is then no longer Wait, and it is not sent to another
+/// leader. A copy that was sent earlier may still commit (mayCommit), so the node may await the outcome even then. That
+/// matters most for a pop, such as LPOP, whose reply is the only copy of what it removes.
+/// </para>
 /// </remarks>
 internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IPeerReceiver, IReplicaHost<RaftWaiter>
 {
@@ -94,6 +97,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     /// <summary>The backpressure on clients while too many bytes wait to be committed.</summary>
     public WriteBackpressure Backpressure { get; }
 
+    /// <summary>Identifies this run of the node's process in the ids of its proposals.</summary>
     public long Session => Replica.Session;
 
     /// <summary>
@@ -192,6 +196,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
         Replica.Propose(propose, OwnWaiter(done));
 
+    /// <summary>Proposes without forwarding; false if this node does not lead, or lacks the capacity.</summary>
     public bool ProposeAsLeader(byte[] payload, Action<ProposalFate> done) =>
         Propose((RaftServer server, out EntryId id) =>
         {
@@ -212,13 +217,16 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         }, fate => done(fate, entry));
     }
 
+    /// <summary>Appends an entry, or forwards it to the leader; false if no leader is known.</summary>
     public bool ProposeViaLeader(byte[] payload, Action<ProposalFate> done) => ProposeAsLeader(payload, done)
         || (Group.SupportsProposalIds && Replica.TryPropose(payload, OwnWaiter(done), needsLeader: true));
 
+    /// <summary>Like ProposeViaLeader, but waits for an election, ahead of later writes.</summary>
     public bool ProposeQueued(byte[] payload, Action<ProposalFate> done) => Group.SupportsProposalIds
         ? Replica.TryPropose(payload, OwnWaiter(done), needsLeader: false)
         : ProposeAsLeader(payload, done);
 
+    /// <summary>Proposes another entry for a client's oldest unanswered request.</summary>
     public void ProposeAgain(RequestQueue queue, byte[] payload)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -231,6 +239,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     public bool TryBegin(Action<bool> done) =>
         Replica.TryRead(OwnWaiter(fate => done(fate == ProposalFate.Committed)), needsLeader: true);
 
+    /// <summary>Begins a read barrier that waits for an election, up to raft.proxy-response-timeout.</summary>
     public void BeginAcrossElections(Action<bool> done) => Replica.TryRead(
         OwnWaiter(fate => done(fate == ProposalFate.Committed)) with { SurvivesLeaderChange = true },
         needsLeader: false);
@@ -403,12 +412,14 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             MayBeMissed: waiter.Queue is null && MayProposerMiss(id, entry)));
 
     /// <summary>
-    /// Whether the node that owes an entry's replies may get the entry in a snapshot instead of applying it: the entry
-    /// was forwarded, or the leader that appended it is not known to have committed it.
+    /// Whether the node of the entry's client may get the entry in a snapshot, and so never compute its replies. That
+    /// is possible if the entry was forwarded, which gives it a sequence number, or if the leader that appended it is
+    /// not known to have committed it.
     /// </summary>
     private bool MayProposerMiss(ProposalId id, in LogEntry entry) =>
         id.Sequence > 0 || !Replica.IsCommittedByItsLeader(entry.Id);
 
+    /// <summary>An installed snapshot may include the proposal, whose entry this node will never apply.</summary>
     void IReplicaHost<RaftWaiter>.OnCoveredBySnapshot(in RaftWaiter waiter, ProposalId id, EntryId entry)
     {
         if (waiter.Queue is not { } queue)
@@ -425,6 +436,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         reader.Queue is { } queue
             ? Work.ConfirmReads(queue, reader.Number) : Work.Run(BindFate(reader.Done!, ProposalFate.Committed)));
 
+    /// <summary>The proposal has not taken effect, and never will.</summary>
     void IReplicaHost<RaftWaiter>.OnRefused(in RaftWaiter waiter, ProposalRefusal reason)
     {
         if (waiter.Queue is not { } queue)
@@ -454,6 +466,7 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             ApplyLoop.Add(Work.Resolve(queue, waiter.Number + i, reply));
     }
 
+    /// <summary>A proposal was overwritten or has an unknown outcome, or a read has failed.</summary>
     void IReplicaHost<RaftWaiter>.OnLost(in RaftWaiter waiter, ProposalFate fate)
     {
         if (waiter.Queue is null)

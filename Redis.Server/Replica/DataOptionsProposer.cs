@@ -7,10 +7,17 @@ namespace Redis.Server.Replica;
 /// leader proposes the group's values (<see cref="GroupOptions"/>) in a log entry, and they take effect when that entry
 /// is applied.
 /// </summary>
+/// <remarks>
+/// This node's option table (options) has the wanted values, and context.Options has those in force. The leader
+/// compares them at each tick, in ProposeIfChanged. The other two Propose methods serve CONFIG SET, whose reply waits
+/// for the entry, so that the client's next write already gets the new values.
+/// </remarks>
 internal sealed class DataOptionsProposer(ServerOptions options, CommandContext context, Consensus consensus)
 {
     // The options whose proposal is in flight; null if there is none.
     private DataOptions? _proposed;
+
+    // The settings that DEBUG has changed through Override. Wanted adds the values of the option table to them.
     private volatile DataOptions _overrides = new();
 
     /// <summary>
@@ -56,8 +63,8 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
     }
 
     /// <summary>
-    /// On any node: proposes its options, which must be those of the group (<see cref="GroupOptions"/>). Returns false,
-    /// without calling back, if no leader is known.
+    /// On any node, after <see cref="GroupOptions"/> has replicated a CONFIG SET: proposes the resulting options, and
+    /// calls back when the proposal ends. Returns false, without calling back, if no leader is known.
     /// </summary>
     public bool ProposeViaLeader(Action done) =>
         consensus.ProposeViaLeader(EntryOf(WithOwnValues(context.Options)), _ => done());
@@ -77,6 +84,7 @@ internal sealed class DataOptionsProposer(ServerOptions options, CommandContext 
 
     private static byte[] EntryOf(DataOptions values) => [EntryPayload.Options, .. DataOptionsCodec.Encode(values)];
 
+    /// <summary>Marks a proposal as ended, unless a newer one is in flight.</summary>
     private void Forget(DataOptions proposed) => Interlocked.CompareExchange(ref _proposed, null, proposed);
 
     /// <summary>Replaces the values that CONFIG SET can change with those of this node.</summary>

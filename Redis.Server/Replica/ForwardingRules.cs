@@ -10,10 +10,17 @@ namespace Redis.Server.Replica;
 internal sealed class ForwardingRules(NodeCapacity capacity, WriteBackpressure backpressure)
     : IProposalAdmission<RaftWaiter>
 {
+    /// <summary>
+    /// Returns None to append the write, and Deferred to leave it queued while it must wait for the disk, eviction or a
+    /// snapshot. Any other result refuses it. The server's writes carry no condition.
+    /// </summary>
     public ProposalRefusal Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload)
     {
+        // Backpressure allows for the largest recent write, so that one huge write does not pause all other clients.
         backpressure.OnProposed(payload.Length);
+
+        // If the write need not wait, Defers also records it as admitted at the next log index.
         return capacity.Defers(server.Cursors.Last, payload, payload.Length, isQueued: true)
             ? ProposalRefusal.Deferred : capacity.Check(payload);
     }

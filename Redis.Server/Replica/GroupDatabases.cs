@@ -2,16 +2,23 @@ using System.Globalization;
 
 namespace Redis.Server.Replica;
 
-/// <summary>The option databases, which cannot be set at run time, but has one value in the group.</summary>
+/// <summary>
+/// Decides how many databases a group has if its members' configuration files disagree on the option "databases".
+/// CONFIG SET cannot change that option, so an operator edits a file and restarts the node.
+/// </summary>
 /// <remarks>
-/// Each member announces its configuration through the log. An edit is a value that differs from the member's previous
-/// announcement, and it changes the group's value.
+/// Each member announces its configured values in a log entry. A value that differs, after a restart, from the member's
+/// previous announcement is an "edit", and becomes the group's value. For example, if all files have 16 and one node
+/// restarts with 32, the group gets 32. The other files are then stale, and restarting with them changes nothing.
 /// </remarks>
 internal static class GroupDatabases
 {
     public const string Name = "databases";
 
-    /// <summary>Release 0.5.0 does not announce it, so an upgrade or a rollback would look like an edit.</summary>
+    /// <summary>
+    /// Whether announcements include the option at this group version. They omit it while a member may run release
+    /// 0.5.0, which never announces it: upgrading or rolling back that member would look like an edit.
+    /// </summary>
     public static bool IsAnnouncedIn(int version) => version >= GroupVersion.StableOptions;
 
     /// <summary>The number that the last edit has set; 0 if there was none.</summary>
@@ -20,6 +27,7 @@ internal static class GroupDatabases
         if (state.Overrides.GetValueOrDefault(Name) is not { } edited)
             return 0;
 
+        // OwnDefault means that the edit has removed the option from the file.
         string number = edited == GroupOptionState.OwnDefault ? table.Find(Name)!.DefaultText : edited;
         return int.Parse(number, CultureInfo.InvariantCulture);
     }

@@ -5,18 +5,18 @@ using OptionValues = System.Collections.Immutable.ImmutableSortedDictionary<stri
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// The replicated values of the options that hold for the whole group (<see cref="OptionFlags.Group"/>). The last
-/// change of an option wins, whether by CONFIG SET or by a member's restart with an edited configuration. An option
-/// that was never changed keeps the value of the group's initial configuration. Here a configuration means a node's
-/// configured values that are not defaults, which each member announces in a log entry. An override is the last change
-/// of an option. Apply thread only.
+/// The replicated values of the options that hold for the whole group (<see cref="OptionFlags.Group"/>). Each member
+/// announces its "configuration", the configured values that are not defaults, in a log entry. An option has the value
+/// of the group's initial configuration until it is changed, by CONFIG SET or by a member's restart with an edited
+/// file. The last change wins, and is called the option's "override". Apply thread only.
 /// </summary>
 /// <remarks>
-/// A list of values is encoded as a count, followed by names and values, each with its length. An entry holds its kind,
-/// a node id, whether that node's configuration becomes the initial one, the configuration, and the node's values from
-/// CONFIG SET. It ends with a flag for whether the node has restarted with that configuration; a legacy entry ends with
-/// the node's defaults instead. The snapshot field is a format byte, the overrides, the number of configurations, and
-/// each of them after its node id.
+/// The formats, in which each list of values is a count followed by length-prefixed names and values:
+/// <code>
+/// entry            kind, node id, isInitial, configuration, values from CONFIG SET, isRestart
+/// legacy entry     kind, node id, isInitial, configuration, values from CONFIG SET, the node's defaults
+/// snapshot field   format, overrides, number of configurations, and each configuration after its node id
+/// </code>
 /// </remarks>
 internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, IMemberRecords
 {
@@ -51,9 +51,10 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     public bool IsEmpty => _configurations.Count == 0 && Overrides.IsEmpty;
 
     /// <summary>
-    /// A node announces nothing while it has only defaults, while it is alone, or while the group version is too old.
-    /// Once the group has recorded its initial configuration, a member without an announcement is a new one instead. It
-    /// has restarted before announcing the file with which it joined, and has edited nothing.
+    /// Whether a member that restarts without an earlier announcement may have an edited file. It may be an old member,
+    /// because a node announces nothing while it has only defaults, is alone, or the group version is too old. From
+    /// StableOptions on, an initial configuration rules that out: the member is then new, and has merely restarted
+    /// before announcing the file with which it joined.
     /// </summary>
     private bool MayHaveUnannouncedOldMembers =>
         context.Version < GroupVersion.StableOptions || ConfigurationOf(InitialId) is null;
@@ -61,6 +62,10 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
     public static GroupOptionState Of(CommandContext context) =>
         context.State.Parts.Get(static owner => new GroupOptionState(owner));
 
+    /// <summary>
+    /// Encodes an announcement. With isInitial, its configuration also becomes the group's initial one. With isRestart,
+    /// the node has restarted with that configuration, so changed values count as edits.
+    /// </summary>
     public static byte[] BuildEntry(
         int node, bool isInitial, OptionValues configuration, OptionValues fromConfigSet, bool isRestart) =>
     [
@@ -194,7 +199,10 @@ internal sealed class GroupOptionState(CommandContext context) : ISnapshotPart, 
         }
     }
 
-    /// <summary>Values of unknown age count as edits, but replace no override, which may be newer.</summary>
+    /// <summary>
+    /// Treats all values of a member's first announcement as edits. It is unknown when they were made, so they replace
+    /// no existing override, which may be newer.
+    /// </summary>
     private void AddMissingOverrides(OptionValues configuration)
     {
         foreach ((string name, string value) in configuration)

@@ -31,8 +31,8 @@ internal sealed class GroupOptions
     // The options that were set before the node became a member. A node that joins must not override its group.
     private readonly HashSet<string> _setBeforeMember = [];
 
-    // This node's values: those from startup (Started), in its file (Saved), and uncommitted from CONFIG SET (Pending).
-    // Start tells whether those from startup have been announced.
+    // This node's values: those that it started with (Started), those in its file now (Saved), and those from CONFIG
+    // SET that are not committed yet (Pending). The field Start tells whether Started has been announced.
     private OwnOptions _own;
     private int _proposalsInFlight;
 
@@ -55,6 +55,8 @@ internal sealed class GroupOptions
         OptionValues started = ValuesOf(Options.Where(option => !option.IsDefault));
         _own = new OwnOptions(started, started, GroupOptionState.NoValues);
         _nextAnnouncement = BuildAnnouncement();
+
+        // AwaitsDefaults: this node has joined a group that runs on defaults, but its table still has its own values.
         dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;
@@ -87,9 +89,10 @@ internal sealed class GroupOptions
     private IEnumerable<Option> Options =>
         _table.All.Where(option => option.Has(OptionFlags.Group) || option.Name == GroupDatabases.Name);
 
-    /// <summary>Called for each configuration entry that is applied.</summary>
+    /// <summary>Called for each applied change of Raft's membership, which is not a configuration of options.</summary>
     public void OnConfigurationApplied(ClusterConfiguration configuration)
     {
+        // Record the group version at which this node became a member. AwaitsDefaults depends on it.
         if (_own.FirstVersion == 0 && configuration.Find(_self.NodeId) is not null)
             Update(_own with { FirstVersion = _context.Version });
 
@@ -198,6 +201,10 @@ internal sealed class GroupOptions
         return GroupDatabases.Choose(own, present, _context.Version);
     }
 
+    /// <summary>
+    /// Proposes the next announcement, with the pending values from CONFIG SET. The callback learns whether it was
+    /// committed. Returns false, without calling back, if it cannot be proposed.
+    /// </summary>
     private bool Propose(Action<bool> done)
     {
         // Values that were set before this node became a member are dropped if it has joined, or does not lead.
@@ -253,6 +260,7 @@ internal sealed class GroupOptions
             GroupOptionState.NoValues.SetItems(Options.Select(o => KeyValuePair.Create(o.Name, o.DefaultText))));
     }
 
+    /// <summary>Copies the group's values into this node's table, and warns where its file differs.</summary>
     private void Reconcile()
     {
         if (!_state.IsEmpty)
@@ -300,7 +308,10 @@ internal sealed class GroupOptions
         _logger.LogInformation("{Name} changes from '{Before}' to the group's value '{Value}'", name, before, value);
     }
 
-    /// <summary>Null stands for the default.</summary>
+    /// <summary>
+    /// The value that this node must use; null for the default. The first of these counts: its uncommitted CONFIG SET,
+    /// its uncommitted edit, the group's override, and the initial configuration (without one, the node's own).
+    /// </summary>
     private string? EffectiveValueOf(string name)
     {
         if (name == GroupDatabases.Name)

@@ -56,12 +56,14 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     /// <summary>Null if the free space is unknown, which the files report as long.MaxValue.</summary>
     public long? DiskFreeBytes => Replica.Files?.FreeBytes is long free && free < long.MaxValue ? free : null;
 
+    /// <summary>Knows which members run but are slow.</summary>
     public Raft.Storage.Limping.LimpDetector Limping => Replica.Limping;
 
     public IReadOnlyList<PeerLink> Links => consensus.Mesh.Links;
 
     public bool IsFollower => nodeStatus.State != NodeState.Uninitialized && State.Role != RaftRole.Leader;
 
+    /// <summary>Whether this node leads, and has applied everything that earlier leaders committed.</summary>
     public bool IsUpToDateLeader =>
         Replica.Read(server => server.Role == RaftRole.Leader && HasAppliedRecoveredLog(server), false);
 
@@ -72,6 +74,10 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public bool MayTrailFollower =>
         Replica.Read(static server => server.AnnouncedIndex > server.Cursors.Committed, false);
 
+    /// <summary>
+    /// For how long this node has been unable to commit, in multiples of raft.proxy-response-timeout. When the outage
+    /// is Overdue, plain requests fail. When it has Expired, clients are disconnected.
+    /// </summary>
     public OutageStage Outage => (Replica.OutageDuration / options.ProxyResponseTimeout) switch
     {
         >= OutageRules.TimeoutsUntilExpiry => OutageStage.Expired,
@@ -87,10 +93,15 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public bool ForwardsRequests => options.FollowerProxy && SupportsProposalIds;
 
+    /// <summary>
+    /// The group version, which is the feature level that all members support. Unlike AppliedVersion, it includes an
+    /// increase that this leader has only proposed: every member applies that before this leader's later entries.
+    /// </summary>
     public int Version => Math.Max(context.Version, ProposedVersion());
 
     public int AppliedVersion => context.Version;
 
+    /// <summary>The timestamp that this node would give an entry as the leader, in Unix milliseconds.</summary>
     public long Time => Clock.Now;
 
     public ClusterClock Clock => consensus.Clock;
@@ -99,11 +110,15 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     private long AppliedIndex => consensus.ApplyLoop.AppliedIndex;
 
+    /// <summary>This node's estimate of the leader's clock, by which reads decide whether a key has expired.</summary>
     public long ReadTime() => State.Role == RaftRole.Leader ? Time : Replica.LeaderTime ?? Time;
 
     public PeerLink? LinkTo(int nodeId) => consensus.Mesh.LinkTo(nodeId);
 
-    /// <summary>Only the leader gets Raft messages from all members, so a follower relies on its own polls.</summary>
+    /// <summary>
+    /// Whether a member has stopped answering. Only the leader gets Raft messages from all members, so a follower
+    /// relies on its own polls (SilentMembers).
+    /// </summary>
     public bool IsSilent(int nodeId) => State.Role == RaftRole.Leader
         ? Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true
         : nodeId != State.Leader && nodeStatus.SilentMembers.Contains(nodeId);
@@ -118,6 +133,10 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public (bool IsLocal, int Others) CountCopies(long index) => Replica.CountCopies(index);
 
+    /// <summary>
+    /// Null if this node is what a request needs: a member, the leader, or a node that leads or forwards. Otherwise the
+    /// error reply. A node that is held at an entry which it cannot apply forwards nothing.
+    /// </summary>
     public byte[]? RefusalFor(Need need)
     {
         bool forwardsNow = ForwardsRequests && nodeStatus.Held is null;

@@ -5,25 +5,40 @@ using Raft.Core;
 namespace Redis.Server.Replica;
 
 /// <summary>
-/// Connects <see cref="EntryHolds"/> to the server's status, log and life cycle. A node is "held" when it cannot apply
-/// an entry: it stops at that entry and serves no data, and an operator can retry or skip the entry.
+/// Connects <see cref="EntryHolds"/>, which recovers from a committed entry that crashes or hangs the server, to the
+/// server's status, log and life cycle. A node that has died twice in one entry is "held": it stops before that entry
+/// and serves no data, until an operator retries or skips it. An entry is "slow" once one of its commands has been
+/// running for two seconds, and can then be skipped too. Called under the consensus lock.
 /// </summary>
 internal sealed class HoldHost(
     Consensus consensus, NodeStatus nodeStatus, CommandTable table, Action restart, ILogger logger) : IHoldHost
 {
+    /// <summary>Whether a tool replays the files without a cluster. Such a node is never held.</summary>
     public bool IsOffline => nodeStatus.IsOffline;
 
+    /// <summary>The first byte of the log entries that tell all members what to skip.</summary>
     public byte SkipEntryKind => EntryPayload.Skip;
 
+    /// <summary>
+    /// A hash of this build and its memory size. A held node tries the entry once more when the hash has changed,
+    /// because a fix or more memory may let it succeed.
+    /// </summary>
     public long Environment => (long)SipHash.Hash(Encoding.UTF8.GetBytes(
         $"{ServerVersion.Text} {ServerVersion.GitSha1} {GC.GetGCMemoryInfo().TotalAvailableMemoryBytes}"));
 
-    // Check the version that the member has announced, and not the group version. A held group cannot apply the entry
-    // that raises the group version.
+    /// <summary>
+    /// Whether a member's release can skip entries. The group version would not show that, because a held group cannot
+    /// apply the entry that raises it.
+    /// </summary>
     public bool IsSupportedBy(int member) => consensus.Mesh.LinkTo(member)?.Version >= GroupVersion.Skips;
 
+    /// <summary>
+    /// Previews a committed entry that the apply loop has not reached. A running script may be waiting for it, as a
+    /// long one waits for the leader's decision to continue.
+    /// </summary>
     public void OnLookAhead(in LogEntry entry) => consensus.ApplyLoop.ScriptAnswers.OnCommitted(entry);
 
+    /// <summary>Logs the held and the slow entry when either changes, and puts them in the node's status.</summary>
     public void OnChanged()
     {
         EntryHolds holds = consensus.Replica.Holds!;
@@ -62,6 +77,7 @@ internal sealed class HoldHost(
             OnChanged();
     }
 
+    /// <summary>Restarts the node, because nothing else undoes what the skipped command has changed so far.</summary>
     public void OnRunningCommandSkipped(EntryPart skipped)
     {
         logger.LogWarning("This node restarts, in order to undo what entry {Index} has changed", skipped.Index);
@@ -69,6 +85,7 @@ internal sealed class HoldHost(
         restart();
     }
 
+    /// <summary>Looks up a command in the log, for the operator. A part is one request of an entry, or all.</summary>
     private StuckEntry? Describe(EntryPart? part)
     {
         if (part is null)

@@ -50,17 +50,24 @@ internal sealed class MembershipHost(RaftHost host, ServerOptions options, Voter
 
     public Task<string> BootstrapAsync(string? clusterId) => host.Startup.InitAsync(clusterId);
 
+    /// <summary>After a join: stores the identity that the leader has assigned, and starts Raft.</summary>
     public void EnterCluster(string clusterId, int nodeId)
     {
+        // A node that joins adopts the group's options, instead of imposing those of its own file.
         host.GroupOptions.Origin = MemberOrigin.Joined;
         host.Startup.BecomeMember(clusterId, nodeId);
     }
 
+    /// <summary>Returns a refusal if these future voters lack the memory for the data; otherwise null.</summary>
     public Task<string?> CheckVotersAsync(IReadOnlyList<Member> voters) => memory.RunAsync(voters);
 
     public ProposeResult Propose(EntryProposal propose, Action<ProposalFate> done) =>
         host.Consensus.Propose(propose, done);
 
+    /// <summary>
+    /// A read barrier: calls back with true once everything committed so far is applied here, or with false if the wait
+    /// fails. Returns false, without calling back, if no leader is known.
+    /// </summary>
     public bool CatchUp(Action<bool> done) => host.Consensus.TryBegin(done);
 
     public void Fail(Exception exception) => host.Fail(exception);

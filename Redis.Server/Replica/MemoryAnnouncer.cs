@@ -6,6 +6,11 @@ namespace Redis.Server.Replica;
 /// Announces this node's memory size through the log, to keep its record in <see cref="GroupMemory"/> up to date. It
 /// also warns if the group cannot hold maxmemory, or a member cannot hold what the group accepts.
 /// </summary>
+/// <remarks>
+/// The group derives one memory limit from these records, so that all members refuse the same writes. Releases up to
+/// 0.6.0 take a smaller heap (EarlierBytes) from the same container. That earlier heap counts until an upgrade from
+/// them has raised the group version, because the node may still be rolled back.
+/// </remarks>
 internal sealed class MemoryAnnouncer(
     ServerOptions options, CommandContext context, IProposer proposer, NodeIdentity self, NodeStatus status,
     ILogger logger)
@@ -34,7 +39,8 @@ internal sealed class MemoryAnnouncer(
         if (context.Version < GroupVersion.MemoryBudget)
             return;
 
-        // The quiet time begins only when the upgrade is complete.
+        // During the upgrade, each tick moves _quietUntil forward. The warnings therefore pause for two election
+        // timeouts from the end of the upgrade, and not before it.
         bool isQuiet = !countsEarlierHeap && Platform.TickCount < _quietUntil;
         if (!isQuiet)
             UpdateWarnings();
@@ -60,6 +66,8 @@ internal sealed class MemoryAnnouncer(
             return;
 
         _examined = (records, wanted, limit);
+
+        // Members.Effective is the memory size from which the group's limit follows.
         string who = context.Version >= GroupVersion.MajorityMemory
             ? "no majority of the voters has more than" : "the smallest member has";
         string lowered = wanted <= limit ? ""

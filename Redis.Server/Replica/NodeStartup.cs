@@ -10,6 +10,15 @@ namespace Redis.Server.Replica;
 /// Takes a node through its <see cref="NodeState"/>s: it recovers the data directory, bootstraps a cluster, or starts
 /// as a new member of one.
 /// </summary>
+/// <remarks>
+/// A founder saves its identity with the flag IsFounding, which stays until the bootstrap is complete. A restart that
+/// finds the flag resumes the bootstrap. There are three ways to the state Up:
+/// <code>
+/// restart   Open, RecoverAsync   Uninitialized, Loading, Up
+/// INIT      Open, InitAsync      Uninitialized, Joining, Loading (only to import data), Up
+/// JOIN      Open, BecomeMember   Uninitialized, Joining, Up
+/// </code>
+/// </remarks>
 internal sealed class NodeStartup(
     Consensus consensus, NodeStatus nodeStatus, NodeIdentity self, RdbLoader loader,
     ClusterBootstrap bootstrap, ClusterMembership membership, LogEvents logEvents,
@@ -43,7 +52,7 @@ internal sealed class NodeStartup(
         if (files.Path != options.Directory)
             logger.LogInformation("Several nodes share this directory. This one's files are in {Path}", files.Path);
 
-        // A member does this only in StartRaft, once loading has shown that the names are right.
+        // A member records them only in StartRaft, once loading has shown that no file name is mistyped.
         if (!files.IsMember)
             RecordPortAndFileNames();
 
@@ -110,7 +119,9 @@ internal sealed class NodeStartup(
         nodeStatus.State = NodeState.Up;
     }
 
-    /// <summary>On a node that would form a cluster alone, warns once that it has other members.</summary>
+    /// <summary>
+    /// Warns once if the cluster has several members. Called on a node that is configured to form a cluster alone.
+    /// </summary>
     public void WarnIfNotAlone()
     {
         if (_hasWarnedOfMembers || consensus.Read(static (server, _) => server.Configuration.Members.Count, 0) < 2)
@@ -135,7 +146,7 @@ internal sealed class NodeStartup(
         {
             ReplicaFiles files = Files!;
             RaftLog log = OpenLog();
-            NewerEntries.Check(log);
+            NewerEntries.Check(log); // throws if the log needs a newer release
 
             // A member without a snapshot looks for the files of a Redis only if its INIT is unfinished.
             bool mayImport = MayRepeatImport(files, log);
@@ -184,8 +195,9 @@ internal sealed class NodeStartup(
     }
 
     /// <summary>
-    /// A crash may have interrupted the import of INIT. It may be repeated if INIT is unfinished (IsFounding), so that
-    /// no client has been served, and the log is not compacted; or if the log has no writes and no other member.
+    /// Whether data may be imported again, in case a crash has interrupted INIT. That loses no writes in two cases.
+    /// Either INIT is unfinished, so no client has been served, and the log is not compacted. Or the log has no writes
+    /// and no other member.
     /// </summary>
     private static bool MayRepeatImport(ReplicaFiles files, RaftLog log) =>
         (files.Identity.IsFounding && log.Base.Index == 0) || ClusterBootstrap.MayImport(log);
@@ -255,6 +267,7 @@ internal sealed class NodeStartup(
         RecordPortAndFileNames();
     }
 
+    /// <summary>Writes the file by which nodes that share a directory recognize their own data.</summary>
     private void RecordPortAndFileNames()
     {
         if (!nodeStatus.IsOffline)
@@ -265,6 +278,8 @@ internal sealed class NodeStartup(
     {
         nodeStatus.State = NodeState.Loading;
         await Platform.Yield();
+
+        // No cluster has an empty id, so even a snapshot of this server counts as imported data.
         loader.Load(Files!.Snapshots, clusterId: "", mayImport: true);
     }
 }

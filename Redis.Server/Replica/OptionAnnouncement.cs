@@ -49,6 +49,17 @@ internal readonly record struct RecordedOptions(
 /// The next announcement of a node, and whether it is due. An announcement is a log entry with the node's configured
 /// values of the options that the whole group shares. Immutable.
 /// </summary>
+/// <remarks>
+/// After a restart, a value that differs from the node's previous announcement is an edit by the operator, and becomes
+/// the group's value. Options that nobody has changed follow the initial configuration, which a leader's announcement
+/// sets. A node therefore announces its values in this order:
+/// <code>
+/// own.Start                 what is announced                        can contain an edit
+/// Pending                   the values from startup                  if the node has restarted
+/// PendingWithoutDatabases   the same, without the option databases   if the node has restarted
+/// Committed                 the values in its file now               no
+/// </code>
+/// </remarks>
 internal sealed class OptionAnnouncement
 {
     /// <summary>A pure function of its arguments.</summary>
@@ -74,7 +85,9 @@ internal sealed class OptionAnnouncement
             || (origin == MemberOrigin.Founded && own.Start != StartAnnouncement.Committed);
         SetsInitialAsLeader = maySetInitial && !AwaitsDefaults;
         IsRecorded = Matches(group.Own);
-        // An announcement is due until the group has the values of CONFIG SET, of the file, and of the start.
+
+        // It is due if a CONFIG SET is uncommitted, if the file's values must still follow those from startup, or if
+        // the group lacks these values. A leader also announces in order to set the initial configuration.
         IsDueAsFollower = !own.Pending.IsEmpty || !Configuration.SequenceEqual(saved) || !IsRecorded;
         IsDueAsLeader = IsDueAsFollower || (maySetInitial && !Matches(group.Initial));
 
@@ -88,6 +101,7 @@ internal sealed class OptionAnnouncement
     /// <summary>The group version for which this announcement was computed.</summary>
     public int Version { get; }
 
+    /// <summary>The values to announce. Options at their defaults are left out.</summary>
     public OptionValues Configuration { get; }
 
     /// <summary>Whether a difference from the node's previous announcement counts as an edit.</summary>
@@ -95,7 +109,8 @@ internal sealed class OptionAnnouncement
 
     /// <summary>
     /// Whether this node has joined with values of its own, while the group has no initial configuration and therefore
-    /// uses only defaults. If this node becomes the leader meanwhile, it first records an empty initial configuration.
+    /// uses only defaults. The node must adopt those defaults, and not impose its values. If it becomes the leader
+    /// meanwhile, it first records an empty initial configuration.
     /// </summary>
     public bool AwaitsDefaults { get; }
 

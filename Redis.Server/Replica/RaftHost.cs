@@ -131,11 +131,13 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
 
     public SnapshotManager Snapshots => Replica.Snapshots;
 
+    /// <summary>Compares hashes of the members' states, to detect divergence.</summary>
     public StateDigests Digests => Replica.Digests;
 
+    /// <summary>Holds the node before an entry that keeps crashing it, and lets an operator skip that entry.</summary>
     public EntryHolds Holds => Replica.Holds!;
 
-    /// <summary>Also true during the load at startup, when the members are not known yet.</summary>
+    /// <summary>Whether the group has other members. That is assumed at startup, until the data is loaded.</summary>
     public bool HasPeers => Mesh.Links.Count > 0 || (Status.State == NodeState.Loading && !Replica.IsStarted);
 
     public string? AnnouncedAddress => Mesh.OwnAddress;
@@ -262,6 +264,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         return await Snapshots.TakeAsync(keepsTail: false, waits: true).ConfigureAwait(false);
     }
 
+    /// <summary>Ends the node, because it was removed from its cluster. Only the first call has an effect.</summary>
     public void OnRemoved()
     {
         if (Interlocked.Exchange(ref _wasRemoved, 1) == 0)
@@ -428,6 +431,7 @@ internal sealed class RaftHost : INodeControl, IPeerHost, IDisposable
         }
     }
 
+    /// <summary>Passes changed options on to the components that keep a copy of them.</summary>
     private void ApplyOptions()
     {
         Membership.Options = MembershipHost.OptionsFrom(_options.Raft);

@@ -7,18 +7,24 @@ namespace Redis.Server.Replica;
 /// Refuses a change of voters that would lower the group's memory limit below its data, which would stop all writes or
 /// evict keys.
 /// </summary>
+/// <remarks>
+/// Each member records its memory size in the replicated state, and the limit follows from the size that a majority of
+/// the voters has. For example, voters with 8, 8 and 1 GB count as 8 GB, but as 1 GB once a large one is removed. A
+/// size is "too small" if it is clearly below the one that counts now. A group without keys (Databases.Count) needs no
+/// check.
+/// </remarks>
 internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client, ServerOptions options)
 {
     private GroupMemory Members => context.Budget.Members;
 
-    /// <inheritdoc cref="IMembershipHost.CheckVotersAsync"/>
+    /// <summary>Takes the voters after a change, and returns why it is refused, or null to allow it.</summary>
     public async Task<string?> RunAsync(IReadOnlyList<Member> voters)
     {
         if (context.Version < GroupVersion.MajorityMemory || context.Databases.Count == 0)
             return null;
 
-        // The list holds the future voters, so IsVoter is false for those about to be promoted. They need not be asked
-        // if the limit holds even when they count as having no memory.
+        // IsVoter is still false for the members that are about to be promoted. Assume first that they have no memory:
+        // if the data fits even then, their sizes need not be requested.
         long[] worstCase = [.. voters.Select(voter => voter.IsVoter ? RecordOf(voter) : 0)];
         if (RefusalFor(worstCase) is null)
             return null;
@@ -50,6 +56,7 @@ internal sealed class VoterMemoryCheck(CommandContext context, NodeClient client
         return LocalResult.Replied;
     }
 
+    /// <summary>Why voters with these memory sizes cannot hold the data; null to allow them.</summary>
     private string? RefusalFor(long[] voters)
     {
         long memory = GroupMemory.MajorityOf(voters);

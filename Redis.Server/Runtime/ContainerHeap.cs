@@ -7,6 +7,10 @@ namespace Redis.Server.Runtime;
 /// to three quarters of the container, and most of the last quarter would stay unused. A limit that the operator has
 /// set stays as it is.
 /// </summary>
+/// <remarks>
+/// The limit is raised in the running process if possible, and otherwise by re-executing the program. The default limit
+/// is remembered as the "earlier" one: releases up to 0.6.0 keep it, so it counts during an upgrade from them.
+/// </remarks>
 internal static class ContainerHeap
 {
     private const string LimitVariable = "DOTNET_GCHeapHardLimit";
@@ -40,7 +44,7 @@ internal static class ContainerHeap
             MemoryDirectory.Apply(options, size);
     }
 
-    /// <summary>Sizes the heap of a subcommand. Call it before anything is sized by the heap.</summary>
+    /// <summary>Sizes the heap of a subcommand. Call it before any limit is derived from the heap's size.</summary>
     public static void Enlarge() => Size(mayReexecute: true, static () => true);
 
     private static void Size(bool mayReexecute, Func<bool> mayEnlarge)
@@ -74,7 +78,8 @@ internal static class ContainerHeap
         }
         else if (mayReexecute && Reexecution.IsSupported)
         {
-            // With DOTNET_GCTotalPhysicalMemory, the runtime reads its limits only when it starts.
+            // The refresh had no effect. With DOTNET_GCTotalPhysicalMemory, the runtime reads its limits only when it
+            // starts. It expects this one in hexadecimal.
             Reexecution.Run((LimitVariable, wanted.ToString("x", CultureInfo.InvariantCulture)),
                 (EarlierLimitVariable, heap.Bytes.ToString(CultureInfo.InvariantCulture)));
         }

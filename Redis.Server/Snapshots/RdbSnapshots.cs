@@ -8,6 +8,11 @@ namespace Redis.Server.Snapshots;
 /// keyspace is serialized in slices on the apply loop into a queue (the sink), from which a background thread writes
 /// the file. <see cref="SnapshotManager"/> decides when a snapshot is taken.
 /// </summary>
+/// <remarks>
+/// Taking a snapshot begins with Capture, which fixes the view. Write then drains the sink while Serialize fills it,
+/// and ReleaseView ends the snapshot. If memory runs short meanwhile, KeepPace, WriteFrozenValues and Finish serialize
+/// extra slices. Verify, Load and the On methods serve the other direction: installing a snapshot from the leader.
+/// </remarks>
 internal sealed class RdbSnapshots(
     ServerApplyLoop applyLoop, RdbLoader loader, NodeStatus nodeStatus, ElectionPause pause, NodeIdentity self,
     IGroupView group, SnapshotBackpressure backpressure, CommandContext context, ServerOptions options)
@@ -56,6 +61,7 @@ internal sealed class RdbSnapshots(
     public long MaxSnapshotBytes =>
         Math.Max(context.Databases.UsedMemory, DataReplacement.Of(context).Copy?.UsedMemory ?? 0) / 4 * 5;
 
+    /// <summary>The record of applied proposals, which keeps a resent write from being applied twice.</summary>
     public AppliedProposals Proposals => AppliedProposalsPart.Of(context);
 
     /// <summary>
@@ -243,6 +249,7 @@ internal sealed class RdbSnapshots(
 
     private void AdvanceTo(long bytes, DelayLimit limit) => AdvanceWhile(view => view.BytesWritten < bytes, limit);
 
+    /// <summary>Serializes slices on this thread while the condition holds, within the time limits.</summary>
     private void AdvanceWhile(Func<SnapshotView, bool> isBehind, DelayLimit limit)
     {
         long startedAt = Platform.Timestamp;
@@ -273,6 +280,10 @@ internal sealed class RdbSnapshots(
         return extras;
     }
 
+    /// <summary>
+    /// Writes the file as its slices arrive, and returns its checksum. The options under Failures inject delays and
+    /// errors for tests.
+    /// </summary>
     private ulong Write(SnapshotSink sink, long keys, Stream file)
     {
         BackgroundThread slices = BackgroundThread.Start("snapshot slices", () => Serialize(sink));

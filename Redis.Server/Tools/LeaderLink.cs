@@ -40,7 +40,11 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
         return (Result: reply, Failure: "", Leader: null);
     });
 
-    /// <summary>Asks one node after another until one gives a result. A node that fails may name the leader.</summary>
+    /// <summary>
+    /// Runs the callback against one node after another until it returns a Result. Without one, it returns the reason
+    /// (Failure), and the address to try next (Leader) if the node has named one. The search fails only once
+    /// RetryTimeout has passed and minAttempts attempts were made.
+    /// </summary>
     /// <exception cref="IOException">The time and the attempts are used up.</exception>
     public T Find<T>(int minAttempts, Func<RespClient, (T? Result, string Failure, string? Leader)> ask)
         where T : class

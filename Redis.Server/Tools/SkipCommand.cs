@@ -9,8 +9,9 @@ using Redis.Server.Tools.Subcommands;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// The subcommand <c>skip</c>: RAFT.HELD SKIP for a stopped node. It only records the request, because one directory
-/// does not show whether another member has applied the entry. The leader decides once the nodes run.
+/// The subcommand <c>skip</c>, with which an operator discards a committed entry that crashes or hangs the nodes. It is
+/// RAFT.HELD SKIP for a stopped node. It only records the request, because one directory does not show whether another
+/// member has applied the entry. The leader decides once the nodes run.
 /// </summary>
 internal static class SkipCommand
 {
@@ -68,6 +69,7 @@ internal static class SkipCommand
             return ExitCode.CommandFailed;
         }
 
+        // An entry may hold several pipelined requests, of which only one may need to be skipped.
         string subject = part.Ordinal == EntryPart.Whole ? "the whole entry" : $"its request {part.Ordinal + 1}";
         output.WriteLine($"Recorded. Start all nodes: they skip {subject}, unless one of them has applied it.");
         return ExitCode.Success;
@@ -83,11 +85,14 @@ internal static class SkipCommand
         RaftLogOptions options = new() { ClusterId = clusterId, NodeId = nodeId, FileName = logName };
         LossCheck check = new(directory.Disk, path, logName);
         LogRecovery records = LogRecovery.Inspect(directory.Disk, path, logName);
-        // hasSnapshot matters only if there is no log.
+
+        // Check whether files have lost entries or a vote that were once synced. hasSnapshot matters only without a
+        // log.
         if (check.Find(metadata.Current, records, hasSnapshot: false) is not { } loss)
             return ReadEntry(directory, options, index);
 
-        // Opening the log would remove evidence of the loss. The skip is not refused, because recover may need it.
+        // Opening the log would remove the evidence of that loss, so read the entry from a copy. The skip is still
+        // recorded, because the subcommand recover may need it.
         output.WriteLine($"WARNING: {loss.Text} This node cannot start, so only recover will use the skip.");
         DirectoryInfo scratch = Directory.CreateTempSubdirectory("redis-raft-skip-");
         try

@@ -4,7 +4,8 @@ using Raft.Storage.Driver;
 namespace Redis.Server.Tools;
 
 /// <summary>
-/// The files that <c>recover</c> reads and replaces. Their names are options, which the operator may not have given.
+/// The files of the surviving node from which <c>recover</c> rebuilds a cluster that has lost its majority. Their names
+/// are options, which the operator may not have given, so they are also inferred from the directory's contents.
 /// </summary>
 /// <param name="Snapshot">The node's dbfilename.</param>
 /// <param name="Log">Its raft.log-filename.</param>
@@ -24,6 +25,9 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         string? lostLog = logs.Length == 0 ? OwnerNote.Read(directory)?.LogName : null;
         string? log = Choose(LogOption, options.Raft.LogFileName, logs, nameInUse: lostLog);
         Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);
+
+        // The stamp is a file in which the node records its snapshot's name. Ignore it if the named file is gone while
+        // other snapshots exist.
         string? stamped = SnapshotStamp.SnapshotNameIn(directory);
         if (stamped is not null && !IsPlausible(stamped))
             stamped = null;
@@ -89,7 +93,7 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         }
     }
 
-    /// <summary>The node's snapshot, metadata, skips and log files in a directory.</summary>
+    /// <summary>The paths of the node's snapshot, metadata, list of skipped entries and log segments.</summary>
     public string[] In(string directory) =>
     [
         .. Directory.EnumerateFiles(directory).Where(file => IsStateFile(Path.GetFileName(file))),
