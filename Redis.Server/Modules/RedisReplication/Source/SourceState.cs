@@ -9,6 +9,11 @@ namespace Redis.Server.Modules.RedisReplication;
 /// resumes from there without applying anything twice. Apply thread only, except where a method or property is
 /// documented otherwise.
 /// </summary>
+/// <remarks>
+/// A full sync takes the entries FullSyncStarted, FullSyncChunk (many) and FullSyncCompleted. Each node loads the
+/// chunks into separate databases, the "copy", which replace its data at the end. Commands entries follow. A Refused
+/// entry stops replication by setting a StopReason, which is otherwise empty.
+/// </remarks>
 internal sealed class SourceState(CommandContext context) : ISnapshotPart
 {
     private const string Field = "raft-source";
@@ -16,9 +21,11 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
 
     private readonly SourceCommands _commands = new(context);
 
-    // Loads the RDB file of a full sync into separate databases (its Copy), and swaps them in at the end (Adopt).
+    // Holds the copy during a full sync. Its Adopt swaps the copy in, or returns the reason why it cannot.
     private readonly DataReplacement _replacement = DataReplacement.Of(context);
     private volatile ReplicationSource? _source;
+
+    // A copy whose full sync has completed, but which did not fit in this node's memory.
     private volatile IncomingCopy? _unloadedCopy;
 
     /// <summary>The upstream Redis; null if there is none, and clients may write. Thread-safe.</summary>
@@ -42,11 +49,14 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     public event Action? CopyWithdrawn;
 
     /// <summary>
-    /// Whether this node has applied the end of a full sync, but lacked the memory to load the data. Only a leader of
-    /// an earlier release completes such a sync. If no node could load the data, nothing depends on it, and the next
-    /// replication entry is a new leader's refusal, which withdraws the sync. Any other replication entry means that
-    /// the cluster may have used the data, and therefore stops this node. Thread-safe.
+    /// Whether this node has applied the end of a full sync, but lacked the memory to load the copy. Thread-safe.
     /// </summary>
+    /// <remarks>
+    /// This happens only below the group version CheckedFullSyncs, where a leader completes a sync without having
+    /// loaded the copy itself. The next replication entry decides what follows. If no node could load the copy, that
+    /// entry is a new leader's Refused, which cancels (withdraws) the sync. Any other entry means that the cluster may
+    /// have used the copy, and therefore stops this node.
+    /// </remarks>
     public bool AwaitsWithdrawal => _unloadedCopy is { } copy && copy == _replacement.Copy;
 
     public static SourceState Of(CommandContext context) =>
@@ -75,6 +85,7 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     /// </summary>
     public bool IsQuick(ReadOnlySpan<byte> payload) => SourcePayload.StepOf(payload) switch
     {
+        // A copy is full while chunks arrive faster than they are parsed.
         SourceStep.FullSyncChunk => _replacement.Copy is not { IsFull: true },
         SourceStep.Commands => payload.Length < QuickPayloadLimit,
         SourceStep.FullSyncCompleted => false,

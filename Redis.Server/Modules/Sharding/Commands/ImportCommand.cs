@@ -1,6 +1,9 @@
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>RAFT.IMPORT: stores keys that another group migrates here.</summary>
+/// <summary>
+/// RAFT.IMPORT term session key dump [key dump ...]: stores keys that another shard group migrates here. The leader
+/// turns the request into a log entry, and replies when that is applied.
+/// </summary>
 internal sealed class ImportCommand(IGroupView group, NodeCapacity capacity, ShardingService sharding)
 {
     public static Command Row { get; } = new LocalCommand<ImportCommand>(

@@ -9,6 +9,11 @@ namespace Redis.Server.Modules.Sharding;
 /// with RedisRaft. Two kinds of number occur: the revision rises with each change of this group's table, whereas a slot
 /// version orders the changes of one slot's owner across all groups.
 /// </summary>
+/// <remarks>
+/// The subcommands that Help omits are internal. The reshard tool sends STATE, REPLACEIF and TOKENS, which copies the
+/// stored replies of RAFT.ONCE. A backup sends HOLD. A group that migrates keys here sends TIME, to convert their
+/// expiry times to this group's clock.
+/// </remarks>
 internal sealed class ShardGroupCommand(ServerOptions options, CommandContext context, IGroupView group,
     IReadBarrier readBarrier, ServerApplyLoop applyLoop, NodeClient nodeClient, ModuleHooks hooks,
     ShardingService sharding, ILogger logger)
@@ -169,6 +174,7 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         return sharding.Migration.IsBusy ? KeyMigration.BusyError : null;
     }
 
+    /// <summary>A value that changes whenever slots or keys may have moved.</summary>
     private string HoldToken(long term)
     {
         // This node's count of migrations is enough, because only the term's leader migrates keys.
@@ -208,6 +214,9 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         return Replace(client, withoutRevision, revision, versionToExceed, reply);
     }
 
+    /// <summary>
+    /// Runs REPLACEIF if a revision is given. Otherwise runs REPLACE, which finds the version to exceed itself.
+    /// </summary>
     private LocalResult Replace(
         ClientConnection client, List<string> words, long? revision, long versionToExceed, RespWriter reply)
     {

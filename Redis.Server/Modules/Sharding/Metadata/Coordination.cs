@@ -27,6 +27,17 @@ namespace Redis.Server.Modules.Sharding;
 /// Release 0.2.0 had no coordinator: its groups gossiped changes, and the later timestamp won. Groups that open its
 /// data gossip until they have chosen a coordinator. Restored groups need that to catch up before they can choose one.
 /// </para>
+/// <para>
+/// For example, with the groups A, B and C:
+/// </para>
+/// <code>
+/// event                                  entry                     result
+/// the groups are linked                  TakeOver in A             epoch 1 begins, without a coordinator
+/// A collects the others' metadata        Merge in A, Sync in B, C  all have the same metadata
+/// B and C have reached A's position      HandOver in A             A is the coordinator
+/// a client changes a user in A           Sync in B, C              the version rises
+/// A is lost, and an operator chooses B   TakeOver in B             epoch 2 begins, and B is the coordinator
+/// </code>
 /// </remarks>
 internal sealed class Coordination(CommandContext context, ShardState state) : ISnapshotPart
 {
@@ -130,7 +141,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     }
 
     /// <summary>
-    /// Builds the entry that brings another group from the position that it reports (the basis) to this group's.
+    /// Builds the entry that brings another group from the position that it reports (the basis) to this group's. It
+    /// holds either a delta, which is the items (users, libraries and scripts) changed since the basis, or all items.
     /// </summary>
     public ShardWriter SyncFor(GroupDigest theirs)
     {
@@ -183,7 +195,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         }
     }
 
-    /// <summary>Called before this group acknowledges a change of users or functions.</summary>
+    /// <summary>
+    /// Begins the branch that a split has made necessary, if this group is alone or the coordinator. Called before it
+    /// acknowledges a change of users or functions.
+    /// </summary>
     public void BranchIfSplit()
     {
         if (NeedsBranch && (!state.HasOthers || _position.Owner == _ownId))
@@ -215,6 +230,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         });
     }
 
+    /// <summary>
+    /// Records whether the new table splits the cluster, and begins a branch or an epoch if one is due.
+    /// </summary>
     private void HandleRemovedGroups(ShardTable before, ShardTable next, bool isRemote)
     {
         bool mayLackChanges = MayBeStale || (!isRemote && MayHaveMissedChanges(before));
@@ -249,7 +267,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         return !gaveSlotsAway || (mayLackChanges && remaining is null);
     }
 
-    /// <summary>Only a group that has caught up and has stable slots is sure to be awaited for every change.</summary>
+    /// <summary>
+    /// Whether the coordinator may have acknowledged a change without this group. That is ruled out only if the group
+    /// has caught up, and has a stable slot: one that it is neither importing nor migrating away.
+    /// </summary>
     private bool MayHaveMissedChanges(ShardTable table) => state.IsCatchingUp || !table.Own.HasStableSlots;
 
     private string ApplyTakeOver(string ownId, ref ShardReader reader)
@@ -268,6 +289,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         return "";
     }
 
+    /// <summary>
+    /// Applies another group's SyncFor. This group is awaited if it has slots in the sender's table. Tombstones are the
+    /// records of deleted items.
+    /// </summary>
     private string ApplySync(
         MetadataPosition basis, MetadataPosition next, List<SharedItem> items, bool isAwaited, bool listsTombstones)
     {

@@ -21,19 +21,25 @@ internal sealed record GroupDigest(string Group)
     /// <summary>The timestamp of each user's, library's and script's last change, if the group gossips.</summary>
     public Dictionary<string, long> Stamps { get; } = [];
 
-    /// <summary>The group's metadata version. Null if it runs release 0.2.0, whose digest lacks this field.</summary>
+    /// <summary>
+    /// How far the group is in the history of changes to users, functions and scripts. Null if it runs release 0.2.0,
+    /// or has refused to send a digest.
+    /// </summary>
     public MetadataPosition? Position { get; init; }
 
     /// <summary>Whether the group orders changes by timestamps, as release 0.2.0 does.</summary>
     public bool IsGossiping { get; init; } = true;
 
+    /// <summary>Whether the group was restored from a snapshot, and has yet to catch up with the others.</summary>
     public bool IsRestored { get; init; }
 
+    /// <summary>Whether the group has slots other than those that it is still importing.</summary>
     public bool ServesSlots { get; init; }
 
     /// <summary>The groups that serve or import slots according to this group's slot table.</summary>
     public IReadOnlyList<string> GroupsWithSlots { get; init; } = [];
 
+    /// <summary>Serializes this group's digest. Without the position, it has the format of release 0.2.0.</summary>
     public static ShardWriter Write(ShardState state, ShardTable table, bool hasPosition)
     {
         Dictionary<string, long> stamps = state.Coordination.IsGossiping ? state.SharedItems.Stamps : [];
@@ -92,8 +98,9 @@ internal sealed record GroupDigest(string Group)
     }
 
     /// <summary>
-    /// Whether this group was restored from the data of group <paramref name="id"/>, or from the data of a predecessor
-    /// of that group. <paramref name="known"/> maps old group ids to their successors.
+    /// Whether this group replaces group <paramref name="id"/>. A group gets a new id each time it is restored. If A
+    /// was restored as B, and later again as C, then C replaces both A and B. C may never have heard of B, so
+    /// <paramref name="known"/> supplies the other successors, here from A to B.
     /// </summary>
     public bool Succeeds(string id, IReadOnlyDictionary<string, string> known)
     {

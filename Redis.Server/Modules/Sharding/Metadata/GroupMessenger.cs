@@ -14,6 +14,10 @@ namespace Redis.Server.Modules.Sharding;
 /// One group, the coordinator, orders the changes of metadata. A position is a point in that history, and names the
 /// coordinator (Owner) and its term (epoch). Independently formed clusters have different histories (lineages), and the
 /// sides of a split cluster have different branches of one history.
+/// <para>
+/// One request is in flight at a time. Each step does the first of these that is due: fetch the digest, send the table,
+/// send metadata, send messages. What is sent is a log entry, which the other group commits in its own log.
+/// </para>
 /// </remarks>
 internal sealed class GroupMessenger(string group, ModuleContext node, ShardProposals proposals, GroupFinder finder,
     MetadataService service, ILogger logger)
@@ -31,6 +35,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private readonly CancellationTokenSource _stop = new();
     private Completion? _wakeSignal;
     private string _loggedFailure = "";
+
+    // The number of calls of Refresh, and what it was when the latest digest was requested.
     private long _refreshesRequested;
     private long _refreshesDone;
     private long _digestReceivedAt;
@@ -78,7 +84,10 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         Wake();
     }
 
-    /// <summary>Whether the group has committed all metadata up to a position.</summary>
+    /// <summary>
+    /// Whether the group has committed all metadata up to a position. Before the first epoch, a position is not
+    /// "ordered", and only counts this group's own changes.
+    /// </summary>
     public bool HasReached(MetadataPosition target) =>
         target.IsOrdered ? Digest?.Position?.Includes(target) == true : _gossipedVersion >= target.Version;
 
@@ -260,7 +269,10 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         return SendEntryAsync(client, entry, () => Digest = Digest.Acknowledge(table));
     }
 
-    /// <summary>Sends changes among groups that have opened data of 0.2.0, and have no coordinator yet.</summary>
+    /// <summary>
+    /// Sends the changes whose timestamps are later than those in the digest; returns null if nothing is sent. Groups
+    /// that have opened data of release 0.2.0 use this instead of Sync, until they choose a coordinator.
+    /// </summary>
     private Task? Gossip(RespClient client)
     {
         if (!Digest!.IsGossiping)
@@ -316,6 +328,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         return SendEntryAsync(client, entry, () => Digest = Digest with { Position = own, IsGossiping = false });
     }
 
+    /// <summary>Commits a joining group's users, functions and scripts (its items) in this group's log.</summary>
     private async Task MergeAsync(RespReply reply, MetadataPosition theirs)
     {
         if (reply.IsError)

@@ -4,6 +4,17 @@ namespace Redis.Server.Modules.Sharding;
 /// A point in the history of the metadata: the users, functions and scripts that all shard groups share. One group, the
 /// coordinator, orders the changes. Groups compare positions to decide whose metadata is newer.
 /// </summary>
+/// <remarks>
+/// For example, a cluster on branch X is split when it is at epoch 1 and version 7, written X/1/7. One side begins
+/// branch Y, which supersedes X/1/7:
+/// <code>
+/// one group   another                             whose metadata wins
+/// X/1/7       X/1/5                               X/1/7, by its version
+/// X/2/6       X/1/7                               X/2/6, by its epoch
+/// Y/2/8       X/1/7                               Y/2/8, because it supersedes X/1/7
+/// Y/2/8       Z/2/8, which supersedes X/1/7 too   neither: they have diverged
+/// </code>
+/// </remarks>
 /// <param name="Lineage">
 /// Identifies the history by the log entry that began the history's first epoch. It is empty until that epoch begins.
 /// Clusters that were formed independently have different lineages.
@@ -27,7 +38,9 @@ internal sealed record MetadataPosition(
     /// <summary>The last position of each replaced branch that this branch may overwrite.</summary>
     public IReadOnlyList<MetadataPosition> Superseded { get; init; } = [];
 
-    /// <summary>Whether an epoch has begun.</summary>
+    /// <summary>
+    /// Whether the first epoch has begun. Until then, versions of different groups are not comparable.
+    /// </summary>
     public bool IsOrdered => Epoch > 0;
 
     /// <summary>The coordinator, or the group that is about to become it.</summary>

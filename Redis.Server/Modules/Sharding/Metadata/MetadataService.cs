@@ -68,7 +68,7 @@ internal sealed class MetadataService : IDisposable
     public static string UnconfirmedChangeError(string groups) =>
         $"ERR done in this shard group, but not yet in {groups}: it follows as soon as possible";
 
-    /// <summary>Thread-safe.</summary>
+    /// <summary>Schedules Reconcile, which also ends the waits that have timed out. Thread-safe.</summary>
     public void Tick()
     {
         if (_state.Table is not null || _messengers.Length > 0 || _waiters.Count > 0)
@@ -95,7 +95,10 @@ internal sealed class MetadataService : IDisposable
             _proposal = _proposals.RunAsync(entry, _ => _node.ApplyLoop.Post(Reconcile));
     }
 
-    /// <inheritdoc cref="IShardRouter.TryHoldReply"/>
+    /// <summary>
+    /// If the request that has just run has changed metadata, defers its reply until the other groups have committed
+    /// the change, or the wait times out. Returns false if the caller must send the reply itself.
+    /// </summary>
     public bool TryHoldReply(RequestQueue queue, RespWriter reply)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -185,6 +188,7 @@ internal sealed class MetadataService : IDisposable
             && table.Find(table.Own.Id) is { } own
             && (own.Version == EntryId.None || !nodes.SequenceEqual(own.Nodes)))
         {
+            // The list gets its version when the entry is applied.
             return new ShardWriter(ShardAction.Nodes).Text(own.Id).Nodes(nodes).Entry(EntryId.None);
         }
 
@@ -245,7 +249,10 @@ internal sealed class MetadataService : IDisposable
         static ShardWriter HandOverTo(string group) => new ShardWriter(ShardAction.HandOver).Text(group);
     }
 
-    /// <summary>The group with the lowest slot takes a vacant role, once no other group is ahead of it.</summary>
+    /// <summary>
+    /// Makes this group the coordinator if the table has none, no other group is ahead, and this group is the
+    /// candidate. Groups with stable (not moving) slots are preferred, and among them the one with the lowest slot.
+    /// </summary>
     private ShardWriter? TakeOverIfDue(ShardTable table, MetadataPosition own)
     {
         bool isVacant = table.Find(own.Owner) is null;
@@ -280,8 +287,9 @@ internal sealed class MetadataService : IDisposable
     }
 
     /// <summary>
-    /// Catching up with only some groups is not enough after a restore: a slot may have moved to any group since the
-    /// snapshot, and the groups that answer may have been restored too.
+    /// Whether all other groups know this one, and none has later slots or metadata. Some groups are not enough after a
+    /// restore: a slot may have moved to any group since the snapshot, and those that answer may have been restored
+    /// too.
     /// </summary>
     private bool HasCaughtUpWithAllGroups(ShardTable table)
     {
@@ -289,6 +297,7 @@ internal sealed class MetadataService : IDisposable
 
         bool HasCaughtUpWith(GroupMessenger peer)
         {
+            // A group that has never answered is skipped only if it is exempt, and another group no longer lists it.
             if (peer.Digest is not { } theirs)
                 return peer.IsExempt && _messengers.Any(other => HasRemoved(other.Digest, peer.Group));
 
@@ -359,6 +368,7 @@ internal sealed class MetadataService : IDisposable
     private bool IsUndisputedCoordinator() => Coordination.IsCoordinator && _messengers.All(peer => peer.IsExempt
         || (peer.IsFresh && peer.Digest!.Position?.IsAfter(Coordination.Position) != true));
 
+    /// <summary>Runs WaitForAllAsync on this group's leader, because only the leader has messengers.</summary>
     private async Task<string?> AskLeaderToWaitAsync(MetadataPosition position)
     {
         await Platform.Yield();

@@ -1,15 +1,19 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Creates version numbers without coordination between groups. Each version exceeds the previous one, and its low bits
-/// are a hash of the group's id, which breaks ties between concurrent changes.
+/// Creates the version numbers by which shard groups decide which of two changes, such as of a slot's owner, is the
+/// later one. A version is counter * N + a hash of the group's id below N. The counter makes it exceed the previous
+/// version, and the hash breaks the tie if two groups make a change concurrently.
 /// </summary>
 internal static class VersionStamp
 {
+    // The N of FromClock, and that of Next.
     private const int ClockTieBreakers = 1024;
     private const long TieBreakers = 1L << 30;
 
-    /// <summary>A Lamport clock, which continues above the timestamps of release 0.2.0.</summary>
+    /// <summary>
+    /// The normal kind of version, whose counter is a Lamport clock. The previous version may be of either kind.
+    /// </summary>
     public static long Next(long previous, string group)
     {
         long counter = (previous / TieBreakers) + 1;
@@ -17,7 +21,10 @@ internal static class VersionStamp
         return (counter * TieBreakers) + groupHash;
     }
 
-    /// <summary>The timestamp of release 0.2.0, used until there is a coordinator.</summary>
+    /// <summary>
+    /// A version whose counter is the time in milliseconds, as in release 0.2.0. It is used only until the groups have
+    /// chosen one of them, the coordinator, to order the changes of users, functions and scripts.
+    /// </summary>
     public static long FromClock(long? previous, long now, string group)
     {
         long earliestTime = previous is { } known ? (known / ClockTieBreakers) + 1 : 0;

@@ -1,10 +1,17 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// One page of the keys in some slots. As with SCAN, a full iteration returns every key that exists throughout. If the
-/// keyspace has an index of keys by slot, a cursor holds the slot + 1 in its upper 32 bits, and the number of keys left
-/// in that slot in its lower 32 bits. A nonzero cursor below 2^32 is an ordinary SCAN cursor over the whole keyspace.
+/// Lists one page of the keys in some slots, to find those that have yet to migrate. As with SCAN, a full iteration
+/// returns every key that exists throughout. Each page needs a new instance, and examines about <c>size</c> keys.
 /// </summary>
+/// <remarks>
+/// The scan uses the keyspace's index of keys by slot, if there is one. A cursor has one of three forms:
+/// <code>
+/// 0                          the start, or the end
+/// below 2^32                 an ordinary SCAN cursor over the whole keyspace
+/// (slot + 1) * 2^32 + left   continue in the index, with the "left" oldest keys of that slot
+/// </code>
+/// </remarks>
 internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRange> ranges, int size)
 {
     private const int SlotShift = 32;
@@ -21,8 +28,8 @@ internal sealed class SlotScan(ShardState state, Keyspace keyspace, List<SlotRan
     {
         if (cursor == 0)
         {
-            // The target may have a copy of a key that has since been deleted here. Such keys are listed too, because
-            // migrating them deletes the copy.
+            // An unfinished migration may have left the target group a copy of a key that has since been deleted here.
+            // Such keys are listed too, because migrating them deletes the copy.
             _found.AddRange(state.Moving.Keys.Where(key => Includes(KeySlot.Of(key)) && keyspace.Peek(key).IsNone));
         }
 

@@ -26,8 +26,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     public bool MustDrainAfter { get; private set; }
 
     /// <summary>
-    /// Whether the latest WATCH or EXEC goes to another group than the watched keys. It counts only while keys are
-    /// watched, and the first WATCH of a transaction resets it.
+    /// Whether the latest WATCH or EXEC goes to another group than the watched keys, so that it must fail with
+    /// CROSSSLOT. The value is meaningless while no keys are watched.
     /// </summary>
     public bool IsCrossShard { get; private set; }
 
@@ -42,6 +42,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         MustDrainAfter = false;
         Command? command = client.Commands.Lookup(args);
         bool isExec = command is not null && TransactionControl.IsExec(command);
+
+        // This node answers unknown and local commands, and queues those within MULTI, so they need no route.
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
@@ -82,6 +84,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         return true;
     }
 
+    /// <summary>Sends the requests that were routed to another group. Call it only while IsRemote is true.</summary>
     public void Submit() => groups.Submit(client.Requests, Link!);
 
     private static ShardGroup GroupOf(int? slot, ShardTable table) =>
@@ -89,7 +92,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
     /// <summary>
     /// A transaction must run in the group that has its watched keys. So this records the slot of its first WATCH, and
-    /// checks each later WATCH and the EXEC against it. Returns whether it has made such a check.
+    /// sets IsCrossShard at each later WATCH and at the EXEC. Returns true for a WATCH or EXEC that follows a WATCH.
     /// </summary>
     private bool TrackWatches(Command command, bool isExec, int? slot, ShardTable table)
     {
@@ -127,6 +130,9 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         return _commands.FirstSlot(command, args);
     }
 
+    /// <summary>
+    /// The slot of the first key among the commands that MULTI has queued; null if they have no keys.
+    /// </summary>
     private int? SlotOfQueued()
     {
         foreach ((Command command, byte[] frame) in client.Transaction.Frames)

@@ -11,6 +11,10 @@ namespace Redis.Server.Modules.Sharding;
 internal sealed class CrossGroupRequests(
     CommandTable table, ShardState shards, string address, Func<bool> isOutOfMemory)
 {
+    /// <summary>
+    /// The reply to a change of metadata whose sender's group was removed while the change ran. Such changes are
+    /// relayed to the coordinator, which is the group that makes them for all groups.
+    /// </summary>
     public const string RemovedError = "ERR done only in the coordinator's shard group, which has removed this one";
 
     private const char Separator = '@';
@@ -25,7 +29,7 @@ internal sealed class CrossGroupRequests(
     /// </summary>
     public bool IsSenderMember => _group is null ? shards.HasOthers : shards.Table?.Find(_group) is not null;
 
-    /// <summary>The address field of a relaying node's handshake, which earlier releases ignore.</summary>
+    /// <summary>The address field of a relaying node's handshake: "group-id@host:port".</summary>
     public static string AddressOf(PeerIdentity node) => $"{node.ClusterId}{Separator}{node.Address}";
 
     public bool ChangesMetadata(ReadOnlySpan<byte> payload) =>
@@ -46,6 +50,8 @@ internal sealed class CrossGroupRequests(
         if (lacksMemory && !_commands.HasToken(payload.Span))
             return false;
 
+        // The payload is [ASKING header] [limits header] request, and the flag is in the limits header. Take strips a
+        // header if it is present, and Wrap puts one in front.
         ReadOnlySpan<byte> rest = payload.Span;
         bool isAsking = AskingPayload.Take(ref rest);
         ScriptLimits limits = LimitsPayload.Take(ref rest);

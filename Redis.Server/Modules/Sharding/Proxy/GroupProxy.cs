@@ -15,7 +15,12 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, GroupRoute> _routes = [];
+
+    // The requests that Submit is about to send. The list is reused under the lock.
     private readonly List<ProxyCandidate> _candidates = [];
+
+    // A link is a connection to one node. A group's route holds the link to its presumed leader. This array also has
+    // the links that routes have replaced, which stay open for their outstanding replies.
     private volatile ProxyLink[] _links = [];
     private string _lastDialFailure = "";
 
@@ -50,6 +55,9 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
     public void Submit(RequestQueue queue, ProxyLink link)
     {
         queue.Routing.RelayedAt = Platform.TickCount;
+
+        // The first loop sets the state of each staged request. The second publishes them: it hands them to the apply
+        // thread, which writes their replies in order.
         bool hasLocalRequests = false;
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
         {
@@ -185,6 +193,8 @@ internal sealed class GroupProxy(TransportDialer dial, Func<PeerIdentity> identi
         await Platform.Yield(); // the caller holds _lock, so continue outside it
         try
         {
+            // This node is no member of that group, so it presents that group's id, and OtherGroup in place of node
+            // ids. The id of its own group travels in the address.
             PeerConnection connection = await PeerHandshake.ConnectAsync(dial, address,
                 () => identity() with
                 {

@@ -2,18 +2,20 @@ using System.Diagnostics;
 
 namespace Redis.Server.Modules.Sharding;
 
-/// <summary>A client of another node. That node relays its requests here over a proxy connection.</summary>
+/// <summary>
+/// Stands in for a client that is connected to a node of another shard group. That node relays the requests of many
+/// clients here over one proxy connection, on which a session id identifies each client.
+/// </summary>
 internal sealed class ProxiedClient : IRequester
 {
     private readonly long _session;
     private readonly ModuleContext _node;
     private readonly CrossGroupRequests _crossGroup;
 
-    // The number of the last request that changes users, functions or scripts.
+    // The sequence number of the last request that changes metadata: the users, functions and scripts of all groups.
     private long _lastChange;
 
-    // A probe asks the client's node whether a blocked client still waits. This is the last probe: the blocked
-    // command's entry, the tick count at which the probe times out, and whether it was answered.
+    // The last probe: the blocked command's entry, the tick count of its timeout, and whether it was answered.
     private (EntryPosition Waiter, long Deadline, bool IsAnswered) _probe;
 
     /// <param name="session">The session id.</param>
@@ -48,8 +50,9 @@ internal sealed class ProxiedClient : IRequester
     public ISubscriber? Subscriber => null;
 
     /// <summary>
-    /// Called before a request is staged. Returns false for a change of metadata from a removed group. It records the
-    /// number of any change of metadata, so that Respond can check the group again.
+    /// Returns false if the request changes metadata, and the sender's group has been removed from the cluster. Call it
+    /// just before the request is added to Requests: it records the number that a change will get there, so that
+    /// Respond can check the group again.
     /// </summary>
     public bool TryAdmit(in ProxiedRequest request)
     {
@@ -77,8 +80,13 @@ internal sealed class ProxiedClient : IRequester
         ProxyCodec.WriteReply(Requests.Output, _session, number, reply);
     }
 
+    /// <summary>
+    /// Finds out whether a blocked client still waits, before an element is popped for it. The first call for a blocked
+    /// command sends a probe to the client's node. The result is Pending until the answer or the timeout.
+    /// </summary>
     public ClientPresence Probe(EntryPosition waiter)
     {
+        // Only a node that answers probes sets MayBlock in its requests.
         if (!Requests.Head!.MayBlock)
             return ClientPresence.Present; // a node before release 0.4.0 cannot be asked
 
@@ -106,7 +114,10 @@ internal sealed class ProxiedClient : IRequester
     public bool MayReceive(long bytes) =>
         Requests.Output.QueuedBytes + bytes <= _node.Options.OutputBufferLimits.Normal.EffectiveHardLimit;
 
-    /// <summary>Replies with an error instead of disconnecting, because other clients share the connection.</summary>
+    /// <summary>
+    /// Called if a reply exceeds the output limit or the free memory. Sends an error instead of disconnecting, because
+    /// other clients share the connection.
+    /// </summary>
     public void CutOff(bool lacksMemory)
     {
         using RespWriter reply = new();

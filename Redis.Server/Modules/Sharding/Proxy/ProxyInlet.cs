@@ -13,7 +13,11 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         new(node.Engine.Table, ShardState.Of(node.Engine), address, () => node.Capacity.RefusesBeforeLog);
     private readonly SendQueue _output = new(transport, _ => transport.Close());
     private readonly Dictionary<long, ProxiedClient> _clients = [];
+
+    // By session, the credentials that the client's node has sent and that this node has not accepted yet. They are
+    // checked again with each batch of requests, which is refused while they are invalid.
     private readonly Dictionary<long, RemoteLogin> _unverifiedLogins = [];
+
     private readonly UserHeaders _userHeaders = new(node.Group, node.ApplyLoop, node.Status, node.Users);
     private readonly PayloadCommands _commands = new(node.Engine.Table);
     private readonly List<ProxiedRequest> _requests = [];
@@ -73,7 +77,7 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         byte[]? refusal = _unverifiedLogins.Count > 0 ? VerifyLogin(session) : null;
         foreach (ProxiedRequest request in _requests)
         {
-            // TryAdmit refuses a change of metadata that comes from a removed group.
+            // TryAdmit refuses a change of users, functions or scripts from a group that was removed from the cluster.
             if (refusal is null && client.TryAdmit(request))
                 Stage(client.Requests, request);
             else
@@ -107,6 +111,10 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         return AclText.Bytes($"-{refusal}\r\n");
     }
 
+    /// <summary>
+    /// Adds a request to its client's next batch. The kind Reply stands for a refused request, whose payload is the
+    /// error to send.
+    /// </summary>
     private void Stage(RequestQueue queue, ProxiedRequest request)
     {
         WatchSet? execWatches = null;
@@ -138,7 +146,10 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
             ClassifyForOutage(staged, kind, payload);
     }
 
-    /// <summary>A relayed request has no parsed command, so its payload decides its treatment in an outage.</summary>
+    /// <summary>
+    /// Decides how the request is treated if the group loses its leader. That depends on the most protective policy
+    /// among its commands, and on whether an idempotency token (RAFT.ONCE) makes a retry safe.
+    /// </summary>
     private void ClassifyForOutage(ClientRequest staged, RequestKind kind, ReadOnlyMemory<byte> payload)
     {
         OutagePolicy ofCommands = kind == RequestKind.Read ? default : _commands.Aggregate<OutagePolicy>(payload.Span,
@@ -148,6 +159,9 @@ internal sealed class ProxyInlet(Transport transport, string address, ModuleCont
         staged.Classify(ofCommands, getsNoError: isTransaction);
     }
 
+    /// <summary>
+    /// Handles news about a client: it has left, it still waits in a blocking command, or CLIENT UNBLOCK has named it.
+    /// </summary>
     private void OnNote(long session, ProxyNote note, bool isAbandoned)
     {
         if (!_clients.TryGetValue(session, out ProxiedClient? client))

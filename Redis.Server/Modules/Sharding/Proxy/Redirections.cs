@@ -16,7 +16,11 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
     private readonly PayloadCommands _commands = new(table);
 
-    /// <inheritdoc cref="IShardRouter.TryRedirect"/>
+    /// <summary>
+    /// Examines the reply to a client's oldest request (the head), and resends the request, now or after a delay, if
+    /// the reply is a retryable refusal. The reply to each retry comes here again. Returns false if the caller must
+    /// pass the reply on to the client.
+    /// </summary>
     public bool TryFollow(RequestQueue queue, ReadOnlySpan<byte> reply, ReadOnlyMemory<byte> payload)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -31,6 +35,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         // The state of this request's earlier attempts; null at its first refusal.
         RedirectState? earlier = routing.Redirect?.Number == head.Number ? routing.Redirect : null;
+
+        // A group that is not the coordinator refuses a change of users or functions with NoCoordinator.
         bool isForCoordinator = earlier?.IsForCoordinator ?? (refusal == Refusal.NoCoordinator);
 
         // A transaction and all its watched keys must be in one group. So an EXEC with watched keys is not forwarded to
@@ -44,6 +50,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
         RedirectState state = earlier ?? Begin(head, routing, isForCoordinator);
         routing.Redirect = state;
+
+        // Only a redirect, such as MOVED or ASK, has an address.
         string? address = refusal.Address;
         state.Hops = address is null ? 0 : state.Hops + 1;
         // The first few redirects need no delay, and neither does the first attempt at the coordinator.
@@ -80,11 +88,14 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
 
     private static bool IsWatch(ClientRequest request) => request.Command?.Has(CommandTraits.Watches) == true;
 
+    /// <summary>Sets the deadlines for a request's retries, at its first refusal.</summary>
     private RedirectState Begin(ClientRequest request, RoutingState routing, bool isForCoordinator)
     {
         long now = Platform.TickCount;
         long timeout = (long)(isForCoordinator
             ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout).TotalMilliseconds;
+
+        // A request that would wait beyond its timeout in an outage is also retried for longer.
         bool waits = !isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, request.Policy, mayCommit: false);
 
         // A client that seems to have left may only have closed its sending side. So its writes are still retried, for
@@ -152,6 +163,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         return groups.Own;
     }
 
+    /// <summary>Gives the oldest request an error as if another group had sent it, so TryFollow sees it too.</summary>
     private void Refuse(RequestQueue queue, byte[] reply)
     {
         applyLoop.Add(Work.Resolve(queue, queue.LastAnswered + 1, reply));

@@ -19,6 +19,7 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
         if (request.MayBlock && remote.SequenceEqual(queue.NullReply))
             queue.Lifecycle.CloseIfGone();
 
+        // OriginalCommands is set only if the transaction has queued a node-local command, such as CLIENT SETNAME.
         bool isTransaction = request.Command is null;
         if (isTransaction && queue.OriginalCommands is { } commands)
             WriteTransaction(queue, commands, remote, reply);
@@ -58,8 +59,9 @@ internal sealed class RelayedReplies(CommandContext context, Invalidations inval
     }
 
     /// <summary>
-    /// Whether a local command runs here, given the first byte of the other group's reply. SELECT, which has a Handler,
-    /// has already run there, and is repeated only if it succeeded. TIME keeps that group's reply, which is an array.
+    /// Whether a node-local command of a transaction runs here, given the first byte of the other group's reply to it.
+    /// Most do, and that reply is only a null placeholder. There are two exceptions. SELECT has a Handler in the
+    /// engine, so it has run there, and is repeated here only if it succeeded. TIME keeps that group's reply, an array.
     /// </summary>
     private static bool MustRunHere(Command command, byte remoteType)
     {

@@ -3,6 +3,18 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>Why a group refuses requests for its slots. The numbers are stored in snapshots.</summary>
+/// <remarks>
+/// The leader proposes a Resume entry when the group has caught up with the others. The transitions are:
+/// <code>
+/// any              to Restored         this group, one of several, gets its new id after a restore
+/// Restored         to MigratingSlots   Resume, if slots are migrating away
+/// Restored         to None             Resume otherwise
+/// MigratingSlots   to None             no slot is migrating away any more
+/// None             to Joining          REPLACEIF makes this group import its first slots
+/// Joining          to None             Resume, or the group is left alone or without slots
+/// any              to None             an operator's RAFT.SHARDGROUP RESUME or REPLACE
+/// </code>
+/// </remarks>
 internal enum Fence : byte
 {
     None = 0,
@@ -94,6 +106,9 @@ internal sealed class ShardState : ISnapshotPart
 
     public MovingKeys Moving { get; } = new();
 
+    /// <summary>
+    /// Records which group, the coordinator, orders the changes of metadata, and how far this group is.
+    /// </summary>
     public Coordination Coordination { get; }
 
     /// <summary>The ACL users, function libraries and scripts, which all groups share.</summary>
@@ -112,7 +127,7 @@ internal sealed class ShardState : ISnapshotPart
     /// <summary>Whether the group version is high enough for the table to store a version per slot.</summary>
     private bool SupportsSlotVersions => _context.Version >= GroupVersion.ShardAgreement;
 
-    /// <summary>Under an older group version, only restored groups are fenced.</summary>
+    /// <summary>False under the rules of releases before 0.3.0, which fence only restored groups.</summary>
     private bool SupportsAllFences => _context.Version >= GroupVersion.OrderedMetadata;
 
     public static ShardState Of(CommandContext context) =>
@@ -149,6 +164,7 @@ internal sealed class ShardState : ISnapshotPart
         };
     }
 
+    /// <summary>Signals a change of the table or the metadata that the other groups must receive.</summary>
     public void OnLocalChange()
     {
         Changes++;
@@ -319,8 +335,8 @@ internal sealed class ShardState : ISnapshotPart
     }
 
     /// <summary>
-    /// Whether this group had no slots in the known table, or only migrating ones whose migration may have ended
-    /// without its knowledge.
+    /// Whether this group may have missed changes of metadata, which need not wait for a group without slots. It had
+    /// none in the known table, or only migrating ones whose migration may have ended without its knowledge.
     /// </summary>
     private bool MayHaveHadNoSlots(ShardTable known, ShardTable next, long highestVersion)
     {
@@ -333,8 +349,9 @@ internal sealed class ShardState : ISnapshotPart
         if (othersHaveNewerTable)
             return true;
 
-        // A target that is alone with all slots has no slot versions, so the only sign is an import of other slots.
-        // Taking back the migrating slots does not count, because that must work while their target is down.
+        // If the migration's target has ended up alone with all slots, it has dropped its table and the slot versions.
+        // The only sign that the migration has ended is then that this group imports other slots. Taking back the
+        // migrating slots does not count, because that must work while their target is down.
         return _context.Version >= GroupVersion.FencedReturns && Enumerable.Range(0, KeySlot.Count)
             .Any(slot => known.PlaceOf(slot) == SlotPlace.Elsewhere && next.PlaceOf(slot) == SlotPlace.Importing);
     }
@@ -380,6 +397,7 @@ internal sealed class ShardState : ISnapshotPart
         return "";
     }
 
+    /// <summary>Sets a group's node list. This group's own list gets a new version instead of the given one.</summary>
     private string SetNodes(string id, List<ShardNode> nodes, EntryId version)
     {
         if (id == _table?.Own.Id)
@@ -402,6 +420,7 @@ internal sealed class ShardState : ISnapshotPart
         return new EntryId(counter, _context.Step.Entry.Index);
     }
 
+    /// <summary>Validates and installs a table, and updates all state that depends on the slots.</summary>
     /// <param name="next">The new table.</param>
     /// <param name="isRemote">Whether the change was made elsewhere, so that moving keys cannot prevent it.</param>
     private string SetTable(ShardTable next, bool isRemote = false)

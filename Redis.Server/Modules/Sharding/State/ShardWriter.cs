@@ -5,8 +5,8 @@ using Raft.Core;
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
-/// Serializes the module's entries, snapshot fields and digests. Integers are little-endian; byte strings and lists
-/// follow a 4-byte length.
+/// Serializes the sharding module's log entries, snapshot fields and messages between groups. Each method appends one
+/// field, and returns this writer. Integers are little-endian; byte strings and lists follow a 4-byte length.
 /// </summary>
 internal sealed class ShardWriter
 {
@@ -29,6 +29,7 @@ internal sealed class ShardWriter
 
     public ShardWriter Byte(byte value) => Integer(value);
 
+    /// <summary>Writes any 32-bit integer, such as a length or a slot.</summary>
     public ShardWriter Count(int value) => Integer(value);
 
     public ShardWriter Number(long value) => Integer(value);
@@ -47,6 +48,9 @@ internal sealed class ShardWriter
 
     public ShardWriter Flag(bool value) => Byte(value ? (byte)1 : (byte)0);
 
+    /// <summary>
+    /// Writes a point in the history of the items (users, libraries and scripts) that all groups share.
+    /// </summary>
     public ShardWriter Position(MetadataPosition value) =>
         PositionWithoutSuperseded(value).List(value.Superseded, PositionWithoutSuperseded);
 
@@ -69,6 +73,7 @@ internal sealed class ShardWriter
 
     public ShardWriter Groups(IReadOnlyCollection<ShardGroup> groups) => List(groups, Group);
 
+    /// <summary>Writes the old and the current id of each restored group.</summary>
     public ShardWriter Successors(IReadOnlyDictionary<string, string> successors) =>
         List(successors, pair => Text(pair.Key).Text(pair.Value));
 

@@ -10,6 +10,17 @@ namespace Redis.Server.Modules.Sharding;
 /// A slot's changes are sequential: the source group begins a migration, then the target group ends it. Each change
 /// raises the slot's version (<see cref="VersionStamp"/>). Only operators' commands can make concurrent changes.
 /// The known table is this group's current one, a given table comes from a command, and a received one from a group.
+/// <para>
+/// A slot's owners are either one stable group, or the source and the target of its migration. For example, a slot of
+/// version v1 moves from A to B with four REPLACEIF commands:
+/// </para>
+/// <code>
+/// sent to   given owners            version in that group
+/// B         A migrates, B imports   stays v1: B accepts the owners, but A decides
+/// A         A migrates, B imports   rises to v2
+/// B         B is stable             rises to v3
+/// A         B is stable             rises too, unless A has already merged B's table
+/// </code>
 /// </remarks>
 internal static class TableMerge
 {
@@ -37,12 +48,14 @@ internal static class TableMerge
         if (MayDecide(known, given, slot))
             return (TakesOther: false, Version: HasSameOwners(known, given, slot) ? knownVersion : version);
 
+        // Version 0 means that this group has no version for the slot yet.
         bool accepts = knownVersion == 0 || ImportsFromKnownOwner(known, given, slot);
         return (TakesOther: !accepts, Version: knownVersion);
     });
 
     /// <summary>
-    /// Merges another group's table. Returns <c>known</c> itself if the received table has nothing new.
+    /// Merges another group's table. Returns <c>known</c> itself if the received table has nothing new. For
+    /// <c>resetsNodes</c>, see AssignSuccessorId.
     /// </summary>
     public static ShardTable Merge(ShardTable known, ShardTable received, bool resetsNodes)
     {
@@ -172,6 +185,7 @@ internal static class TableMerge
         }
     }
 
+    /// <summary>Whether this group has the authority to change a slot's owners, and so to raise its version.</summary>
     private static bool MayDecide(ShardTable known, ShardTable given, int slot)
     {
         bool completesImport = known.PlaceOf(slot) == SlotPlace.Importing && given.PlaceOf(slot) == SlotPlace.Here;
@@ -182,6 +196,7 @@ internal static class TableMerge
     private static bool ImportsFromKnownOwner(ShardTable known, ShardTable given, int slot) =>
         given.PlaceOf(slot) == SlotPlace.Importing && known.Serving(slot)?.Id == given.Serving(slot)?.Id;
 
+    /// <summary>Whether the table's own group is one of the slot's owners.</summary>
     private static bool IsInvolved(ShardTable table, int slot) => table.PlaceOf(slot) != SlotPlace.Elsewhere;
 
     private static bool HasSameOwners(ShardTable one, ShardTable other, int slot) =>
