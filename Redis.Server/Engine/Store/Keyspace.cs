@@ -4,8 +4,8 @@ using Redis.Server.Engine.Values;
 namespace Redis.Server.Engine.Store;
 
 /// <summary>
-/// The keys, values and expiry times of one database. Only log entries change them, so all nodes agree. To a read, an
-/// expired key appears absent, but it stays until a log entry removes it.
+/// The keys, values and expiry times of one database. They are replicated state, which reads never change. To a read,
+/// an expired key appears absent, but it stays until a log entry removes it.
 /// </summary>
 /// <remarks>
 /// A write calls FindForWrite, Set or Remove, which let a snapshot or digest in progress see the old value first
@@ -761,7 +761,7 @@ internal sealed class Keyspace : IFieldExpiryObserver
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private void Touch(ref KeyEntry entry, int index, bool isWrite)
     {
-        // Databases.Usage is null unless the eviction policy needs more than the time of the last access.
+        // Databases.Usage is null unless the policy is LFU or LRM, or LRU reports reads to the other members.
         if (_databases.Usage is { } usage)
             entry.Usage = usage.OnAccess(entry.Usage, Number, _keys.HashAt(index), isWrite);
         else

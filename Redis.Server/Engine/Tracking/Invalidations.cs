@@ -214,8 +214,8 @@ internal sealed class Invalidations(Databases databases) : IKeyspaceObserver
     }
 
     /// <summary>
-    /// Invalidates every client's whole cache, and empties the table. Used when the data was replaced, when the heap is
-    /// full, or when this node has lost the leader and may learn of changes late.
+    /// Invalidates every client's whole cache, and empties the table. Used when the data was replaced, when hash slots
+    /// move away, when the heap is full, or when this node has lost the leader and may learn of changes late.
     /// </summary>
     public void InvalidateAll()
     {

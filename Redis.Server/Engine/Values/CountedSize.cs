@@ -31,9 +31,7 @@ internal static class CountedSize
     /// </summary>
     public const int OutOfLine = 160;
 
-    /// <summary>
-    /// The record of a key whose value counts <paramref name="valueBytes"/>, without its table entry.
-    /// </summary>
+    /// <summary>A key whose value counts <paramref name="valueBytes"/>, without its table entry.</summary>
     public static long OfKey(int nameLength, long valueBytes) =>
         // Rounds up to a multiple of 8 bytes, the unit in which records are allocated.
         (RecordHeader.Size + nameLength + valueBytes + RecordArena.Unit - 1) & -RecordArena.Unit;

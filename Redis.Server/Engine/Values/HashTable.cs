@@ -205,7 +205,7 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>
-    /// Sets the nominal capacity, the number of buckets and the progress of a rehash. A small Redis hash has no table,
+    /// Sets the nominal capacity, the number of buckets and the progress of a rehash. A flat HashValue has no table,
     /// and only tracks these numbers (its "shape"). When it gets a table, this keeps its MEMORY USAGE unchanged.
     /// </summary>
     public void Reshape(TableShape shape)

@@ -40,7 +40,6 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         clients.All.Where(static client => !client.IsReplica).Select(static client => client.Requests)
             .Concat(clients.Relayed);
 
-    /// <summary>Registers the handlers of the node's events.</summary>
     public void Subscribe()
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));

@@ -177,9 +177,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     private bool HasPopThatMayCommit() => OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
 
     /// <summary>
-    /// Called for each client when a long script has paused for the leader's next entry, and that entry is overdue. The
-    /// event is Timeout at first, and later Expiry. The script holds up the apply loop, so ScriptHost refuses the
-    /// requests that have had no effect yet, with BUSY. This method handles what that leaves out.
+    /// Called for each client when a script has paused for the leader's answer, and that answer is overdue. The event
+    /// is Timeout at first, and later Expiry. The script holds up the apply loop, so ScriptHost refuses the requests
+    /// that have had no effect yet, with BUSY. This method handles what that leaves out.
     /// </summary>
     public void OnScriptOverdue(OutageEvent what)
     {

@@ -11,7 +11,7 @@ namespace Redis.Server.Frontend.Clients;
 /// answers agree.
 /// </summary>
 /// <remarks>
-/// The first case that applies gives the role:
+/// Unless the cluster replicates from an upstream Redis, the first case that applies gives the role:
 /// <code>
 /// this node is not a follower                                    master
 /// it serves no writes now, or the client knows the topology      replica

@@ -40,7 +40,8 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 /// <remarks>
 /// Add queues a change, and Submit proposes one report for all queued changes. When that report is applied, the changes
 /// have passed the barrier, and Finish runs their requests. If it fails, the changes that subscribe are queued again,
-/// and those that only unsubscribe finish anyway. EnforceDeadline limits the wait.
+/// or their connections end if a snapshot has replaced the entry. Those that only unsubscribe finish anyway.
+/// EnforceDeadline limits the wait.
 /// </remarks>
 internal sealed class SubscriptionBarrier
 {

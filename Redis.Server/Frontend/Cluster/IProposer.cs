@@ -28,7 +28,7 @@ internal interface IProposer
 
     /// <summary>
     /// Like <see cref="ProposeViaLeader"/>, but if no leader is known, the proposal is queued until one is elected. It
-    /// stays ahead of this node's later writes.
+    /// stays ahead of this node's later writes. Without proposal ids, it acts like ProposeAsLeader.
     /// </summary>
     bool ProposeQueued(byte[] payload, Action<ProposalFate> done);
 }

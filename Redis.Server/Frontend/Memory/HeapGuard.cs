@@ -4,8 +4,8 @@ using Redis.Server.Frontend.Statistics;
 namespace Redis.Server.Frontend.Memory;
 
 /// <summary>
-/// Aborts the loading of an RDB file shortly before its keys exhaust the heap. Catching OutOfMemoryException is not
-/// enough: it may hit any other thread first, and end the process. Used by one thread.
+/// Aborts the loading of an RDB or AOF file shortly before its keys exhaust the heap. Catching OutOfMemoryException is
+/// not enough: it may hit any other thread first, and end the process. Used by one thread.
 /// </summary>
 internal sealed class HeapGuard
 {
@@ -21,7 +21,7 @@ internal sealed class HeapGuard
     private readonly long _memory = NodeHeap.OfProcess.Bytes;
     private long _uncheckedBytes;
 
-    /// <summary>Called by the RDB reader before it allocates this many bytes. May collect garbage.</summary>
+    /// <summary>Called before loading allocates about this many bytes. May collect garbage.</summary>
     /// <exception cref="InsufficientMemoryException">The rest of the process would have too little left.</exception>
     public void OnAllocating(long bytes)
     {

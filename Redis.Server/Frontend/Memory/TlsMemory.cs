@@ -8,9 +8,10 @@ namespace Redis.Server.Frontend.Memory;
 /// Thread-safe, but only one thread may call <see cref="Check"/>.
 /// </summary>
 /// <remarks>
-/// The memory of a connection varies, so the measured size of the process decides when to act. To "measure" is to
-/// release all garbage, and then see how much is free. For example, a container of 512 MB always admits 256 TLS clients
-/// (the "guaranteed" ones). Beyond those, it acts as follows:
+/// A connection takes between a half and all of ConnectionBytes, and the heap has slack of its own. So the measured
+/// size of the process decides when to act. To "measure" is to release all garbage, and then see how much is free. For
+/// example, a container of 512 MB always admits 256 TLS clients (the "guaranteed" ones). Beyond those, it acts as
+/// follows:
 /// <code>
 /// free memory below                     action                               see
 /// 28 MB                                 evict keys, if the policy allows it  _evictBelow, DataLimit

@@ -46,7 +46,6 @@ internal static class BitCombination
             case BitOperation.Diff or BitOperation.Diff1 or BitOperation.AndOr:
                 return CombineFirstWithOthers(context, args, operation, length);
             case BitOperation.Not:
-
                 // NOT has one source, so this only copies it.
                 byte[] inverted = Fold(context, args, BitOperation.Or, FirstSource, length);
                 Bitmap.Invert(inverted);

@@ -4,8 +4,8 @@ using Redis.Server.Engine.Store;
 namespace Redis.Server.Engine.Types;
 
 /// <summary>
-/// Picks random positions in a collection, for commands such as SPOP and HRANDFIELD. The generator is seeded from the
-/// log entry, so all nodes pick the same ones.
+/// Picks random positions in a collection, for commands such as SPOP and HRANDFIELD. All nodes pick the same ones when
+/// they apply a log entry.
 /// </summary>
 internal static class Sample
 {

@@ -9,8 +9,9 @@ namespace Redis.Server.Frontend.Requests;
 /// and delivers their replies. A waiter is identified by the log entry of its command. Apply thread only.
 /// </summary>
 /// <remarks>
-/// An element must not be popped for a client that has left, and only the client's node can know that. So a push only
-/// "reserves" the element. That node then proposes an entry that "claims" it for the client, or "releases" it.
+/// An element must not be popped for a client that has left, and only the client's node can know that. So a push
+/// normally only "reserves" the element. That node then proposes an entry that "claims" it for the client, or
+/// "releases" it.
 /// <para>
 /// To serve a waiter, the engine calls Begin, writes the reply, and then calls one of these:
 /// <code>

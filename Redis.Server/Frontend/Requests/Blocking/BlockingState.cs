@@ -7,9 +7,9 @@ namespace Redis.Server.Frontend.Requests;
 /// Thread-safe, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A blocking command is identified by its log entry, which is recorded at two stages. SetEntry records it when the
-/// command is appended, and may yet block. Entry is set once the command has been applied and has blocked. A "number"
-/// is the sequence number of a request on its connection.
+/// A blocking command is identified by its log entry, which is recorded at two stages. SetEntry records it when this
+/// node, as the leader, appends a command that may block. Entry is set once the command has been applied and has
+/// blocked. A "number" is the sequence number of a request on its connection.
 /// </remarks>
 internal sealed class BlockingState
 {

@@ -85,8 +85,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Called when a long script pauses until the leader's next entry lets it continue. The client's node may miss that
-    /// entry, so the reply is captured after all, unless it has already been dropped.
+    /// Called when a script pauses for the entry with the leader's answer (ScriptAnswers). The client's node may miss
+    /// that entry, so the reply is captured after all, unless it has already been dropped.
     /// </summary>
     public void OnScriptWaits() => _reply.IsMuted = _reply.IsDropped;
 
