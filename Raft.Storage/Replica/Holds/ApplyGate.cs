@@ -8,8 +8,8 @@ namespace Raft.Storage.Holds;
 /// <remarks>
 /// <para>
 /// The apply loop calls Begin, runs the command unless it is skipped, and calls Confirm before anybody can see the
-/// result. A promise blocks Confirm, so it also stops a command that is already running. A command's "position" packs
-/// the index of its entry and its ordinal in that entry into one number, which grows in log order.
+/// result. A promise blocks Confirm, so it also withholds the result of a command that is already running. A command's
+/// "position" packs the index of its entry and its ordinal in that entry into one number, which grows in log order.
 /// </para>
 /// <para>
 /// Confirm and Promise race. Confirm writes <c>_confirmed</c> and then reads <c>_watchedThrough</c>, without a barrier.

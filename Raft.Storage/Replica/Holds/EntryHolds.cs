@@ -390,7 +390,6 @@ public sealed class EntryHolds
         CompactSkippedEntries(server);
     }
 
-    /// <summary>Updates <c>Slow</c>, and notifies the host of a change.</summary>
     private void WatchRunningCommand(RaftServer server)
     {
         // Without a leader, a command may merely be waiting for one.

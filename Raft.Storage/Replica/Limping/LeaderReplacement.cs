@@ -75,8 +75,8 @@ internal sealed class LeaderReplacement(ILogger logger)
 
     /// <summary>
     /// Whether an election was forced, and this member has not learned of a winner. The slow leader may send its
-    /// clients away while this is true. It outlasts the stage ForcedElection, because the news of the winner can reach
-    /// that leader long after the attempt's deadline.
+    /// clients away while this is true. It can outlast the stage ForcedElection. Without a winner, it is cleared once
+    /// the attempt has ended and no verdict has been adverse for ForcedElectionMemory.
     /// </summary>
     public bool IsForcedElectionPending { get; private set; }
 

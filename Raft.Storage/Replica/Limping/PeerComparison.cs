@@ -6,7 +6,7 @@ namespace Raft.Storage.Limping;
 /// share. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
-/// For example, if another voter answers in 5 ms, the peer is late after twice that time plus the margin: 30 ms. That
+/// For example, if the other voters answer in 5 ms, the peer is late after twice that time plus the margin: 30 ms. That
 /// limit is relaxed for delays that another leader would not cure, or that the operator has chosen:
 /// <list type="bullet">
 /// <item>Distance: the peer's usual round trip is longer than the other voter's.</item>

@@ -48,8 +48,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         if (hasThisCause && verdict.IsLeaderSuspected)
             _lastSuspicion = (leader, now);
 
-        // A leader that a majority finds slow is recorded in a running cooldown, or begins one by failing its
-        // probation. Only otherwise is the probation updated, because in those two cases its question is settled.
+        // A cooldown, however, begins or is extended only if a majority finds the leader slow.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } cooldown)
             ExtendCooldown(cooldown, now);

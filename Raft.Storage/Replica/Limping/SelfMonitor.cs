@@ -97,8 +97,8 @@ internal sealed class SelfMonitor(
         // entries, so that slow replication shows in its wait even if it has no clients of its own.
         long awaitedIndex = server.Role == RaftRole.Leader ? server.Cursors.Last : server.Cursors.Committed;
 
-        // Load balancers send an unready member no clients, so its queues empty although it may still be slow. To avoid
-        // seeming healthy, it also awaits the entries that its peers have committed.
+        // Load balancers send an unready member no new clients, so its queues may empty while it is still slow. To
+        // avoid seeming healthy, it also awaits the entries that its peers have committed.
         if (wasUnready)
             awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
 

@@ -19,7 +19,7 @@ internal static class WaitComparison
 {
     public static bool WaitsTooLong(Evidence evidence)
     {
-        // All requests pass through the leader, so its clients gain nothing elsewhere until it is being replaced.
+        // A load balancer may know only the leader, so the leader's wait counts only once an election is forced.
         bool waitsLong = WaitsAtLeast(evidence, Thresholds.LongWait);
         if (evidence.Self.Id == evidence.Leader)
             return waitsLong && evidence.IsForcedElectionPending;
@@ -42,7 +42,7 @@ internal static class WaitComparison
             return false;
 
         // Clients need a fast majority to go to. A voter without a current report is assumed to be fast, because the
-        // leader's wait could not be short without a fast majority.
+        // leader's short wait suggests that there is such a majority.
         if (!evidence.Configuration.HasMajority(evidence, IsMuchFasterOrUnknown))
             return false;
 
@@ -52,7 +52,7 @@ internal static class WaitComparison
         return WaitsAtLeast(evidence, limit + distanceAllowance);
     }
 
-    /// <summary>StallTimer.Limit adds the time to send a large proposal, and returns milliseconds.</summary>
+    /// <summary>The limit is extended for a large proposal, which takes time to send.</summary>
     private static bool WaitsAtLeast(Evidence evidence, TimeSpan limit) =>
         evidence.Self.Report.Wait.TotalMilliseconds >= StallTimer.Limit(limit, evidence.OldestProposalBytes);
 

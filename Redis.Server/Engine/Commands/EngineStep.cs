@@ -8,8 +8,9 @@ namespace Redis.Server.Engine.Commands;
 /// one request of a log entry together with the blocked commands (waiters) and expiries that it triggers.
 /// </summary>
 /// <remarks>
-/// Only entries advance cluster time, so during a read it may lag behind the leader's wall clock. These are the times
-/// that a step sees, in milliseconds:
+/// Only entries advance cluster time, so during a read it may lag behind the leader's wall clock. A stale read on a
+/// follower, and a transaction that must not run twice, count as repeated from the start. These are the times that a
+/// step sees, in milliseconds:
 /// <code>
 ///                         in an entry     in a read                       used for
 /// context.Now             its timestamp   the last entry's timestamp      expiring keys (cluster time)

@@ -16,7 +16,8 @@ namespace Redis.Server.Engine.Commands;
 /// <para>
 /// Every <c>now</c> is in milliseconds, and every value of TIME in microseconds. With now = 7, a node's first read gets
 /// a value from 7000 to 7099, the first logged request one from 7200 to 7899, and each further request 5 or 6 more.
-/// Until all members support <c>SpacedScriptTime</c>, reads begin at 7000, and logged requests get 7100, 7101, ….
+/// That step shrinks once a burst has pushed TIME 0.4 s ahead, and is 0 from 0.9 s on. Until all members support
+/// <c>SpacedScriptTime</c>, reads begin at 7000, and logged requests get 7100, 7101, ….
 /// </para>
 /// </remarks>
 internal sealed class ScriptClock : ISnapshotPart

@@ -57,8 +57,9 @@ internal sealed class LocalObservers(CommandContext context) : NodeObservers
     /// </summary>
     /// <remarks>
     /// A reply that must be the same on every node uses only the replicated counts, which are 0 before
-    /// <see cref="GroupVersion.SubscriberCounts"/>. Any other reply adds the actual deliveries here to the replicated
-    /// counts of the other nodes, and so leaves out local connections that have just closed.
+    /// <see cref="GroupVersion.SubscriberCounts"/>. A node of any release also finds 0 when it replays such an entry
+    /// after a restart. Any other reply adds the actual deliveries here to the replicated counts of the other nodes,
+    /// and so leaves out local connections that have just closed.
     /// </remarks>
     public override void PublishAndReply(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> message, bool isSharded)
     {

@@ -52,8 +52,8 @@ internal static class DatabaseCommands
             return;
         }
 
-        // Only the copy's excess over the old target counts as new data. If the copy does not fit, Clone ends the
-        // command with OOM. Work is what a calling script is charged.
+        // The old target is credited to the allowance for data, but not to that for the heap. If the copy does not fit,
+        // Clone ends the command with OOM. Work is what a calling script is charged.
         context.Budget.OnReplacing(to, target);
         RedisValue copy = context.Budget.Clone(value);
         context.Request.Work += WorkCost.OfCopy(value);

@@ -35,8 +35,8 @@ internal static class ObjectCommands
     {
         if (!TryFind(context, args[2], out RedisValue value))
             return;
-        // Scripts in log entries of release 0.1.0 get the replies of Redis 7.0, which has no listpack encoding for
-        // lists and sets.
+        // Before GroupVersion.NewerScriptReplies, scripts get the replies of Redis 7.0, which has no listpack encoding
+        // for lists and sets.
         context.Reply.BulkString(value.Type switch
         {
             RedisType.List when context.Reply.UsesRedis70Format => "quicklist",

@@ -25,8 +25,8 @@ namespace Redis.Server.Engine.Memory;
 /// Run gives each command two allowances: the heap that it may allocate, and the part of that which may remain as data.
 /// To "charge" is to deduct from them, and to throw if they do not suffice, which Run turns into an OOM reply. Run
 /// itself charges for the arguments. A handler that may need more, such as that of COPY, calls <see cref="Charge"/>
-/// before it allocates or changes anything. To "announce" is only to let this node free real memory ahead of an
-/// allocation, and refuses nothing.
+/// before it allocates or changes anything, because a refusal unwinds the handler. To "announce" is only to let this
+/// node free real memory ahead of an allocation, and refuses nothing.
 /// </para>
 /// </remarks>
 internal sealed class MemoryBudget(CommandContext context)
@@ -131,7 +131,7 @@ internal sealed class MemoryBudget(CommandContext context)
 
     /// <summary>
     /// Whether a policy has keys to evict, apart from the stream of changes, which is "pinned". Nothing is evicted
-    /// while the data is replicated from a Redis or restored from a backup. Thread-safe.
+    /// while the data is replicated from a Redis or restored from a backup, because it must stay whole. Thread-safe.
     /// </summary>
     public bool CanEvict(EvictionScope scope) => scope != EvictionScope.None && context.Version >= GroupVersion.Eviction
         && context.State is { IsReplica: false, WriteGuard: not { IsReadOnly: true } }

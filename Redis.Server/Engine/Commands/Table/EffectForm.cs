@@ -50,7 +50,7 @@ internal enum EffectForm
     FieldExpiries,
 
     /// <summary>
-    /// HPERSIST is treated like <c>FieldExpiries</c>. It is not sent until all members support
+    /// HPERSIST is treated like <c>FieldExpiries</c>. Nothing is sent for it before
     /// <see cref="GroupVersion.RedisTieOrder"/>.
     /// </summary>
     Persisted,

@@ -14,7 +14,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// <item>The work that the handler adds to <see cref="CurrentRequest.Work"/>, if it can end early, as in SINTER.</item>
 /// <item>The size of what the command has stored, as for SETRANGE (OfStoredResult).</item>
 /// </list>
-/// Before GroupVersion.ActualWork, a command that can end early pays for its WorstCase instead of the first two parts.
+/// Before GroupVersion.ActualWork, the commands that WorstCase lists pay that cost instead of the first two parts.
 /// Removing elements is free, because the charge for adding them covers it.
 /// </summary>
 /// <remarks>

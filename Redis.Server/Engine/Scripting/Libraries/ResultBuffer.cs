@@ -14,8 +14,8 @@ internal sealed class ResultBuffer(LuaMachine machine)
 
     private byte[] _buffer = [];
 
-    // The length beyond which Write calls Grow, which checks the limit. A pooled array may be longer than that limit,
-    // so from GroupVersion.ScriptCosts on (IsMetered), Grow caps this value at the limit.
+    // The length beyond which Write calls Grow, which checks the limit. The buffer's size depends on earlier scripts
+    // and may exceed that limit, so from GroupVersion.ScriptCosts on (IsMetered), Grow caps this value at the limit.
     private int _capacity;
 
     public int Length { get; private set; }
