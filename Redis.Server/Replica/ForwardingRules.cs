@@ -19,8 +19,6 @@ internal sealed class ForwardingRules(NodeCapacity capacity, WriteBackpressure b
     {
         // Backpressure allows for the largest recent write, so that one huge write does not pause all other clients.
         backpressure.OnProposed(payload.Length);
-
-        // If the write need not wait, Defers also records it as admitted at the next log index.
         return capacity.Defers(server.Cursors.Last, payload, payload.Length, isQueued: true)
             ? ProposalRefusal.Deferred : capacity.Check(payload);
     }

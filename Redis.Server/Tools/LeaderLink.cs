@@ -41,9 +41,10 @@ internal sealed class LeaderLink(NodeAccess access, IReadOnlyList<string> addres
     });
 
     /// <summary>
-    /// Runs the callback against one node after another until it returns a Result. Without one, it returns the reason
-    /// (Failure), and the address to try next (Leader) if the node has named one. The search fails only once
-    /// RetryTimeout has passed and minAttempts attempts were made.
+    /// Runs the callback against one node after another until it returns a Result. Without one, the callback returns
+    /// the reason (Failure), and the address to try next (Leader) if the node has named one. The search fails once
+    /// RetryTimeout has passed and minAttempts attempts were made, or as soon as all nodes have rejected the
+    /// credentials.
     /// </summary>
     /// <exception cref="IOException">The time and the attempts are used up.</exception>
     public T Find<T>(int minAttempts, Func<RespClient, (T? Result, string Failure, string? Leader)> ask)

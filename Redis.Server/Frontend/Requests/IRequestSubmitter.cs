@@ -6,7 +6,7 @@ namespace Redis.Server.Frontend.Requests;
 /// </summary>
 internal interface IRequestSubmitter
 {
-    /// <summary>Makes requests wait instead of failing while this node knows no leader or is catching up.</summary>
+    /// <summary>With raft.follower-proxy, delays requests while this node knows no leader or is catching up.</summary>
     ElectionPause ElectionPause { get; }
 
     /// <summary>

@@ -19,7 +19,7 @@ namespace Redis.Server.Frontend.Requests;
 /// <code>
 /// MaxMemory        above it, a cache evicts keys, and any other group refuses writes
 /// HardLimit        lies above MaxMemory; even a cache refuses writes there
-/// Heap.DataLimit   this node's own limit, set only if its heap is full because the data takes more than is counted
+/// Heap.DataLimit   this node's own limit, set only if its heap is full, as when data takes more than is counted
 /// </code>
 /// </remarks>
 internal sealed class NodeCapacity(ServerOptions options, CommandContext context, Func<RaftReplica> replica)
@@ -176,8 +176,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
     public ProposalRefusal Check(ReadOnlySpan<byte> payload) => CheckEntry(FirstRequestOf(payload), payload.Length);
 
     /// <summary>
-    /// Whether a write must wait for the leader's disk, eviction or a snapshot. This is not a pure query: when it
-    /// returns false, it counts the write as admitted at the next log index.
+    /// Whether a write must wait for the leader's disk, eviction or a snapshot. This is not a pure query: a write that
+    /// is subject to eviction or pacing, and need not wait, is counted as admitted at the next log index.
     /// </summary>
     /// <param name="lastIndex">The end of the leader's log.</param>
     /// <param name="payload">The entry, or its first request.</param>

@@ -14,8 +14,8 @@ namespace Redis.Server.Frontend.Requests;
 /// the keyspace or writes replies.
 /// </summary>
 /// <remarks>
-/// An entry may hold several pipelined requests, and a request's "ordinal" is its position among them. Three cases
-/// depart from applying each request and replying:
+/// An entry may hold several pipelined requests, and a request's "ordinal" is its position among them. In three cases,
+/// a committed request is not applied here in full:
 /// <para>
 /// An operator may "skip" a request that crashes or hangs the nodes. Its client then gets an error.
 /// </para>

@@ -5,7 +5,7 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 /// <param name="Id">The short id of one of its groups.</param>
 /// <param name="Groups">The short ids of its groups.</param>
-/// <param name="Began">The time of its oldest backup or log file, in Unix milliseconds.</param>
+/// <param name="Began">The time of its oldest backup or, for a replay, its oldest log file, in Unix ms.</param>
 /// <param name="Ended">The time of its last backup or archived entry.</param>
 /// <param name="MayHaveKeys">False if nothing suggests that it has ever had a key.</param>
 /// <param name="Origins">The ids of the groups whose data it was restored from.</param>
@@ -27,7 +27,7 @@ internal sealed record ClusterFacts(string Id, IReadOnlySet<string> Groups, long
 /// its replacement. The "target" is the cluster that is restored into.
 /// </summary>
 /// <remarks>
-/// For example, with files of the clusters A and B:
+/// For example, with files of the clusters A and B, which both have keys except in the first row:
 /// <code>
 /// what the files show                                   choice
 /// only A has keys                                       A

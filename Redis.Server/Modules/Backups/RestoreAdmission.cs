@@ -9,7 +9,7 @@ namespace Redis.Server.Modules.Backups;
 /// other callers, and knows only the node that receives the request.
 /// </summary>
 /// <remarks>
-/// The subcommands are BEGIN, PIECE for each chunk, CHECK and END. A background thread parses the applied chunks into a
+/// A restore sends BEGIN, PIECE for each chunk, CHECK and END. A background thread parses the applied chunks into a
 /// second dataset (the "copy"). CHECK waits for that thread, and END replaces the present data with the copy.
 /// </remarks>
 internal sealed class RestoreAdmission(ModuleContext node)

@@ -25,7 +25,7 @@ internal sealed class SlotHold(NodeAccess access, IReadOnlyList<MappedGroup> gro
         ? [] : [.. groups.Select(group => new LeaderLink(access, group.Addresses))];
 
     // Each group's token from TryBegin, in the order of _leaders. A token is an opaque string. If a later HOLD returns
-    // the same one, the group's slots have not changed and no MIGRATE has begun in between.
+    // the same one, the group's slots have not changed and none of its keys has migrated in between.
     private string[] _tokens = [];
 
     /// <summary>

@@ -14,7 +14,8 @@ internal interface IReplyRouter
 
     /// <summary>
     /// Called after an entry is applied. If it changed users, functions or scripts, which all groups share, returns
-    /// true and sends the reply itself once the other groups have the change. Otherwise the caller sends the reply.
+    /// true and sends the reply itself once the other groups have the change, or an error at a timeout. Otherwise the
+    /// caller sends the reply.
     /// </summary>
     bool TryHoldReply(RequestQueue queue, RespWriter reply);
 

@@ -19,7 +19,7 @@ internal interface IShardRouter : IReplyRouter
 
     /// <summary>
     /// Calls <c>answer</c> to write a reply about slot ownership. A restarted node may know only stale owners, so it
-    /// defers the call until it has caught up.
+    /// defers the call until it has caught up, and replies with an error if it cannot.
     /// </summary>
     LocalResult AnswerWhenCaughtUp(ClientConnection client, RespWriter reply, Action<RespWriter> answer);
 

@@ -12,7 +12,7 @@ namespace Redis.Server.Modules.RedisReplication;
 /// <remarks>
 /// A full sync takes the entries FullSyncStarted, FullSyncChunk (many) and FullSyncCompleted. Each node loads the
 /// chunks into separate databases, the "copy", which replace its data at the end. Commands entries follow. A Refused
-/// entry stops replication by setting a StopReason, which is otherwise empty.
+/// entry, an unusable copy or a failed command stops replication by setting a StopReason.
 /// </remarks>
 internal sealed class SourceState(CommandContext context) : ISnapshotPart
 {
@@ -52,10 +52,10 @@ internal sealed class SourceState(CommandContext context) : ISnapshotPart
     /// Whether this node has applied the end of a full sync, but lacked the memory to load the copy. Thread-safe.
     /// </summary>
     /// <remarks>
-    /// This happens only below the group version CheckedFullSyncs, where a leader completes a sync without having
-    /// loaded the copy itself. The next replication entry decides what follows. If no node could load the copy, that
-    /// entry is a new leader's Refused, which cancels (withdraws) the sync. Any other entry means that the cluster may
-    /// have used the copy, and therefore stops this node.
+    /// This happens only below the group version CheckedFullSyncs, where a leader of an earlier release may complete a
+    /// sync without having loaded the copy itself. The next replication entry decides what follows. If no node could
+    /// load the copy, that entry is a new leader's Refused, which cancels (withdraws) the sync. Any other entry means
+    /// that the cluster may have used the copy, and therefore stops this node.
     /// </remarks>
     public bool AwaitsWithdrawal => _unloadedCopy is { } copy && copy == _replacement.Copy;
 

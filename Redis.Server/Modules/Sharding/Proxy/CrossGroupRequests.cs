@@ -29,7 +29,7 @@ internal sealed class CrossGroupRequests(
     /// </summary>
     public bool IsSenderMember => _group is null ? shards.HasOthers : shards.Table?.Find(_group) is not null;
 
-    /// <summary>The address field of a relaying node's handshake: "group-id@host:port".</summary>
+    /// <summary>The address in a relaying node's handshake: "group-id@host:port". Earlier releases ignore it.</summary>
     public static string AddressOf(PeerIdentity node) => $"{node.ClusterId}{Separator}{node.Address}";
 
     public bool ChangesMetadata(ReadOnlySpan<byte> payload) =>

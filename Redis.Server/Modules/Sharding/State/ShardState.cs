@@ -4,7 +4,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>Why a group refuses requests for its slots. The numbers are stored in snapshots.</summary>
 /// <remarks>
-/// The leader proposes a Resume entry when the group has caught up with the others. The transitions are:
+/// The leader proposes a Resume entry when the group has caught up with the others. From GroupVersion.OrderedMetadata
+/// on, the transitions are:
 /// <code>
 /// any              to Restored         this group, one of several, gets its new id after a restore
 /// Restored         to MigratingSlots   Resume, if slots are migrating away
