@@ -8,8 +8,8 @@ namespace Raft.Core;
 /// with round N therefore proves that the peer followed this leader after round N began. The number advances in two
 /// ways:
 /// <code>
-/// BeginRound    a "broadcast" round, which is sent to all voters at once; for reads and leases
-/// MarkRound     a "marked" round, which causes no message; to recognize one peer's reply to the next request
+/// BeginRound    a "broadcast" round, which every voter is asked to answer; mainly for reads and leases
+/// MarkRound     a "marked" round, which only numbers the next requests anew; mainly for flow control and quiescence
 /// </code>
 /// A round of either kind is "confirmed" once a majority has echoed its number or a later one. For example, with five
 /// voters, if the leader is at round 9 and its peers have echoed 9, 7, 4 and 4, round 7 is confirmed.

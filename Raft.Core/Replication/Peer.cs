@@ -2,10 +2,10 @@ namespace Raft.Core;
 
 /// <summary>The leader's view of another member: its replication progress and liveness.</summary>
 /// <remarks>
-/// Every request carries an increasing "round" number. The reply echoes it, which shows how recent the reply is.
+/// Every request carries the leader's current "round" number. The reply echoes it, which shows how recent the reply is.
 /// Catch-up rounds are unrelated to these. A "store id" is the random id of a member's data directory, and changes when
 /// its disk is wiped. A peer is "quiescent" when it has agreed to the longer heartbeat interval of an idle cluster. The
-/// leader "announces" its own synced index to a peer with which it forms a majority. Once it has synced too, that
+/// leader may "announce" its own synced index to a peer with which it forms a majority. Once it has synced too, that
 /// peer commits the index, before the leader does.
 /// </remarks>
 /// <param name="member">The member in the configuration.</param>
@@ -223,9 +223,10 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// wait for the announced entries.
     /// </summary>
     /// <remarks>
-    /// Suppose that 7 was announced, and the leader has committed 5. If the peer acknowledges only 5 in this round, it
-    /// cannot have committed 7 earlier. But a restarted peer has forgotten what it committed, so announcements from
-    /// before its last restart remain in doubt.
+    /// An acknowledgement covers all that the peer has committed early since it started. Suppose that 7 was announced,
+    /// and the leader has committed 5. If the peer acknowledges only 5 in this round, it cannot have committed 7
+    /// earlier. But a restarted peer has forgotten what it committed, so announcements from before its last restart
+    /// remain in doubt.
     /// </remarks>
     public bool MayHaveCommittedBeyond(long committed, long round)
     {

@@ -11,7 +11,7 @@ namespace Raft.Core;
 /// <code>
 /// unanswered messages    another message is sent
 /// 0 to 3                 at once
-/// 4 to 11                if it carries its "share": a quarter as many items as are in flight
+/// 4 to 11                if it carries its "share": at least a quarter as many items as are in flight
 /// 12 or more             not until replies arrive
 /// </code>
 /// Steady load is thus spread evenly over the round trip without a timer, and only the tail of a burst waits.

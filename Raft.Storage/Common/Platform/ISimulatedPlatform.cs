@@ -25,7 +25,7 @@ internal interface ISimulatedPlatform
 
     /// <summary>
     /// Stands in for the file raft.applying, in which a node notes the command that it is applying, so that a restart
-    /// can tell which command crashed it (see ApplyMark).
+    /// can tell which command crashed it (see ApplyMark). That file is never synced.
     /// </summary>
     byte[]? MarkFile => null;
 

@@ -42,7 +42,7 @@ public abstract class RaftLeaderService<TResult>(IRaftNode<TResult> node) : Back
                 await node.ReadAsync(static () => true, ended.Token).ConfigureAwait(false);
 
                 // leadership.Work registers the work with the node. Before a planned transfer, the node then cancels
-                // "ended" and waits for the work to return. Work is null if the node is a test double.
+                // "ended" and waits a limited time for the work to return. Work is null if the node is a test double.
                 Task work = leadership.Work?.RunAsync(WorkAsync, ended) ?? WorkAsync();
                 await work.ConfigureAwait(false);
 

@@ -69,7 +69,10 @@ internal sealed class CommandCodec<TCommand>(
     /// <summary>False for a custom serializer, which writes the same bytes in all generations.</summary>
     private bool UsesJson => _codec.Image is not null;
 
-    /// <summary>Encodes an image if the cluster reads images or is about to, and otherwise an older form.</summary>
+    /// <summary>
+    /// Encodes an image if the cluster reads images or is about to, and otherwise an older form. A custom serializer
+    /// never writes an image.
+    /// </summary>
     /// <exception cref="SerializationException">The command would not arrive as it is.</exception>
     public byte[] Encode(TCommand command, NodeMember member)
     {

@@ -12,9 +12,10 @@ namespace Raft.Storage.Typed;
 /// neither fails its first caller nor stops the node.
 /// </summary>
 /// <remarks>
-/// With JSON options, a result is stored as an "image", the exact JSON of its object graph. Until all nodes have
-/// release 0.5.0 (ImagesVersion), it is stored as the JSON of release 0.4.0 (TypedVersion). The owner is the state
-/// machine's class, and hasOlderReaders tells whether images must be limited to the features of release 0.5.0.
+/// With JSON options, a result is stored as an "image", the exact JSON of its object graph. Until the cluster uses the
+/// protocol of release 0.5.0 (ImagesVersion), it is stored as the JSON of release 0.4.0 (TypedVersion). The owner is
+/// the state machine's class, and hasOlderReaders tells whether images must be limited to the features of release
+/// 0.5.0.
 /// </remarks>
 internal sealed class ResultCodec<TResult>(
     IRaftSerializer serializer, Type owner, Func<ILogger> logger, Func<bool>? hasOlderReaders = null)

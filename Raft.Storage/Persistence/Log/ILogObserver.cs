@@ -6,7 +6,7 @@ namespace Raft.Storage.Log;
 /// </summary>
 /// <remarks>
 /// A "change" is a record that alters the log, such as an entry or a truncation. A "mark" is a record without data,
-/// which is written when the log goes idle or closes.
+/// which is written when the log goes idle, frees segments or closes.
 /// </remarks>
 internal interface ILogObserver
 {

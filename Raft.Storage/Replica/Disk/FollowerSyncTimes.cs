@@ -4,10 +4,10 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// On the leader: keeps a follower's slow disk from delaying that follower's clients. Raft normally waits for a
-/// follower to sync and acknowledge entries before it sends more, which saves messages. But the other voters may have
-/// committed the next entries already, and the follower could apply them without its disk. So this class times one
-/// AppendEntries at a time, and lets Raft send committed entries to a slow follower without waiting. Used under the
+/// On the leader: keeps a follower's slow disk from delaying that follower's clients. Raft normally holds back a small
+/// batch until the follower has synced and acknowledged the earlier ones, which saves messages. But the other voters
+/// may have committed the next entries already, and the follower could apply them without its disk. So this class times
+/// one AppendEntries at a time, and lets Raft send committed entries to a slow follower without waiting. Used under the
 /// consensus lock.
 /// </summary>
 internal sealed class FollowerSyncTimes(TimeProvider time)

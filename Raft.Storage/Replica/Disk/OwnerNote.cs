@@ -4,8 +4,8 @@ namespace Raft.Storage.Driver;
 
 /// <summary>
 /// A text file with the port and the file names of the server that last ran in a directory, one on each line. If
-/// several servers are given the same directory, each learns from this file whether the data there is its own, or
-/// whether it needs a subdirectory. The file is not synced, and may be missing or old.
+/// several servers are given the same directory, this file shows whose data is there. The file is not synced, and may
+/// be missing or old.
 /// </summary>
 internal sealed record OwnerNote(int Port, string LogName, string SnapshotName)
 {

@@ -17,7 +17,8 @@ namespace Raft.Storage.Node;
 /// appended later        an index and a check value for each further refusal
 /// </code>
 /// _through advances only when the node stops, so accepted entries cost no write. Nothing is synced, so after a crash
-/// the file may cover fewer entries. Used by the apply loop, and by the node's disposal once the loop has stopped.
+/// the file may cover fewer entries, but what it records is still true. Used by the apply loop, and by the node's
+/// disposal once the loop has stopped.
 /// </remarks>
 internal sealed class RefusalRecord
 {

@@ -48,7 +48,7 @@ internal sealed class StateMachineDigests<TResult>(
         Try(() =>
         {
             Action<Stream>? captured = getBlockedReason() is null ? machine.CaptureDigest() : null;
-            // Only digests of the same version are compared. Tests set the salt to keep their builds apart.
+            // Only digests of the same version are compared. A test cluster salts it by the type of the state.
             version = machine.DigestVersion ^ options.DigestSalt;
 
             // Assigned last, so that it stays null if the state machine throws above.

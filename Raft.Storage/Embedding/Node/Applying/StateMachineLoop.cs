@@ -28,7 +28,7 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// a thread switch. If an entry arrives before that thread begins, the loop's own thread runs the reads too, so a
 /// starved pool delays no entry. Other terms:
 /// <code>
-/// durable    a state machine that keeps its state in a database of its own, and so needs no replay
+/// durable    a state machine that keeps its state in a database of its own, and replays only what that lacks
 /// typed      a RaftStateMachine or RaftDictionary, whose commands and state the library serializes
 /// Gate       knows the entries that the operator has chosen to skip
 /// Lose       answers a request with "outcome unknown"

@@ -14,7 +14,7 @@ internal sealed class LeadershipSignal(LeaderWork work) : IDisposable
     private long _term;
     private bool _isDisposed;
 
-    /// <summary>The program's tasks that run only on the leader, which a planned step-down pauses first.</summary>
+    /// <summary>The program's tasks that run only on the leader, which a planned step-down cancels first.</summary>
     public LeaderWork Work => work;
 
     /// <summary>

@@ -8,8 +8,9 @@ using System.Runtime.Serialization;
 
 namespace Raft.Storage.Typed;
 
-// These classes take collections apart for serialization and rebuild them. Copying their fields would not work, because
-// hash codes are valid only in one process. A "shape" handles one collection type; CollectionShape.For chooses it.
+// These classes take collections apart for serialization and rebuild them. Copying a hash table's fields would not
+// work, because hash codes are valid only in one process. A "shape" handles one collection type; CollectionShape.For
+// chooses it.
 //
 // To rebuild a collection, the reader adds its "items" to the list from CreateBuffer, and passes that to Build. A set
 // {a, b} has the items [a, b], and its shape's Value is null. A dictionary {a: 1, b: 2} has the items [a, 1, b, 2]. The

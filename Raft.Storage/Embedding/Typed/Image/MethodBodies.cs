@@ -8,8 +8,8 @@ namespace Raft.Storage.Typed;
 
 /// <summary>
 /// Scans a method's IL for field accesses and calls. The serializer thus learns, without running the application's
-/// code, which fields a constructor or getter uses, whether a constructor has side effects, and which fields cache a
-/// hash code.
+/// code, which fields a constructor or getter uses, whether a constructor may have side effects, and which fields cache
+/// a hash code.
 /// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Tokens are resolved in the trimmed assembly.")]
 internal static class MethodBodies

@@ -71,7 +71,10 @@ internal class Place(ShapeCatalog catalog, Type declared, string name, Shape? co
     public Shape Shape => field ??= converted ?? catalog.ImpliedBy(Type);
 }
 
-/// <summary>A type that cannot be stored exactly, or is abstract. Storing or reading it throws Refusal.</summary>
+/// <summary>
+/// A type that cannot be stored exactly, or is abstract. Storing or reading its content throws Refusal, but an instance
+/// in a static field can still be stored by name.
+/// </summary>
 internal sealed class RefusedShape(Type type, string reason) : Shape(type)
 {
     public override bool IsMutable => true;
