@@ -19,8 +19,11 @@ internal sealed class EchoPeer(Member member)
 
     private readonly Sample[] _samples = new Sample[Slots];
     private TimeSpan _lastContactAt = LongAgo;
+
+    // All bytes received from the peer. A reply may be late only because it was queued behind them (see BytesDuring).
     private long _wholeFrameBytes;
     private int _partialFrameBytes;
+
     private long _sentEchoes;
     private long _unansweredEchoes;
 
@@ -51,9 +54,13 @@ internal sealed class EchoPeer(Member member)
     /// <summary>How much longer than usual its last padded reply took; zero before the first.</summary>
     public TimeSpan PaddingTime { get; private set; }
 
+    /// <summary>Whether many echoes in a row got no answer, for any reason. The peer may simply be down.</summary>
     public bool HasStoppedAnswering => _unansweredEchoes > MaxUnansweredEchoes;
 
-    /// <summary>The echoes in a row that it has not answered, although it was known to run.</summary>
+    /// <summary>
+    /// The echoes in a row that it has not answered, although this or another member was in contact with it. A high
+    /// count means that the link to it is broken, and not that it is down.
+    /// </summary>
     public long UnansweredWhileRunning { get; private set; }
 
     /// <summary>
@@ -76,7 +83,8 @@ internal sealed class EchoPeer(Member member)
         _wholeFrameBytes += length;
 
         // A completed partial frame must not be counted twice. But large frames have a connection of their own, so a
-        // shorter frame can arrive on the main connection while the large one is still incomplete.
+        // shorter frame can arrive on the main connection while the large one is still incomplete. The length tells the
+        // two apart well enough for an estimate.
         if (length >= _partialFrameBytes)
             _partialFrameBytes = 0;
     }
@@ -114,6 +122,8 @@ internal sealed class EchoPeer(Member member)
         _unansweredEchoes = 0;
         UnansweredWhileRunning = 0;
         Distance.Add(roundTrip);
+
+        // Both figures leave out the distance. A delay also leaves out the jitter that is normal at that distance.
         if (echo.IsPadded)
             PaddingTime = roundTrip - Distance.UsualRoundTrip;
         else

@@ -31,6 +31,7 @@ internal sealed class RecoveringPeers
 
         foreach (LimpingMember member in verdict.Limping)
         {
+            // A broken link does not show that the peer itself is slow.
             bool isPeer = peers.Find(member.NodeId) is not null;
             if (isPeer && member.Cause != LimpCause.Link)
                 _echoesLeft[member.NodeId] = EchoesUntilRecovered;

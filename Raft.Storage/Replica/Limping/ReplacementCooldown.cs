@@ -8,13 +8,13 @@ namespace Raft.Storage.Limping;
 /// overloaded processor does not protect a leader with a bad network. This class has no clock.
 /// </summary>
 /// <remarks>
-/// Three steps lead to the pause. Each has one field, which is null outside of that step:
+/// For example, leader A is suspected of being slow, and B leads soon afterwards. B is now on <see cref="Probation"/>.
+/// If it fails that by becoming slow too, the cooldown begins. How long it lasts depends on what follows:
 /// <code>
-/// step        begins when                                       ends
-/// suspicion   this member or a majority finds the leader slow   when the leader changes
-/// probation   the leader changes soon after a suspicion         only by time (see Probation), even if it is failed
-/// cooldown    the successor is slow, and fails its probation    after an hour without slowness, or an hour of
-///                                                               unbroken slowness
+/// the leader is                  the cooldown   because
+/// fast for a whole hour          ends           the overload is over
+/// slow for a whole hour          ends           it may have a lasting fault, which is worth another try
+/// slow from time to time         goes on        that looks like a recurring load, such as an hourly job
 /// </code>
 /// Every member keeps track of this in memory, so the others still observe the cooldown when one has restarted.
 /// </remarks>
@@ -28,7 +28,10 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
 
     private static readonly TimeSpan CooldownTime = TimeSpan.FromHours(1);
 
+    // When this member or a majority last found the leader slow. A change of leader clears it.
     private (int Leader, TimeSpan At)? _lastSuspicion;
+
+    // Kept until its time is up, even if it is failed. It has no effect while a cooldown runs.
     private Probation? _probation;
 
     // Null while slow leaders are replaced.
@@ -48,21 +51,18 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         if (hasThisCause && verdict.IsLeaderSuspected)
             _lastSuspicion = (leader, now);
 
-        // A cooldown, however, begins or is extended only if a majority finds the leader slow.
+        // A cooldown, however, goes only by what a majority finds.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } cooldown)
-            ExtendCooldown(cooldown, now);
+            RecordSlowness(cooldown, now);
         else if (isLeaderSlow && _probation is not null && _probation.IsFailedBy(leader, verdict, now))
             BeginCooldown(leader, now);
         else
-            _probation?.Update(verdict, leader, now);
+            _probation?.Update(verdict, leader, now); // no news for the cooldown, so go on watching the former leader
     }
 
-    /// <summary>
-    /// Records that the leader is slow now. That restarts the hour without slowness, whereas the hour of unbroken
-    /// slowness restarts only after a gap.
-    /// </summary>
-    private void ExtendCooldown(Cooldown cooldown, TimeSpan now)
+    /// <summary>Continues the leader's current period of slowness, or begins a new one after a gap.</summary>
+    private void RecordSlowness(Cooldown cooldown, TimeSpan now)
     {
         bool wasInterrupted = now - cooldown.LastSlowAt > MaxGap;
         TimeSpan slowSince = wasInterrupted ? now : cooldown.SlowSince;
@@ -95,8 +95,6 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         if (_cooldown is not { } cooldown)
             return;
 
-        // The cooldown ends after an hour without slowness. It also ends after an hour of unbroken slowness, because a
-        // lasting fault is worth another try. Slowness that comes and goes, as with an hourly job, keeps it going.
         bool wasFastThroughout = now - cooldown.LastSlowAt >= CooldownTime;
         bool wasSlowThroughout = cooldown.LastSlowAt - cooldown.SlowSince >= CooldownTime;
         if (wasFastThroughout || wasSlowThroughout)
