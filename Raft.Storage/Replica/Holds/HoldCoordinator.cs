@@ -15,6 +15,16 @@ namespace Raft.Storage.Holds;
 /// has not done so before. A forced skip disregards unreachable members, and what was applied only before a restart.
 /// The polls keep asking for the promise until the skip is committed or refused. A new leader polls only after it has
 /// committed an entry of its own term, which settles every skip of its predecessors.
+/// <para>
+/// An entry can contain several commands, so reports give "positions", which pack an entry's index and a command's
+/// ordinal into one number that compares in log order:
+/// <code>
+/// report.Current   the command at which the member is held, or which it is applying; otherwise 0
+/// report.Reached   the last command that its present state includes
+/// report.Passed    the last command that it is known to have applied, even before a restart
+/// part.Start       the first command of an EntryPart, which is what gets skipped: one command, or a whole entry
+/// </code>
+/// </para>
 /// </remarks>
 internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, IHoldHost host, IPeerLinks links)
 {
@@ -45,6 +55,11 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
         Decide(server);
     }
 
+    /// <summary>
+    /// Handles the report of a member, which may be this leader. While a request to skip is being decided, a report of
+    /// the current round is the member's promise. Otherwise it may bring such a request, ask for a snapshot, or show
+    /// that the member could take over from this held leader. A member repeats a request that is ignored.
+    /// </summary>
     public void OnReport(RaftServer server, int member, in HoldReport report)
     {
         Affinity.Require(ThreadRole.Consensus);
@@ -54,6 +69,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
         if (report.IsHeld)
             replica.Acknowledgers.OnHeld(server, member);
 
+        // A healthy cluster sends no polls. A member wants them while it is held, keeps a promise or awaits an answer.
         _isPollWanted |= report.WantsPolls;
         if (_attempt is { } attempt)
         {
@@ -77,7 +93,9 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
         }
     }
 
-    /// <summary>Called for every committed skip. It must not call into Raft.</summary>
+    /// <summary>
+    /// Called for every committed skip, with the index of the entry that records it. It must not call into Raft.
+    /// </summary>
     public void OnSkipCommitted(long loggedAt)
     {
         if (_decidedThrough == 0)
@@ -158,8 +176,9 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     }
 
     /// <summary>
-    /// Once the reports allow a verdict, proposes the skip or answers the requester. After a proposal, the attempt
-    /// stays open until OnSkipCommitted.
+    /// Acts once the reports allow a verdict. If the request is refused, or the command is already skipped, the
+    /// requester gets a SkipAnswer. Otherwise the skip is proposed, and the attempt stays open until OnSkipCommitted.
+    /// No answer is sent then, because the requester finds the committed skip in its own log.
     /// </summary>
     private void Decide(RaftServer server)
     {
@@ -195,8 +214,8 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     }
 
     /// <summary>
-    /// The outcome, and the member that causes a refusal; null while reports are awaited. Skipped means that the
-    /// command may be skipped, or already is.
+    /// The outcome, and the member that causes a refusal (or 0); null while reports are awaited. Here Skipped only
+    /// means "not refused": the skip is either committed already, or may now be proposed. Decide tells the two apart.
     /// </summary>
     private (SkipOutcome Outcome, int Member)? Judge(RaftServer server, Attempt attempt)
     {
@@ -217,8 +236,8 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     }
 
     /// <summary>
-    /// An entry can contain several commands, so reports give the positions of commands. Reached is the last one in a
-    /// member's present state, and Passed the last one that it has applied in any run.
+    /// Judges once all members have reported, or the deadline has passed. The last argument is the id of a member that
+    /// has not reported, or 0.
     /// </summary>
     private (SkipOutcome Outcome, int Member) JudgeReports(Attempt attempt, int unreachable)
     {
@@ -289,9 +308,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
         public long ProposedAt { get; set; }
 
         /// <summary>
-        /// The command to skip; null if no member is at the entry. If the reports differ, a single command is preferred
-        /// to the whole entry. Next, the requester and the held members are preferred to the others. Finally, the last
-        /// command is chosen, because the earlier ones can be applied.
+        /// The command to skip, since a request names only the entry; null if no member is at that entry. If the
+        /// reports differ, the last in the sort wins, and false sorts before true. So a single command beats the whole
+        /// entry. Next, the requester and the held members beat the others. Finally, the latest command wins, because
+        /// the earlier ones can be applied.
         /// </summary>
         public EntryPart? Part => Reports
             .Select(report => (IsPreferred: report.Key == requester || report.Value.IsHeld,

@@ -7,7 +7,8 @@ namespace Redis.Server.Frontend.Security;
 
 /// <summary>
 /// Establishes this node's inbound and outbound TLS connections. CONFIG SET tls-* applies from the next handshake, and
-/// is rejected as a whole if any file is invalid. Renewed certificates load by themselves, but authorities do not.
+/// is rejected as a whole if any file is invalid. The files of the node's own certificates are polled, so a renewal
+/// needs no command. Those of the trusted CAs are read only at startup and by CONFIG SET.
 /// </summary>
 internal sealed class TlsEndpoint : IDisposable
 {
@@ -19,6 +20,7 @@ internal sealed class TlsEndpoint : IDisposable
     private volatile TlsSettings? _settings;
     private ITimer? _polling;
 
+    // Whether the last call of Reconfigure failed, and so left _settings as it was.
     private bool _lastReloadFailed;
 
     /// <exception cref="ConfigurationException">TLS is enabled, but its options or files are invalid.</exception>
@@ -103,6 +105,10 @@ internal sealed class TlsEndpoint : IDisposable
             .ConfigureAwait(false);
     }
 
+    /// <summary>
+    /// Builds settings from the options, and reads the CAs. It reuses the certificates and keys of the previous
+    /// settings if their options are unchanged. Otherwise, or without previous settings, it reads their files.
+    /// </summary>
     private TlsSettings Load(TlsSettings? previous)
     {
         TlsSettings settings = TlsSettings.Load(_options, previous);
@@ -119,15 +125,22 @@ internal sealed class TlsEndpoint : IDisposable
     }
 
     /// <summary>
-    /// Reloads the files after CONFIG SET. Returns null on success; otherwise the error text. If the command sets a
-    /// certificate or key option, that pair is loaded as it is. Otherwise the current pair stays, unless its files hold
-    /// a new one that passes the checks of an automatic renewal.
+    /// Replaces the settings after CONFIG SET. Returns null on success; otherwise the error text. If the command fails,
+    /// here or elsewhere, OptionTable restores any changed TLS options and calls this again, with IsRollingBack set.
     /// </summary>
+    /// <remarks>
+    /// The node's certificates and keys are either read anew (previous is null), even if they have expired, or kept:
+    /// <code>
+    /// the call                                  they are   because
+    /// is the first to turn TLS on               read       none are loaded
+    /// sets a certificate or key option          read       the operator has asked for these files
+    /// rolls that back, with _lastReloadFailed   kept       the old ones are still loaded; their files may be bad now
+    /// rolls that back, after another failure    read       the new ones may already have replaced them
+    /// sets or rolls back only other options     kept       a bad renewal on disk must not replace them
+    /// </code>
+    /// </remarks>
     private string? Reconfigure(IReadOnlyList<Option> changed)
     {
-        // When CONFIG SET fails after changing a value, OptionTable restores the old values and calls this again.
-        // If the reload here failed, _settings still has the old certificates. Keep them, as their files may have
-        // changed. If another callback failed, _settings may already have the new ones, so the old files are read.
         bool undoesFailedReload = _lastReloadFailed && _options.Table.IsRollingBack;
         _lastReloadFailed = false;
         if (!IsEnabled)
@@ -135,7 +148,8 @@ internal sealed class TlsEndpoint : IDisposable
 
         try
         {
-            // Without previous settings, Load reads the certificates and keys anew.
+            // Kept certificates are a fallback. PollFiles replaces them at once if their files pass the checks of a
+            // renewal under the new settings, so that a new CA and a certificate that it has signed apply together.
             TlsSettings? previous = changed.Any(IsCertificateOrKey) && !undoesFailedReload ? null : _settings;
             TlsSettings settings = Load(previous);
             if (previous is not null)

@@ -17,9 +17,10 @@ internal readonly record struct MissedWrite(
 /// snapshots, where A finds its own. Apply thread only.
 /// </summary>
 /// <remarks>
-/// Applying an entry never depends on these records, and members keep different ones. They are grouped by "source": one
-/// run of a node that forwards proposals (a session), or one term of a leader. A node that is cut off proposes nothing
-/// more, so the replies that it lacks are the latest of its source.
+/// Applying an entry never depends on these records, and members keep different ones. They are grouped by "source".
+/// That is the session (one run) of the client's node, whose id a blocked command stores as its IncarnationId. For the
+/// replies to a leader's own proposals, it is the leader's term instead. A node that is cut off proposes nothing more,
+/// so the replies that it lacks are the latest of its source.
 /// </remarks>
 [SuppressMessage("Design", "CA1001", Justification = "The writer's buffer lives as long as the engine.")]
 internal sealed class PopReplies(CommandContext context) : ISnapshotPart
@@ -38,6 +39,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 
     private readonly SortedList<long, Source> _sources = [];
     private readonly PayloadCommands _commands = new(context.Table);
+
+    // Captures a reply. If that outgrows MaxReplyBytes or the free memory, it is "dropped", and nothing is recorded.
     private readonly RespWriter _reply =
         new() { CanBeDropped = true, MayGrowTo = static length => length <= MaxReplyBytes };
 
@@ -56,15 +59,17 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
 
     /// <summary>
     /// If the request is a pop whose reply may be needed, replaces the engine's reply writer to capture it, and returns
-    /// true. <see cref="EndReply"/> must then follow.
+    /// true. The caller then runs the request, and must call <see cref="EndReply"/>, which keeps or discards the reply.
     /// </summary>
     /// <param name="payload">Another node's request with its headers.</param>
     /// <param name="request">The decoded request, which is about to run.</param>
-    /// <param name="mayBeMissed">Whether the client's node may miss the entry. If false, the reply is needed only if a
-    /// script in the request pauses for the leader's answer on whether it may continue.</param>
+    /// <param name="mayBeMissed">Whether the client's node may get a snapshot instead of the entry, as far as is known
+    /// before the request runs.</param>
     public bool TryBeginReply(ReadOnlySpan<byte> payload, in PreparedRequest request, bool mayBeMissed)
     {
-        // Command is null for a transaction, which may contain a script.
+        // mayBeMissed can become true while a script runs (OnScriptWaits). So a script's reply may always be needed,
+        // as may that of a transaction (Command is null), which can contain one. A request with an idempotency token
+        // (RAFT.ONCE) needs no record, because its reply is stored in the replicated state.
         bool mayBeNeeded = mayBeMissed || request.Command is null or ScriptCommand;
         if (!mayBeNeeded || request.HasToken || !IsEnabled)
             return false;
@@ -85,8 +90,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     }
 
     /// <summary>
-    /// Called when a script pauses for the entry with the leader's answer (ScriptAnswers). The client's node may miss
-    /// that entry, so the reply is captured after all, unless it has already been dropped.
+    /// Called when a long script pauses until a later entry says whether it may continue. The client's node may miss
+    /// that entry and never finish the script, so the writer is unmuted, unless it has dropped the reply.
     /// </summary>
     public void OnScriptWaits() => _reply.IsMuted = _reply.IsDropped;
 
@@ -97,7 +102,8 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
     /// <param name="id">The entry's proposal id.</param>
     /// <param name="entry">The entry.</param>
     /// <param name="ordinal">The request's place in the entry.</param>
-    /// <param name="isNeeded">False if the client's node is sure to compute the reply, or may propose again.</param>
+    /// <param name="isNeeded">Whether to keep the reply. This is mayBeMissed, evaluated again after the request has
+    /// run. It is also false for a transaction that did not run because its WATCH is undecided.</param>
     public void EndReply(ProposalId id, EntryPosition entry, int ordinal, bool isNeeded)
     {
         if (isNeeded && HasFinalReply())
@@ -125,6 +131,10 @@ internal sealed class PopReplies(CommandContext context) : ISnapshotPart
         return Records.GetValueOrDefault(id).ToArray();
     }
 
+    /// <summary>
+    /// Whether a claim is recorded for the command that blocked at this entry. The caller has only the entry, not the
+    /// session, so every source is searched. An entry has at most one blocked command, so no other claim can match.
+    /// </summary>
     public bool WasClaimed(EntryPosition waiter) =>
         _sources.Keys.Any(source => Records.ContainsKey(RecordId.OfClaim(source, waiter)));
 

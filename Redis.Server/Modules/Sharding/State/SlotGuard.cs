@@ -5,9 +5,22 @@ namespace Redis.Server.Modules.Sharding;
 /// <summary>
 /// Decides whether this shard group serves a request, or answers MOVED, ASK or another error. The check runs when the
 /// request is applied, so all replicas agree, and nothing is written to a slot that has moved away. The guard is
-/// installed only while the group has a slot table. It also refuses changes of metadata (users, functions and scripts)
-/// unless this group accepts them: normally one group, the coordinator, makes them for all.
+/// installed only while the group has a slot table.
 /// </summary>
+/// <remarks>
+/// All groups share their "metadata": users, functions and scripts. Normally only one group, the coordinator, accepts
+/// changes of it (AcceptsChanges). The others refuse them with NoCoordinator. A refusal need not reach the client: its
+/// node reads LastRefusal, and may relay the request to the coordinator, or to the group that has the slot.
+/// <para>
+/// A group whose state may be outdated refuses even requests for its own slots. Its Fence gives the reason:
+/// <code>
+/// Fence                   the group                                             refuses
+/// Restored (IsRestored)   came from a backup, and must catch up with the rest   all slots, and metadata changes
+/// Joining                 imports its first slots, and may lack metadata        its own slots
+/// MigratingSlots          came from a backup, and cannot tell which keys left   the slots that are migrating away
+/// </code>
+/// </para>
+/// </remarks>
 internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlotRules
 {
     public const string CrossSlot = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -22,7 +35,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
     private readonly List<byte[]> _declaredKeys = [];
 
     // What Inspect has found in the commands of the current request since Reset. FindRefusal decides from it. Keys
-    // count as present, absent or locked only in a migrating slot.
+    // count as present, absent or locked (being sent to another group) only in a migrating slot.
     private int _slot;
     private bool _hasPresentKey;
     private bool _hasAbsentKey;
@@ -46,7 +59,9 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
 
     public byte[] LastRefusal { get; private set; } = [];
 
-    /// <summary>Whether the last request was admitted to change users, functions or scripts for all groups.</summary>
+    /// <summary>
+    /// Whether the last request was admitted to change metadata. Its reply then waits for the other groups.
+    /// </summary>
     public bool HasChangedMetadata { get; set; }
 
     private ShardTable Table => state.Table!;
@@ -62,6 +77,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         HasChangedMetadata = false;
     }
 
+    /// <summary>
+    /// Returns whether the caller may run the command, and otherwise writes the refusal as its reply. A SCRIPT LOAD
+    /// that is refused for not being at the coordinator still caches its script here.
+    /// </summary>
     public bool Admits(Command command, CommandArgs args)
     {
         // The fast path: one key, in a stable slot of this group.
@@ -76,8 +95,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         Inspect(command, args);
         if (IsScriptLoad(command) && !state.Coordination.AcceptsChanges)
         {
-            // SCRIPT LOAD will be forwarded to the coordinator. Cache the script in this group first, so that EVALSHA
-            // works here even while the coordinator is unreachable.
+            // Run it only to cache the script, so that EVALSHA works here even while the coordinator is unreachable.
+            // Its reply is discarded, because AdmitOrRefuse refuses it next, so that it is relayed to the coordinator.
             int replyAt = context.Reply.Length;
             context.Run(command, args);
             context.Reply.Truncate(replyAt);
@@ -102,6 +121,10 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         return AdmitOrRefuse();
     }
 
+    /// <summary>
+    /// The error that ends a blocked command, or null if it may keep waiting. It is rechecked when the slot table
+    /// changes, when migrated keys are deleted, and when its node confirms after an election that it still waits.
+    /// </summary>
     public string? RefusalOf(BlockedClient client)
     {
         if (client.Database > 0)
@@ -208,7 +231,7 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
         if (command.IsForAllGroups)
             return CommandKinds.UserOrFunction;
 
-        // DBSIZE reveals no key, so a restored group may answer it. The status tool sends it.
+        // DBSIZE reveals no key, so it is answered even under Fence.Restored. The status tool sends it.
         if ((command.Categories & (AclCategories.Keyspace | AclCategories.Scripting)) != 0 && command.Name != "dbsize")
             return CommandKinds.Data;
 
@@ -237,7 +260,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             return CrossSlot;
 
         // A group that was restored from a backup may hold users that were deleted after the backup, and keys of slots
-        // that have since moved to another group.
+        // that have since moved to another group. Before group version OrderedMetadata, it refuses only requests that
+        // name a key. From then on, it also refuses commands such as SCAN and ACL SETUSER.
         if (state.IsRestored)
         {
             bool usesDataOrMetadata = HasAny(CommandKinds.Data | CommandKinds.Metadata);
@@ -250,6 +274,8 @@ internal sealed class SlotGuard(CommandContext context, ShardState state) : ISlo
             if (HasOnly(CommandKinds.Metadata))
                 return Refusal.NoCoordinator.Text; // the client's node then relays the request to the coordinator
 
+            // A transaction that also has other commands is not relayed to the coordinator. If its only metadata
+            // command is SCRIPT LOAD, it may run here, and caches the script in this group alone.
             if (HasAny(CommandKinds.UserOrFunction))
                 return MixedTransaction;
         }
