@@ -1,9 +1,9 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// A busy leader's answer to an echo (ping) is queued behind the other data that it sends, its backlog. This class
-/// estimates how long another voter would need to send that data, because the leader is not blamed for that much delay.
-/// It has no clock and sends nothing.
+/// A busy leader's answer to an echo (ping) is queued behind the other data that it sends, its backlog. The member that
+/// awaits the answer estimates here how long another voter would need to send that data, and does not blame the leader
+/// for that much delay. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
 /// The estimate is learned over several echoes:

@@ -4,6 +4,10 @@ namespace Raft.Storage.Limping;
 /// Remembers which of the recent echoes (pings) a peer has answered late. A streak begins with a late answer, and lasts
 /// until there has been none for <see cref="Thresholds.MaxStreakGap"/>.
 /// </summary>
+/// <remarks>
+/// PeerFindings uses this in two ways. To judge this peer, it asks IsFrequent (for a warning) and IsPersistent (for
+/// replacing a leader). To judge another peer, it takes AverageShare and LatencySpikes as a baseline for comparison.
+/// </remarks>
 internal sealed class LateEchoes
 {
     /// <summary>How many echoes are remembered one by one.</summary>
@@ -109,8 +113,8 @@ internal sealed class LateEchoes
 
     private void EndStreak()
     {
-        // The averages estimate the noise that all members share. A streak in which this peer was found slow reflects
-        // its own fault instead, so the averages start again.
+        // Other peers are compared with these figures. If this peer's past fault stayed in them, it would hide the next
+        // peer that becomes slow.
         if (_wasFoundSlowInStreak)
         {
             AverageShare = 0;

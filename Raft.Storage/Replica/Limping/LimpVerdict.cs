@@ -129,7 +129,8 @@ internal readonly record struct LimpVerdict
 
     private static bool IsForcedElectionAcceptable(Evidence evidence)
     {
-        // A witness may have acknowledged entries that only the leader has. No other member can then win.
+        // A witness may have acknowledged entries that only the leader has. No other member can then win, so a group
+        // with a witness never forces an election.
         foreach (MemberEvidence member in evidence.Members)
         {
             if (evidence.Configuration.Find(member.Id) is { Role: MemberRole.Witness })

@@ -6,15 +6,9 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// If all links lose packets, the busiest member is late most often, although it is no worse than the others. Such a
-/// shared loss shows as latency spikes on the links to the other voters. The more spikes those have, the more
-/// evidence is needed against the peer:
-/// <code>
-/// spikes on the other link   what is needed besides a clearly higher share of late answers
-/// none                       nothing
-/// one or more                for Slow only: the peer is mostly late, or its process is starved
-/// several                    the peer is nearly always late
-/// many                       nothing suffices
-/// </code>
+/// shared loss shows as latency spikes on the links to the other voters. Two checks keep it from being blamed on the
+/// peer. IsWorseThan rules out a heavy loss, both for OftenLate and for Slow. IsLightLossRuledOut is stricter, and is
+/// added only for Slow.
 /// </remarks>
 internal static class PeerFindings
 {
