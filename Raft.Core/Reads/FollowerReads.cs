@@ -27,21 +27,26 @@ internal sealed class FollowerReads(RaftState state)
     private long _lastSent;
     private long _lastConfirmed;
     private TimeSpan _sentAt;
-    // Set when this follower learns that its disk was wiped. The next tick then fails the reads.
+    // Set when this follower learns that it is "wiped": its disk was replaced, so it has lost entries that it had
+    // acknowledged. The next tick then fails the reads.
     private bool _mustFail;
 
     /// <summary>Whether a request is outstanding.</summary>
     public bool IsRequestPending => _lastSent > _lastConfirmed;
 
     /// <summary>
-    /// How many requests are worth sending to the leader per round trip (see <see cref="Pipelining"/>).
+    /// How many requests are worth sending to the leader per round trip (see <see cref="Pipelining"/>). Below 2, a new
+    /// request waits for the reply to the previous one.
     /// </summary>
     public int Depth { get; set; }
 
     /// <summary>The id of the next request. It is positive, and differs between the runs of a server.</summary>
     public long NextRequestId => _requestId + 1;
 
-    /// <summary>Whether the delivered entries list this server as a voter with another disk.</summary>
+    /// <summary>
+    /// Whether this server is a voter under the id of another disk (StoreId), according to the configuration at the
+    /// last entry that the state machine was given (Delivered).
+    /// </summary>
     private bool IsWiped => state.Configurations.At(state.Delivered).Find(state.NodeId) is { IsVoter: true } voter
         && voter.StoreId != state.StoreId;
 
@@ -113,6 +118,7 @@ internal sealed class FollowerReads(RaftState state)
             RequestReadIndex();
         }
 
+        // A reply that is no longer awaited may still lower the index of reads that wait for their entries.
         if (reply.ReadId <= _requestId && CarriesValidIndex(from, reply))
             LowerIndexes(reply);
     }
@@ -160,6 +166,7 @@ internal sealed class FollowerReads(RaftState state)
             _confirmed[i].Index = Math.Min(_confirmed[i].Index, reply.Index);
     }
 
+    /// <summary>Sends or repeats the latest request, whose reply serves the earlier ones too.</summary>
     private void Send()
     {
         _sentAt = state.Now;

@@ -27,7 +27,11 @@ internal sealed record TestBuild<TResult>(
 internal sealed class DeterminismCheck<TResult>
 {
     private readonly Lock _lock = new();
+
+    // The applied entries by index, each with the version of the application's rules under which it was applied.
     private readonly SortedDictionary<long, (LogEntry Entry, int ActiveVersion)> _entries = [];
+
+    // A state is added when a node stops, so a node that is restarted has several.
     private readonly List<FinalState> _states = [];
 
     // For each stopped node, the instance that still holds its final state.
@@ -63,6 +67,8 @@ internal sealed class DeterminismCheck<TResult>
         lock (_lock)
         {
             _stopped.Remove(number);
+
+            // The nodes have also compared their digests while they ran.
             if (replica.Digests.DivergedAt is not null || replica.Digests.Latest?.Differing.Count > 0)
                 _failure ??= $"node {number} has seen the states of the nodes differ";
 
@@ -162,7 +168,10 @@ internal sealed class DeterminismCheck<TResult>
         return null;
     }
 
-    /// <summary>The machine's own digest. A typed state without one gets a digest of its public properties.</summary>
+    /// <summary>
+    /// The machine's own digest. A typed state machine (INodeBound), whose state the library serializes, falls back to
+    /// a digest of its public members.
+    /// </summary>
     private static Action<Stream>? CaptureOwnOrPublicDigest(IStateMachine<TResult> machine) =>
         machine.CaptureDigest() ?? (machine as INodeBound<TResult>)?.CaptureTestDigest();
 
@@ -196,8 +205,9 @@ internal sealed class DeterminismCheck<TResult>
     }
 
     /// <summary>
-    /// A digest that does not depend on which build wrote the restored snapshot. With a custom serializer, it leaves
-    /// out the commands of timers: restored ones keep the earlier build's bytes, which a replay may encode differently.
+    /// The digest for comparing a state that was restored from another build with the replay. It equals DigestOf, with
+    /// two exceptions for typed states. With JSON, coversAllFields asks for the private fields too. With a custom
+    /// serializer, the commands of timers are left out, because restored ones keep the earlier build's encoding.
     /// </summary>
     private static UInt128? DeployDigestOf(IStateMachine<TResult> machine, bool coversAllFields = false) =>
         (machine as INodeBound<TResult>)?.CaptureDeployDigest(coversAllFields) is { } write
@@ -232,6 +242,7 @@ internal sealed class DeterminismCheck<TResult>
 
     private void ReportGaps()
     {
+        // A deploy tests little unless a node of the first build has stopped with at least one command applied.
         long firstCommand = _entries.Keys.FirstOrDefault(long.MaxValue);
         bool CoversFirstBuild(FinalState state) => state.Build.Number == 0 && state.Index >= firstCommand;
         if (_gaps.Count == 0 && !_states.Exists(CoversFirstBuild))
@@ -266,7 +277,8 @@ internal sealed class DeterminismCheck<TResult>
     /// <summary>Lets the newest build among some states replay the log, and returns the first difference.</summary>
     private string? Replay(List<FinalState> states)
     {
-        // Only the newest build can apply every entry, apart from those of retired versions, whose code it lacks.
+        // Only the newest build can apply every entry, apart from those of "retired" versions: it has dropped the code
+        // of the versions below its OldestApplicationVersion. lastRetiredIndex is 0 if there is no such entry.
         FinalState newest = states.MaxBy(state => (state.Options.ApplicationVersion, state.Build.Number))!;
         int oldest = newest.Options.OldestApplicationVersion;
         long lastRetiredIndex = _entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
@@ -305,6 +317,8 @@ internal sealed class DeterminismCheck<TResult>
                 (LogEntry entry, int activeVersion) = entries.Dequeue();
                 SetVersion(replayed, activeVersion);
                 Apply(replayed, entry);
+
+                // After some entries, a typed state machine tries out a snapshot. SnapshotLoss is the latest result.
                 if (DescribeLoss((replayed as INodeBound<TResult>)?.SnapshotLoss) is { } loss)
                     return loss;
             }
@@ -329,7 +343,8 @@ internal sealed class DeterminismCheck<TResult>
         if (isComparable && DigestOf(replayed) is { } digest && digest != state.Digest)
             return true;
 
-        // Another build's state is also restored, if its digest was not comparable or left out the private fields.
+        // Another build's state is also restored, if its digest was not comparable or left out the private fields. The
+        // latter is true of the fallback for a machine without a digest of its own.
         bool omitsPrivateFields = replayed.CaptureDigest() is null;
         bool needsRestore = state.Build != newest.Build && (!isComparable || omitsPrivateFields);
         if (!needsRestore || TryRestore(newest, state) is not { } restored)

@@ -28,7 +28,7 @@ internal sealed class StateCodec<TState>(
     private const byte SerializerFormatTag = 1; // by a custom serializer, or as legacy JSON
     private const byte ImageFormatTag = 2; // since protocol 5
 
-    // The protocols of the two releases that have changed the digests.
+    // The versions of the protocol between nodes in releases 0.6.0 and 0.7.0, both of which changed the digests.
     private const int ProtocolOfRelease06 = NodeCodec.ContentVersion;
     private const int ProtocolOfRelease07 = NodeCodec.ApplicationVersionsVersion;
 
@@ -58,14 +58,16 @@ internal sealed class StateCodec<TState>(
             if (_json is null)
                 return 0;
 
-            // Release 0.6.0 digested the private fields of programs that were compiled for 0.5.0. Later releases do
-            // not, so the digests of those programs date from release 0.7.0.
+            // A program keeps the rules of the library release that it was compiled for. The range below means 0.5.x
+            // (Images is 0.5, and Inference 0.6). Release 0.6.0 digested the private fields of such programs, and
+            // release 0.7.0 stopped that. For all other programs, the last change was in 0.6.0.
             var release = _json.CompiledFor(owner);
             bool digestedPrivateFields = release >= Releases.Images && release < Releases.Inference;
             return digestedPrivateFields ? ProtocolOfRelease07 : ProtocolOfRelease06;
         }
     }
 
+    // Extend creates the serializer of release 0.4.0. It gives restored collections the comparers of the state passed.
     private LegacyFormat? Legacy => field ??= _json?.Extend(typeof(TState), InitialOrCurrent());
 
     // Unlike Legacy, this refuses unknown members. The exception is a program that was compiled for release 0.4.0 or
@@ -81,6 +83,7 @@ internal sealed class StateCodec<TState>(
     {
         try
         {
+            // FindFault looks for a member whose declared type cannot be stored.
             InitialLoss = Image?.FindFault();
             _initialBytes = Image?.ToBytes(current()) ?? serializer.ToBytes(current());
             if (Image is null)
@@ -95,6 +98,7 @@ internal sealed class StateCodec<TState>(
         }
     }
 
+    /// <summary>Returns a new copy of the state that SaveInitial has kept.</summary>
     /// <exception cref="InvalidOperationException">The initial state could not be saved.</exception>
     public TState ReadInitial()
     {
@@ -109,6 +113,7 @@ internal sealed class StateCodec<TState>(
         return (TState)Image.Read(_initialBytes)!;
     }
 
+    /// <summary>Writes a snapshot of the state and its timers, which are commands scheduled for later.</summary>
     /// <param name="state">The state.</param>
     /// <param name="writeTimers">Writes the timers.</param>
     /// <param name="snapshot">The destination.</param>
@@ -196,6 +201,7 @@ internal sealed class StateCodec<TState>(
     /// <summary>A function that writes the digest; null if the JSON exceeds the limit, or cannot be written.</summary>
     public Action<Stream>? TryCaptureDigest(TState state, long limit)
     {
+        // Infers means that the program was compiled for release 0.6.0 or later. Its private fields are digested too.
         if (Image!.Catalog.Infers)
             return DigestWriter.TryCapture(Image, state, limit);
 
@@ -217,7 +223,7 @@ internal sealed class StateCodec<TState>(
         return digest => JsonDigest.Write(bytes, digest);
     }
 
-    /// <inheritdoc cref="LegacyFormat.TryWritePublic"/>
+    /// <summary>The JSON of the public members, for the test cluster's digest; null if it cannot be written.</summary>
     public byte[]? TryWritePublic(TState state)
     {
         try
@@ -262,6 +268,8 @@ internal sealed class StateCodec<TState>(
         {
             HasOlderReaders = hasOlderReaders,
         };
+
+        // A lambda cannot be serialized, so an image refers to it by the member that holds it in the initial state.
         image.LearnInitialState(current());
         return image;
     }

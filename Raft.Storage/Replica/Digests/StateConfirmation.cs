@@ -68,7 +68,8 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
         if (!isDue || replica.Loop.AppliedIndex <= 0)
             return false;
 
-        // A member with the role Voter is no voter until it has caught up. A witness has no state to compare.
+        // Role is what a member is meant to be, and IsVoter whether it votes yet. A future voter is still catching up,
+        // and waits. A witness has no state to compare.
         Member? self = server.Configuration.Find(server.NodeId);
         return self is { Role: MemberRole.Learner } or { Role: MemberRole.Voter, IsVoter: true };
     }
@@ -89,6 +90,8 @@ internal sealed class StateConfirmation(RaftReplica replica, ILogger logger)
         bool awaitsRepair = verdict.Comparison.Outcome == ComparisonOutcome.MinorityDiffers
             && verdict.Comparison.Differing.Contains(server.NodeId) && verdict.Majority is null;
         _attemptsLeft = awaitsRepair ? MaxAttempts : Math.Max(0, _attemptsLeft - 1);
+
+        // Cost is the longest time that a member took to compute its digest.
         TimeSpan pause = server.Options.ElectionTimeout + verdict.Cost;
         _nextAttemptAt = replica.Time.Milliseconds() + (long)pause.TotalMilliseconds;
     }

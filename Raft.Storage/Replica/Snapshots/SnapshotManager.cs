@@ -41,6 +41,8 @@ public sealed class SnapshotManager
     private long _startedAt;
     private string? _exportPath;
     private bool _toleratesAnyFailure;
+
+    // The cluster time and ReceivedCount at the moment of the capture.
     private long _capturedTime;
     private long _receivedBeforeCapture;
 
@@ -144,7 +146,10 @@ public sealed class SnapshotManager
     /// <exception cref="StorageException">There is none.</exception>
     public Stream OpenLatest() => Store.OpenRead();
 
-    /// <summary>Begins a snapshot if the log is too long or too slow to replay. Call it outside a step.</summary>
+    /// <summary>
+    /// Begins a snapshot if the log is too long or too slow to replay. Call it outside a step, that is, without the
+    /// consensus lock.
+    /// </summary>
     internal void TakeIfDue()
     {
         Affinity.Forbid(ThreadRole.Consensus);
@@ -154,11 +159,12 @@ public sealed class SnapshotManager
         SnapshotUrgency urgency = _schedule.GetUrgency();
         if (urgency == SnapshotUrgency.None || GetBlockedReason() is not null)
         {
+            // Cancel any earlier request for a turn, which would hold up the other members.
             _replica.Rotation.Withdraw();
             return;
         }
 
-        // An immediate snapshot requests its turn too, but does not wait for it.
+        // TryAcquire requests a turn, and returns whether this member has it. An immediate snapshot does not wait.
         bool isOwnTurn = _replica.Rotation.TryAcquire();
         if (isOwnTurn || urgency == SnapshotUrgency.Immediate)
             _ = BeginAttempt(keepsTail: true, isOptional: urgency == SnapshotUrgency.Optional);
@@ -199,6 +205,8 @@ public sealed class SnapshotManager
         if (Installer.IsInstalling || isStarting)
             return Loading;
 
+        // An operator can skip an entry, and a later entry records that. A snapshot between the two would hide the
+        // skip.
         if (_replica.Holds?.IsBeforeItsSkip(_loop.AppliedIndex) == true)
             return "an entry is being skipped";
 
@@ -264,6 +272,8 @@ public sealed class SnapshotManager
     private void WriteAndEnd(SnapshotCapture capture, EntryId last, bool keepsTail, Completion<string?> done)
     {
         string? failure;
+
+        // A concurrent capture can be written while the state changes. Any other occupies the apply loop meanwhile.
         if (!capture.IsConcurrent)
         {
             failure = Write(capture, last, keepsTail);
@@ -332,6 +342,7 @@ public sealed class SnapshotManager
 
     private void WriteExport(SnapshotCapture capture, EntryId last, string path)
     {
+        // The reserve is the disk space that writing must leave free; 0 turns that check off.
         using SnapshotStream export =
             new(Store, last, path, _replica.Files!.Directory, reserve: 0) { IsThrottled = true };
         capture.Write(export);
@@ -359,6 +370,7 @@ public sealed class SnapshotManager
         if (Store.IsLocalSnapshotObsolete)
             return;
 
+        // Compaction reads the time of the snapshot's last entry. The log returns this value if that entry is damaged.
         _replica.Files!.Log!.SnapshotTime = _capturedTime;
         _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index));
         Reported?.Invoke(server, id);

@@ -50,7 +50,7 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         ReadOnlyMemory<byte> payload, Command? known, scoped ReadOnlySpan<ArgRange> ranges, ref PreparedRequest request)
     {
         ReadOnlySpan<byte> bytes = payload.Span;
-        // Skip a header that only names the default user.
+        // Skip a header that only names the default user. Revision counts the changes of the ACL users.
         int headerLength = UserPayload.LengthIfDefault(bytes[0]);
         if (headerLength > 0 && _users.Revision == 0)
         {
@@ -156,6 +156,9 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
             return EntryPayload.TickBytes;
         }
 
+        // The "caller" header has the ACL rules that a script or SORT checks while it runs. The "user" header names the
+        // user whom the receiving node has checked. If users have changed since, Prepare may return that user for a
+        // second check, and replace the caller's rules with the current ones.
         ICaller? caller = envelope.HasCaller ? _callers.Parse(envelope.Caller) : null;
         request.User = envelope.HasUser ? rights.Prepare(envelope.User, ref caller) : null;
         if (envelope.HasUser)

@@ -46,6 +46,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     // A small value that is unpacked for a change leaves about this much garbage when it is packed again.
     private const int GarbagePerModifiedSlot = 1024;
 
+    // A record is identified by its address, a uint. Its header has the value's encoding (Kind, with details in Tag),
+    // and its size in Units of 8 bytes. A key that has no value yet has the kind None.
     private readonly RecordArena _records;
     private readonly OutOfLineValues _outOfLine = new();
 
@@ -80,6 +82,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>An estimate of the memory that <see cref="EndEntry"/> would free.</summary>
     public long GarbageBytes => _records.FreedBytes + ((long)_modifiedSlots.Count * GarbagePerModifiedSlot);
 
+    // The index that the next added key will get.
     private int NextIndex => Count;
 
     /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>
@@ -175,7 +178,8 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         }
 
         RedisValue value = ValueIn(entry.Record);
-        // A collection may outgrow its record, so it stays out of line until the log entry ends.
+        // A collection (Object is null for a string) may outgrow its record, so it gets a slot until the log entry
+        // ends. The slot begins with the record's sizes, so that MeasureModified adds just the difference.
         if (value.Object is not null)
         {
             long bytes = CountedSize.OfKey(_records.HeaderAt(entry.Record).NameLength, value.CountedBytes);
@@ -424,6 +428,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         MarkModified(entry.OutOfLineIndex);
     }
 
+    /// <summary>
+    /// Tries in turn: a short record, the old string's buffer or long record, a new long record, and a slot.
+    /// </summary>
     private void StoreString(ref KeyEntry entry, int index, PackedValue packed)
     {
         if (packed.FitsRecord && TrySetRecord(ref entry, packed))
@@ -517,6 +524,9 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         entry.Record = record;
     }
 
+    /// <summary>
+    /// Adds a slot. The key's name is either in the record, or in "name" if the record is NullAddress.
+    /// </summary>
     private int AddOutOfLine(in RedisValue value, uint record, byte[]? name, int index)
     {
         int slot = _outOfLine.Add();
@@ -541,6 +551,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
 
     private void MarkModified(int slot)
     {
+        // Skip an immediate repetition, unless the slot has been measured since and must be measured again.
         bool isAlreadyPending = _modifiedSlots.Count != _measuredCount && _modifiedSlots[^1] == slot;
         if (!isAlreadyPending)
             _modifiedSlots.Add(slot);
@@ -563,6 +574,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
         if (shrinks)
             item.Value.Object?.TrimExcess();
 
+        // The value stays in its slot. Copy the name there too, so that the former record can be freed.
         if (item.Name is null)
         {
             item.Name = _records.NameAt(item.Record).ToArray();

@@ -6,10 +6,11 @@ namespace Redis.Server.Modules.Backups;
 /// if they have a group in common, so a cluster keeps its backups when groups are added or removed.
 /// </summary>
 /// <remarks>
-/// Backups are read only on demand. One is <i>unreadable</i> if a read has failed, and <i>damaged</i> if the cause was
-/// its contents rather than the store. A damaged one that still has the marker of its upload is <i>unfinished</i>.
-/// A restore skips only those. Pruning is stricter, and counts only <i>complete</i> backups, which are known to have
-/// been written to their end.
+/// A backup's file name has its time and, except from old releases, the id of one of its groups (NamedGroup). The file
+/// is read on demand, by properties such as Summary, which has the manifest (Contents) and is null if reading fails. A
+/// backup is <i>unreadable</i> if a read has failed, and <i>damaged</i> if the cause was its contents rather than the
+/// store. A damaged one that still has the marker of its upload is <i>unfinished</i>. A restore skips only those.
+/// Pruning is stricter, and counts only <i>complete</i> backups, which are known to have been written to their end.
 /// </remarks>
 internal sealed class BackupCatalog
 {
@@ -152,7 +153,8 @@ internal sealed class BackupCatalog
                 continue;
             }
 
-            // A recent backup may only look damaged, because another process is still writing it.
+            // IsDamaged reads nothing, and reports what earlier reads, such as that of IsComplete, have found. A recent
+            // backup may only look damaged, because another process is still writing it.
             bool isDamagedForGood = backup.IsDamaged && !recent.Contains(backup);
             bool isSurplus = isOwn && kept.Count == keep;
             if (isSurplus || isDamagedForGood)
@@ -180,6 +182,7 @@ internal sealed class BackupCatalog
 
     private void PruneArchive(Cluster own, BackupContents newest, StoredBackup oldestKept, Action<string> output)
     {
+        // Positions has the log position of each group's snapshot, and is null if the backup is unreadable.
         if (Archive.IsEmpty || oldestKept.Positions is not { } positions)
             return;
 
@@ -238,8 +241,9 @@ internal sealed class BackupCatalog
     }
 
     /// <summary>
-    /// Assign reads only the newest manifest for each group id in a file name. If the group in the older names was
-    /// removed, one cluster looks like two. The oldest manifest of the newer one may still list that group.
+    /// Assign skips most manifests, so one cluster can look like two. Suppose that its backups were named after group
+    /// A, and later after B, and that A has been removed. The newest backup of each name may then list just that group,
+    /// while the oldest one named after B still lists both.
     /// </summary>
     private void MergeByOldestManifests()
     {

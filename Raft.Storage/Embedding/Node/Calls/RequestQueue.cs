@@ -129,8 +129,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             request.HasToken = token is { } given && given != TokenEntry.NoToken;
             task = request.Task;
 
-            // Reset lets the request be answered again, so it must follow the setup. The apply loop may still refer to
-            // a pooled request from its previous call, and when that loop stops, it answers all that it refers to.
+            // Reset sets the verdict back to Pending, and must come last. The apply loop may still refer to a pooled
+            // request from its previous call. If that loop stops now, it must not answer a half-initialized request.
             request.Reset();
             submitsNow = Add(request, cancellation);
         }
@@ -193,6 +193,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         {
             request.Entry = default;
             request.Buffer = null;
+
+            // A request that a cancellation callback may still touch is not reused.
             if (Unlink(request))
                 ReturnToPool(request);
         }
@@ -216,6 +218,8 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         {
             // A read changes nothing, so only a proposal counts as having an unknown outcome.
             bool isUnknown = request is { Verdict: Verdict.Unknown, IsRead: false };
+
+            // This lasts across retries: even if the last attempt is refused, an earlier one may have been applied.
             request.MayBeApplied |= isUnknown;
 
             // A refused proposal is not retried, because later ones have overtaken it. A proposal with an unknown
@@ -357,6 +361,7 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
         Affinity.Require(ThreadRole.Consensus);
         lock (_lock)
         {
+            // A submission without new requests, as by the retry timer, says nothing about concurrent callers.
             if (_batchLength > 0)
             {
                 _wasConcurrent = _batchLength > 1;

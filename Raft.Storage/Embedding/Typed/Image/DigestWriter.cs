@@ -31,7 +31,8 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
     private readonly HashSet<object> _enclosing = new(ReferenceEqualityComparer.Instance);
     private long _limit = limit;
 
-    // The objects that have been summarized, and may still need their own rows. Null while a tree is written.
+    // The objects that have been summarized, and may still need their own rows. It also selects the mode: a writer that
+    // is created with a queue writes rows, and one with null writes a tree.
     private Queue<object>? _awaitingRow;
 
     // Whether OnSerializing and OnSerialized run around each object, as they do when it is stored.
@@ -133,11 +134,13 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
             throw new SerializationException("The state is too large for a digest.");
     }
 
+    // A member that is declared as a scalar, or has a converter, is written that way. Otherwise the runtime type
+    // decides.
     private Shape ShapeOf(object value, Place? place) =>
         place?.Shape is ScalarShape or ConvertedShape ? place.Shape : catalog.Of(value.GetType());
 
-    // Only the program's own mutable classes get a row. Those of packages, the framework, the compiler and F# may be
-    // written by their content, and so are part of their holder's row.
+    // Only the application's own mutable classes get a row. Those of third-party packages (IsForeign), of .NET and of
+    // F#, and the compiler's collections, may be written by their content. They are part of their holder's row.
     private static bool HasRow(object value, Shape shape) =>
         shape is ObjectShape { Type.IsValueType: false, IsDeeplyImmutable: false, Package: not { IsForeign: true } }
         && !shape.Type.IsFramework() && !(shape.Type.IsGenerated() && value is IEnumerable)
@@ -171,6 +174,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
     private static bool IsImmutableMember(Slot slot, object? part) =>
         slot.Shape is ScalarShape || (part is not null && slot.Type.IsSealed && slot.Shape.IsDeeplyImmutable);
 
+    // Writes an object or a collection in full, as a JSON array around its content.
     private void WriteComposite(object value, Shape shape)
     {
         json.WriteStartArray();
@@ -210,7 +214,8 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
         }
         else if (isFromPackage && !shape.IsDeeplyImmutable)
         {
-            // The class comes from a package. Its private fields may be caches, which the program cannot mark.
+            // The class comes from a package. Its private fields may be caches that differ between nodes, and the
+            // application cannot exclude them with an attribute. So its ordinary JSON is used.
             JsonSerializer.Serialize(json, value, catalog.Json.GetTypeInfo(shape.Type));
         }
         else
@@ -223,6 +228,7 @@ internal sealed class DigestWriter(ShapeCatalog catalog, Utf8JsonWriter json, lo
     private static bool IsBuiltInGeneric(Shape shape) => shape is ObjectShape && shape.Type.IsGenericType
         && (shape.Type.IsFramework() || shape.Type.IsGenerated() || shape.Type.Namespace == FSharpShape.Namespace);
 
+    // A LinkedListNode counts by its value (the field "item"), without its list and its neighbors.
     private static bool IsLinkOfListNode(ObjectShape shape, Slot slot) =>
         shape.Type.Is(typeof(LinkedListNode<>)) && slot.Name != ".item";
 

@@ -22,8 +22,9 @@ internal sealed record EnumMember(string Name, string Note, object Value)
 }
 
 /// <summary>
-/// A value that is one JSON token, and is restored bit for bit. A token that the type cannot hold exactly is an error,
-/// so a field may change its type between builds only if its values fit.
+/// Serializes a scalar, such as a number, string, time or enum, so that it is restored bit for bit. A JSON value that
+/// the type cannot hold exactly is an error, so a field may change its type between builds of the application ("the
+/// program") only if its values fit.
 /// </summary>
 /// <remarks>
 /// An enum is stored by name. The writer adds "notes" to the data (<see cref="ImageNotes"/>), with the numbers that the
@@ -76,7 +77,10 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     /// <summary>For an enum, the text that is written.</summary>
     public Func<object, string>? EnumText { get; private init; }
 
-    /// <summary>For an enum, the text that release 0.5.0 writes, which may name a combination or an alias.</summary>
+    /// <summary>
+    /// For an enum, the text that release 0.5.0 of this library writes, and compares with its own. It comes from
+    /// ToString, and so may be "All" where EnumText gives "Read, Write".
+    /// </summary>
     public Func<object, string>? EarlierText { get; private init; }
 
     /// <summary>For an enum of the program without flags, the members that share their value with another.</summary>
@@ -100,8 +104,8 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
     /// <summary>
     /// Handles a stored alias whose number this build has changed. If Latest = V2 has become Latest = V3, a stored
-    /// "Latest" yields "V2". Returns null for other names. Metadata does not show which of two names is the alias, so a
-    /// writer notes both.
+    /// "Latest" yields "V2", which still has the stored number. Returns null for other names. Reflection does not show
+    /// which of two names is the alias, so a writer notes the numbers of both.
     /// </summary>
     public string? FindOriginal(string name, JsonElement? notes) =>
         Array.Find(Aliases, one => one.Name == name) is { } alias
@@ -131,17 +135,20 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
         }
         else if (Type == typeof(string) && IsUri(stored))
         {
+            // The member was a Uri, of which the text is kept.
             stored[0].WriteTo(json);
         }
         else if (isFloatOrDouble && $"{stored}".Split(BitsPrefix) is ["", { } bits]
             && bits.Length == HexDigitsOfOtherWidth())
         {
-            // An infinity or a NaN of the other width, stored as two hex digits for each byte.
+            // The member has changed between float and double, and holds an infinity or a NaN. Those are stored as
+            // "bits:" and two hex digits for each byte.
             Write(json, FromBitsOfOtherWidth(bits));
         }
         else if (stored.ValueKind == JsonValueKind.String && stored.GetString() is { } text
             && (RespellTime(text) ?? FindOriginal(text, notes)) is { } respelled)
         {
+            // The member had another type of time, or holds an enum's alias that has been redefined.
             json.WriteStringValue(respelled);
         }
         else
@@ -191,6 +198,8 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
                 storedNames[member.Name] = name;
 
             ulong bits = BitsOf(member.GetValue(null)!);
+
+            // Combinations of flags, such as All, are left out. Among members with one value, the first wins.
             if (!isFlags || BitOperations.PopCount(bits) <= 1)
                 namesByBits.TryAdd(bits, Rename(member.Name, storedNames));
 
@@ -232,6 +241,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
 
         static ulong LowestBit(ulong flags) => flags & ~(flags - 1);
 
+        // A boxed enum can be unboxed as its underlying type. ToInt64 would overflow for a large ulong.
         static ulong BitsOf(object value) => unchecked(Type.GetTypeCode(value.GetType()) switch
         {
             TypeCode.Int32 => (uint)(int)value,
@@ -239,11 +249,14 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
             _ => (ulong)Convert.ToInt64(value, Invariant),
         });
 
+        // Translates one name, or each name in a list such as "Read, Write".
         static string Rename(string flags, Dictionary<string, string> names) => names.Count == 0 ? flags
             : string.Join(", ", flags.Split(", ").Select(flag => names.GetValueOrDefault(flag, flag)));
     }
 
-    /// <summary>JSON has no strings with half a surrogate pair. Those are written as arrays of code units.</summary>
+    /// <summary>
+    /// JSON has no strings with half a surrogate pair. Such a text is written as ["utf-16", its bytes in Base64].
+    /// </summary>
     private static void WriteText(Utf8JsonWriter json, ReadOnlySpan<char> text)
     {
         // Skip all valid characters. Anything that remains begins with half a pair.
@@ -307,6 +320,7 @@ internal sealed class ScalarShape(Type type, Action<Utf8JsonWriter, object> writ
     private static bool EndsWithOffset(ReadOnlySpan<byte> time) =>
         time is [.., (byte)'Z'] or [.., (byte)'+' or (byte)'-', _, _, (byte)':', _, _];
 
+    // Text, Number and Fraction each create a type's writer and reader for the BuiltIn table.
     private static (Action<Utf8JsonWriter, object>, Reading) Text<T>(string format, Func<string, T> parse)
         where T : IFormattable => (
             (json, value) => json.WriteStringValue(((T)value).ToString(format, Invariant)),

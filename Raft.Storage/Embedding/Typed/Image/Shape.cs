@@ -17,10 +17,13 @@ internal abstract class Shape(Type type)
 
     public Type Type { get; } = type;
 
-    /// <summary>The instances that static fields hold; null if there are none.</summary>
+    /// <summary>The instances in static fields, which an image can refer to by name; null if there are none.</summary>
     public StaticInstances? Statics { get; set; }
 
-    /// <summary>Whether the program has another class with this name; null until a writer needs to know.</summary>
+    /// <summary>
+    /// Whether the program has another class with this short name, which a reader could mistake for this one. The
+    /// writer caches the answer here; null until then.
+    /// </summary>
     public bool? HasNamesake { get; set; }
 
     /// <summary>Whether a value can change, apart from the objects that it refers to.</summary>
@@ -37,7 +40,8 @@ internal abstract class Shape(Type type)
 
     private bool IsImmutableWithin(HashSet<Shape> enclosing)
     {
-        // The depth limit stops the recursion for generic types that expand forever.
+        // "enclosing" has the shapes on the path to this one. A type that contains itself may form cycles, and so does
+        // not qualify. The depth limit stops the recursion for generic types that expand forever.
         if (IsMutable || enclosing.Count > MaxDepth || !enclosing.Add(this))
             return false;
 
@@ -126,7 +130,8 @@ internal sealed class ConvertedShape(ShapeCatalog catalog, Type type, JsonTypeIn
             return read;
 
         // The first property decides. The data predates the converter if that property is a marker of the image format
-        // or a field of the class, and the converter does not write it for the value that it has just read.
+        // or a field of the class, and the converter does not write it for the value that it has just read. For
+        // example, {"Cents":5} is refused if Cents is a field, and the converter writes the result as {"amount":0}.
         ReadOnlySpan<byte> start = value[..(value.IndexOf((byte)':') + 1)];
         string name = Encoding.UTF8.GetString(start).Trim('{', '"', ':');
         if (IsMarkerOrField(name)
@@ -154,14 +159,17 @@ internal sealed class PartsShape(Type type, Place[] parts, Func<object, object?[
 
     public bool CanChange { get; init; }
 
-    /// <summary>Tests whether a value has no parts yet, like a Lazy that has not run.</summary>
+    /// <summary>
+    /// Set for a Lazy. It tests whether the value has not run yet, and so holds code instead of parts.
+    /// </summary>
     public Func<object, bool>? IsCode { get; init; }
 
     /// <summary>Whether a value is written as one string, without an array around it.</summary>
     public bool IsText => parts is [{ } only] && only.Type == typeof(string);
 
     /// <summary>
-    /// Whether Join parses text. A class may reject text that it has printed, so a writer tests Join.
+    /// Whether Join is taken to parse text, as for a Uri. A class may reject text that it has printed, so a writer
+    /// tests Join.
     /// </summary>
     public bool IsParsed { get; } = !type.IsGenericType && Array.Exists(parts, part => part.Type == typeof(string));
 

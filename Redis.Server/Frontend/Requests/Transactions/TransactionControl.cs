@@ -76,6 +76,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         else
         {
             // The remaining command is WATCH.
+            // It counts as failed from OnWatchSent until its read has succeeded.
             WatchSet watches = client.Requests.Watches ??= new WatchSet();
             watches.OnWatchSent();
             pipeline.Stage(RequestKind.Read, command, frame);
@@ -115,7 +116,10 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         CloseTransaction();
     }
 
-    /// <summary>The error of a command that is out of place, and so changes nothing; otherwise null.</summary>
+    /// <summary>
+    /// The error of a command that is out of place, and so changes nothing; otherwise null. IsCrossShard means that
+    /// this WATCH or EXEC goes to another shard group than the keys that are already watched.
+    /// </summary>
     private byte[]? ErrorIfMisplaced(Command command, bool isInMulti) => (command.Name, isInMulti) switch
     {
         ("multi", true) => Nested,
@@ -156,6 +160,8 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         }
         else if (OnceRules.RefusalOfExec(queue) is { } refusal)
         {
+            // All nodes store the reply for an idempotency token, but a queued command's reply would differ between
+            // them.
             RefuseExec(refusal);
         }
         else if (pipeline.IsCrossShard)
@@ -174,6 +180,7 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         CloseTransaction();
     }
 
+    // Finding the keys of the conditions checks their syntax. The keys themselves are discarded.
     private static bool AreConditionsWellFormed(CommandArgs args) => ExecConditions.TryFindKeys(args, []);
 
     private void StageQueuedCommands(TransactionQueue queue, ReadOnlyMemory<byte> conditions)
@@ -193,11 +200,15 @@ internal sealed class TransactionControl(PipelineContext node, ClientConnection 
         if (queue.HasScript || (queue.HasIdempotencyToken && queue.MayAddData))
             payload = LimitsPayload.Wrap(node.Capacity.ScriptLimits, payload);
 
+        // Local commands, such as AUTH, run on this node alone, from their unredacted frames. InFlight lets CLIENT LIST
+        // show the transaction until its reply.
         client.Requests.OriginalCommands = queue.HasLocal ? [.. queue.Frames] : null;
         queue.InFlight = (queue.Frames.Count, queue.Bytes);
         RequestKind kind = queue.HasWrite ? RequestKind.Write : RequestKind.Read;
         ClientRequest exec = pipeline.StageEndOfWatch(kind, command: null, payload);
         exec.HasToken = queue.HasIdempotencyToken;
+
+        // In an outage, EXEC is treated like the queued command that is most costly to abandon (Policy).
         exec.Classify(queue.Policy, getsNoError: true); // an outage closes the connection instead
         pipeline.DrainAfterThis(); // a queued HELLO or AUTH may change what follows
     }

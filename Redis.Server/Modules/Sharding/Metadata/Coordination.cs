@@ -106,6 +106,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         string group = reader.Text();
         switch (action)
         {
+            // The entry has the position of the losing side. The new branch may overwrite all of that side's history.
             case ShardAction.Supersede when !state.IsCatchingUp && IsOrdered:
                 _ownId = group;
                 MayBeStale = false;
@@ -116,6 +117,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return state.SharedItems.Merge(reader.Items());
             case ShardAction.Gossip:
                 return IsOrdered ? "ERR a coordinator orders such changes: upgrade the sending group" : Outdated;
+            // Releases 0.3.0 to 0.5.0 wrote this entry.
             case ShardAction.BeginGossip when !IsOrdered:
                 IsGossiping = true;
                 return "";
@@ -123,6 +125,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return ApplySync(
                     basis: reader.Position(), next: reader.Position(), items: reader.Items(), isAwaited: reader.Flag(),
                     listsTombstones: !reader.IsAtEnd && reader.Flag());
+            // Adds a joining group's items (users, libraries and scripts) to those of the coordinator.
             case ShardAction.Merge when _position.Owner == state.Table!.Own.Id:
                 return state.SharedItems.MergeAndOrder(reader.Items());
             case ShardAction.CaughtUp:
@@ -130,6 +133,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
                 return "";
             case ShardAction.TakeOver:
                 return ApplyTakeOver(group, ref reader);
+            // Advance raises the version, so that the other groups learn of the new coordinator through a Sync.
             case ShardAction.HandOver
                 when _position.Owner == state.Table!.Own.Id && state.Table.Find(group) is not null:
                 _position = _position with { Coordinator = group };
@@ -146,8 +150,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// </summary>
     public ShardWriter SyncFor(GroupDigest theirs)
     {
-        // If the lagging group is the coordinator, its disks must have been rolled back. It may have reused version
-        // numbers since then, so send it all items instead of a delta. The same holds for a group that is far behind.
+        // Version 0 selects all items, which a group in another epoch gets. Within this epoch, two cases need them too.
+        // If the lagging group is the coordinator, its disks must have been rolled back, and it may have reused version
+        // numbers since. And before OldestBasis, a delta could lack deletions whose records have been dropped.
         MetadataPosition basis = theirs.Position!;
         bool needsAllItems = basis.IsSameEpoch(_position)
             && (basis.Coordinator == theirs.Group || basis.Version < state.SharedItems.OldestBasis);
@@ -189,7 +194,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         }
         else if (before is not { Groups.Count: > 1 } && !IsOrdered)
         {
-            // The group is linked to others for the first time. Without slots, its items lose all conflicts (time 0).
+            // The group is linked to others for the first time. RecordAll gives its items a timestamp, and the later
+            // one wins when items are merged. A group that serves no slots uses 0, and so loses all conflicts.
             IsGossiping = context.Version < GroupVersion.OrderedMetadata;
             state.SharedItems.RecordAll(next.Own.ServesSlots ? context.Now : 0);
         }
@@ -214,6 +220,7 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         }
     }
 
+    /// <summary>Without the field, a snapshot that lists other groups dates from the time of gossip.</summary>
     public void Restore(RdbExtras extras)
     {
         _position = MetadataPosition.None;
@@ -237,12 +244,15 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     {
         bool mayLackChanges = MayBeStale || (!isRemote && MayHaveMissedChanges(before));
         bool splits = before.Groups.Any(group => group != before.Own && IsSplitOff(group, next, mayLackChanges));
+
+        // A later split does not clear WhileStale, because the changes that were missed at the first may still be
+        // missing.
         if (splits && _split != Split.WhileStale)
             _split = mayLackChanges ? Split.WhileStale : Split.WhileCurrent;
 
-        // A coordinator branches at once, because it now acknowledges the changes that were waiting for the removed
-        // group. Any other group branches only at its first change, so that it can rejoin without a conflict if it
-        // makes none.
+        // A coordinator that has all changes branches at once, because it now acknowledges those that were waiting for
+        // the removed group. Any other group defers its branch, so that it can rejoin without a conflict if it makes no
+        // change.
         if (_position.Owner == _ownId)
         {
             if (splits && !mayLackChanges)
@@ -290,8 +300,9 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     }
 
     /// <summary>
-    /// Applies another group's SyncFor. This group is awaited if it has slots in the sender's table. Tombstones are the
-    /// records of deleted items.
+    /// Applies another group's SyncFor, which leads from the position "basis" to "next". This group is awaited if it
+    /// has slots in the sender's table. Tombstones are the records of deleted items. With listsTombstones, the entry
+    /// has all that the sender keeps, and this group drops the others.
     /// </summary>
     private string ApplySync(
         MetadataPosition basis, MetadataPosition next, List<SharedItem> items, bool isAwaited, bool listsTombstones)
@@ -324,6 +335,8 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
         // acknowledge any change. The new branch may then overwrite even the changes that the old branch makes later.
         // A group without a table is alone, and all its slots are stable.
         bool blocksOldBranch = _split != Split.WhileStale && !MayBeStale && state.Table?.Own.HasStableSlots != false;
+
+        // History lists this position and those that it has superseded itself.
         MetadataPosition[] superseded = [.. Position.History(includesLater: blocksOldBranch).Union(alsoSuperseded)];
         BeginEpoch(_ownId, highestKnownEpoch: 0);
         _position = _position with { Branch = EntryName(_ownId), Superseded = superseded };
@@ -333,6 +346,10 @@ internal sealed class Coordination(CommandContext context, ShardState state) : I
     /// <summary>Names a lineage or branch after the entry that is being applied.</summary>
     private string EntryName(string ownId) => $"{ownId}:{context.Step.Entry.Index}";
 
+    /// <summary>
+    /// Begins an epoch above both this group's and highestKnownEpoch, which is the highest that other groups have
+    /// reported, or 0. The Author breaks the tie if two groups begin the same epoch.
+    /// </summary>
     private void BeginEpoch(string ownId, long highestKnownEpoch)
     {
         // The first epoch has no coordinator until every group's items are merged. Otherwise a gossiped change and a

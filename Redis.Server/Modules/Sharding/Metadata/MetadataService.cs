@@ -11,8 +11,9 @@ namespace Redis.Server.Modules.Sharding;
 /// only, except where documented otherwise.
 /// </summary>
 /// <remarks>
-/// A messenger is fresh if its digest was requested after the last Refresh. It is exempt if its group is unreachable
-/// and has no slots, so that a change need not wait for it.
+/// A messenger is fresh if its digest was requested after the last Refresh. Its Failure is empty unless its connection
+/// has failed. It is exempt if it has failed and its group has no slots, so that a change need not wait for it. A group
+/// "has" slots (Ranges) even while it imports them, but "serves" them only afterwards.
 /// <para>
 /// One group, the coordinator, orders all changes. A position is a point in their history. Its Owner is the
 /// coordinator, or the group that is about to become it. Its epoch rises at each takeover, like a Raft
@@ -83,6 +84,8 @@ internal sealed class MetadataService : IDisposable
     {
         Affinity.Require(ThreadRole.Apply);
         UpdateMessengers();
+
+        // These are the pub/sub messages that are retained for the other groups.
         _state.Messages.Trim(_node.ApplyLoop.ClusterTime);
         _waiters.RemoveAll(waiter => waiter.TryComplete());
 
@@ -91,6 +94,8 @@ internal sealed class MetadataService : IDisposable
             Array.ForEach(_messengers, messenger => messenger.Refresh());
 
         _status = (_state.Fence, Coordination.MayBeStale, Coordination.IsCoordinator);
+
+        // A follower has no messengers, and so proposes nothing.
         if (_messengers.Length > 0 && _proposal.IsCompleted && NextEntry(_state.Table!) is { } entry)
             _proposal = _proposals.RunAsync(entry, _ => _node.ApplyLoop.Post(Reconcile));
     }
@@ -139,11 +144,13 @@ internal sealed class MetadataService : IDisposable
         bool wasSplitAtStart = Coordination.NeedsBranch;
         return WaitAsync(Timeout, () =>
         {
+            // NeedsBranch is set from a split until the new branch begins.
             if (!_node.Group.IsUpToDateLeader || (Coordination.NeedsBranch && !wasSplitAtStart))
                 return "the others (the leader or the groups have changed)";
 
-            // A coordinator may have been chosen only after the change was made. In that case, if this group serves
-            // slots, the change was merged into the coordinator's history. Then wait for the current position instead.
+            // A position from before the first epoch cannot be compared with later ones. If that epoch has begun during
+            // the wait and this group serves slots (all of them, without a table), the change was merged into the
+            // coordinator's history. Then wait for the current position instead.
             if (!position.IsOrdered && Coordination.IsOrdered && _state.Table?.Own.ServesSlots != false)
                 position = Coordination.Position;
 
@@ -181,7 +188,8 @@ internal sealed class MetadataService : IDisposable
     /// </summary>
     private ShardWriter? NextEntry(ShardTable table)
     {
-        // Other groups redirect clients to the first node of this list.
+        // Record this group's members in the table if they have changed, or have no version yet. The leader comes
+        // first, because other groups redirect clients to the first node.
         List<ShardNode> nodes = _node.Group.Members.Nodes;
         bool publishesNodes = _node.Options.Sharding is { IsEnabled: true, IsExternal: false } && nodes.Count > 0;
         if (publishesNodes
@@ -237,6 +245,7 @@ internal sealed class MetadataService : IDisposable
     /// </summary>
     private ShardWriter? HandOverIfDue(ShardTable table, MetadataPosition own)
     {
+        // The first epoch begins with an Owner, which is this group here, but with an empty Coordinator.
         if (own.Coordinator.Length == 0)
             return _messengers.All(peer => peer.HasReached(own) || peer.IsExempt) ? HandOverTo(table.Own.Id) : null;
         if (table.Own.ServesSlots)
@@ -278,6 +287,7 @@ internal sealed class MetadataService : IDisposable
 
         bool AllowsTakeOver(GroupMessenger peer)
         {
+            // The position is unknown if the group has not answered, has refused a digest, or runs release 0.2.0.
             if (peer.Digest is not { Position: { } theirs } digest)
                 return peer.IsExempt;
 
@@ -301,10 +311,13 @@ internal sealed class MetadataService : IDisposable
             if (peer.Digest is not { } theirs)
                 return peer.IsExempt && _messengers.Any(other => HasRemoved(other.Digest, peer.Group));
 
+            // Nodes has a key for each group in their table.
             bool knowsThisGroup = theirs.Nodes.ContainsKey(table.Own.Id);
             if (!knowsThisGroup)
                 return false;
 
+            // Positions have diverged if they are on different branches, and neither may overwrite the other. IsBehind
+            // compares timestamps, for a group that still gossips (see HasJoined).
             bool lacksChanges = theirs.Position?.IsAfter(Coordination.Position) == true
                 || Coordination.Position.HasDivergedFrom(theirs.Position)
                 || _state.SharedItems.IsBehind(theirs);
@@ -332,6 +345,8 @@ internal sealed class MetadataService : IDisposable
         if (_state.Table is not { } table)
             return null;
 
+        // Another group's list counts if that group has a later table. Otherwise it counts for the groups that this
+        // table lacks, unless its source is exempt. An empty list is parsed as one empty id.
         IEnumerable<string> groups =
             from source in _messengers
             from id in source.Digest?.GroupsWithSlots ?? []
@@ -350,6 +365,8 @@ internal sealed class MetadataService : IDisposable
     /// </summary>
     private bool HasJoined(ShardTable table)
     {
+        // Gossip is the protocol of release 0.2.0, in which the later timestamp wins. It has no coordinator to confirm
+        // the join.
         if (Coordination.IsGossiping)
             return _messengers.All(peer => peer.IsExempt || peer.Digest is { IsGossiping: true });
         return IsUndisputedCoordinator() || _messengers.Any(ConfirmsAsCoordinator);
@@ -380,6 +397,8 @@ internal sealed class MetadataService : IDisposable
             RespReply reply = await _node.NodeClient.CallAsync(leader, request, timeout.Token).ConfigureAwait(false);
             if (reply.IsError)
                 throw new IOException(reply.Text);
+
+            // The reply lists the groups that have not reached the position.
             if (reply.Text.Length > 0)
                 return reply.Text;
             return null;

@@ -22,6 +22,8 @@ internal sealed class ProxyLink : IPeerReceiver
     private readonly List<ProxiedRequest> _sending = [];
 
     // When a client leaves, its session is removed from _byClient at once, and from _byId after its last reply.
+    // A client is identified by its RequestQueue. A session's Calls are its unanswered requests, oldest first. Each has
+    // a SessionNumber, which its reply repeats, and a QueueNumber, by which Work.Resolve hands the reply to the client.
     private readonly Dictionary<RequestQueue, ProxySession> _byClient = [];
     private readonly Dictionary<long, ProxySession> _byId = [];
     private bool _isBroken;
@@ -72,6 +74,8 @@ internal sealed class ProxyLink : IPeerReceiver
             _sending.Clear();
             foreach (ref readonly ProxyCandidate candidate in candidates)
             {
+                // WatchesOfExec is set for an EXEC after WATCH, and WatchesToExtend for a WATCH. The other group
+                // watches the keys on behalf of this session.
                 if (candidate.WatchesOfExec is { } watched && !EndWatchAndVerify(session, watched))
                 {
                     _counters.OnReplied();
@@ -92,6 +96,7 @@ internal sealed class ProxyLink : IPeerReceiver
 
             if (_sending.Count > 0)
             {
+                // A login is sent once in a session, and again if it or its permissions change.
                 if (queue.Client.Login is { } login && session.TryRecordNewLogin(login))
                     ProxyCodec.WriteLogin(_output, session.Id, login.Describe());
 
@@ -101,8 +106,9 @@ internal sealed class ProxyLink : IPeerReceiver
     }
 
     /// <summary>
-    /// Tells the other group that a client has disconnected, or that CLIENT UNBLOCK was called for it. Returns whether
-    /// the client's oldest request on this link is a blocking command.
+    /// Tells the other group that a client's input has ended (the note End, which ends the session), or that CLIENT
+    /// UNBLOCK was called for it. Returns true if the note was sent and the client's oldest request on this link is a
+    /// blocking command.
     /// </summary>
     public bool Notify(RequestQueue queue, ProxyNote note)
     {
@@ -112,8 +118,9 @@ internal sealed class ProxyLink : IPeerReceiver
             if (!_byClient.TryGetValue(queue, out ProxySession? session))
                 return false;
 
-            // A client that has only closed its sending side keeps its session, and with it its watched keys and the
-            // order of its requests, until a request may block or the connection ends.
+            // A client that has closed just its sending side may have more requests in its input buffer
+            // (MayBeginRequest). They need the session for its watched keys and their order, so End is skipped, and
+            // callers repeat it after each later Send. But a blocking command must not wait for such a client.
             if (note == ProxyNote.End && queue.Lifecycle.MayBeginRequest
                 && !session.Calls.Any(static one => one.MayBlock))
             {
@@ -148,10 +155,13 @@ internal sealed class ProxyLink : IPeerReceiver
         ProxySession[] timedOut;
         lock (_lock)
         {
+            // A session is overdue if its oldest request has exceeded the limit. The link is silent if, in addition, no
+            // session has had a reply for that long.
             ProxySession[] overdue = [.. _byId.Values.Where(session => IsOverdue(session, now, limit))];
             isSilent = overdue.Length > 0 && _lastReplyAt < now - limit.TotalMilliseconds;
 
-            // The outage rules let some requests wait beyond the limit.
+            // An overdue session times out, unless OutageRules lets one of its requests, such as a pop, wait longer.
+            // The abandonment tells the other group that the session has timed out.
             timedOut = Array.FindAll(overdue, session => !session.WaitsPastTimeout(limit, _lastReplyAt));
             foreach (ProxySession session in timedOut)
             {
@@ -198,6 +208,8 @@ internal sealed class ProxyLink : IPeerReceiver
             throw new FormatException($"A frame of kind {(byte)kind} from the leader on a proxy connection.");
 
         (long id, long number, ReadOnlyMemory<byte> reply) = ProxyCodec.ReadReply(frame);
+
+        // A refusal is an error such as MOVED or LOADING. It may make the owner use another node for later requests.
         Refusal? refusal = Refusal.Parse(reply.Span);
         _owner.OnReply(this, refusal);
         lock (_lock)
@@ -217,6 +229,8 @@ internal sealed class ProxyLink : IPeerReceiver
             _counters.OnReplied();
             _applyLoop.Add(
                 Work.Resolve(session.Queue, call.QueueNumber, scratch.MayKeepFrame ? reply : reply.ToArray()));
+
+            // WholeNode marks a refusal that may apply to later requests too, whatever their keys.
             session.IsRefused |= refusal?.Has(RefusalTraits.WholeNode) == true;
             ForgetIfDone(session);
         }
@@ -267,6 +281,8 @@ internal sealed class ProxyLink : IPeerReceiver
         if (!isRetired)
             return false;
 
+        // Within the grace period, any unanswered request keeps the link open. Afterwards, it takes one that may wait
+        // beyond its timeout.
         bool isGraceOver = now > _closeAt;
         return isGraceOver
             ? !_byId.Values.Any(session => session.WaitsPastTimeout(limit, _lastReplyAt))
@@ -291,7 +307,9 @@ internal sealed class ProxyLink : IPeerReceiver
         {
             _isBroken = true;
 
-            // No request can have run if nothing was ever sent, or if the other node has refused the handshake.
+            // TryAbandon succeeds if nothing was sent yet, and prevents later sends. Then no request has run, so
+            // all get NotRelayed (NOTLEADER) instead of NoReply (TIMEOUT). That includes a refused handshake
+            // (WasRefused), because sending begins after the handshake.
             bool hasSentNothing = _transport.TryAbandon();
             bool isInDoubt = !_transport.WasRefused && !hasSentNothing;
             Refusal refusal = hasSentNothing ? Refusal.NotRelayed : Refusal.NoReply;

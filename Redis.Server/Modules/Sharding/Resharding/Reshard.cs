@@ -182,8 +182,9 @@ internal sealed class Reshard
     }
 
     /// <summary>
-    /// Moves a batch of slots. The target group always gets the new table first, so that it accepts the clients that
-    /// the source redirects to it.
+    /// Moves a batch of slots. In the plan, Begin marks them as migrating, and End assigns them to the target. Slots
+    /// without an owner (NoGroup) skip the migration. The target group always gets the new table first, so that it
+    /// accepts the clients that the source redirects to it.
     /// </summary>
     private void Move(SlotBatch batch)
     {
@@ -295,6 +296,8 @@ internal sealed class Reshard
                 if (reply.Text == KeyMigration.BusyError)
                     lastProgress = start;
 
+                // UnfinishedMoveError means that a group was restored during the move, which needs --back and not a
+                // retry.
                 if (reply.Text == ShardState.UnfinishedMoveError
                     || Platform.ElapsedSince(lastProgress) > StallTimeout)
                 {
@@ -306,6 +309,7 @@ internal sealed class Reshard
                 continue;
             }
 
+            // Each call moves some keys and replies with their number, which is 0 once none is left.
             int moved = int.Parse(reply.Text, CultureInfo.InvariantCulture);
             if (moved == 0)
                 return;
