@@ -10,6 +10,11 @@ namespace Raft.Core;
 /// FollowerCommit). Suppose that the commit index is 5, and 7 was announced. A follower's client may have seen 7, so a
 /// new read gets the read index 7. If replies to a later round show that no follower was beyond 5, the index is
 /// "lowered" to 5, and the read need not wait for 6 and 7.
+/// <para>
+/// A batch of reads arrives through Register or Receive, and normally gets its round in JoinRound. Once a majority has
+/// answered that round (ConfirmedRound), AnswerFollowers sends a follower its read index. Release lets local reads run
+/// when the last entry given to the state machine (Delivered) has also reached their index.
+/// </para>
 /// </remarks>
 internal sealed class LeaderReads(RaftState state)
 {
@@ -117,7 +122,7 @@ internal sealed class LeaderReads(RaftState state)
             if (wasLowered)
             {
                 state.Callbacks.Send(batch.NodeId, new ReadIndexReply(state.Term, batch.ReadId, state.Committed));
-                state.Leadership!.Find(batch.NodeId)?.AwaitsCommitIndex = true;
+                state.Leadership!.Find(batch.NodeId)?.AwaitsCommitIndex = true; // send it before the next heartbeat
             }
         }
     }

@@ -47,7 +47,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     /// <summary>Does the slow parts outside the lock: encodes watched keys, and copies a large payload.</summary>
     private void PrepareWrite(RequestQueue queue, ClientRequest write)
     {
-        // The header of a pop also tells the other nodes the RESP version of its reply.
+        // A pop's reply is the only copy of the removed data, so its header tells the other nodes in which RESP version
+        // to keep that reply.
         if (write.ReplyHoldsRemovedData)
             write.Header = queue.HeaderOfPop(write.Header, group.AppliedVersion);
 
@@ -146,27 +147,33 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
     private bool MayForward(RequestQueue queue, RaftServer server)
     {
-        // A request may have been admitted just before this node began to load a snapshot. It is still forwarded, like
-        // the client's earlier requests, instead of being refused with LOADING.
+        // While this node loads a snapshot, the pause holds new requests back. One that was admitted just before is
+        // still forwarded, like the client's earlier requests, instead of being refused with LOADING. Held is set if
+        // the node is stuck at an entry that it cannot apply.
         bool isUpOrPaused = nodeStatus.State == NodeState.Up
             || (nodeStatus is { HasStarted: true, Held: null } && pause.IsActive);
         if (!isUpOrPaused)
             return false;
+
+        // ExpectsLeader means that a leader was reachable within the request timeout. ForwardsRequests needs both
+        // raft.follower-proxy and SupportsProposalIds, which says that all members understand forwarded entries.
         bool mayReachLeader = server.Leader != 0 || replica.ExpectsLeader || WaitsForLeader(queue);
         return mayReachLeader
             && (group.ForwardsRequests || (group.SupportsProposalIds && HasOnlyPubSubMessages(queue)));
     }
 
     /// <summary>
-    /// Whether a batch has a request that waits through an outage. Such a batch is queued even if no leader is
-    /// expected, and its ordinary reads and writes then fail soon.
+    /// Whether a batch has a request that waits through an outage, such as a transaction or a pop. Such a batch is
+    /// queued even if no leader is expected, and its ordinary reads and writes then fail soon. This does not apply to
+    /// requests that another node has relayed here (IsProxied).
     /// </summary>
     private static bool WaitsForLeader(RequestQueue queue) => !queue.Client.IsProxied && OutageRules.Waits(
         OutageEvent.Timeout, queue.PolicyOf(queue.LastPublished + 1, queue.StagedCount), mayCommit: false);
 
     /// <summary>
-    /// For requests that could not be forwarded. Catching up after the start can outlast the pause that holds requests
-    /// back, so a known leader is enough if this node normally forwards such requests.
+    /// Whether a batch that cannot be forwarded yet gets LOADING instead of MOVED, which its client may not understand.
+    /// Catching up after the start can outlast the pause that holds requests back, so a known leader is enough if this
+    /// node normally forwards such requests.
     /// </summary>
     private bool WillForwardOnceCaughtUp(RequestQueue queue, RaftServer? server) =>
         (pause.IsCatchingUp && pause.IsActive)
@@ -198,7 +205,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale;
 
         // Until raft.quorum-reads became no, followers could commit entries before this leader, up to AnnouncedIndex.
-        // Use a read index until those entries are applied here.
+        // Use a read index until those entries are applied here. Also use one while the log is replayed after a restart
+        // or an election (HasAppliedRecoveredLog), when even keys that were written long ago may be missing.
         return isAllowed && applyLoop.AppliedIndex >= server.AnnouncedIndex && group.HasAppliedRecoveredLog(server);
     }
 
@@ -259,7 +267,9 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             run[i].MarkProposed();
     }
 
-    /// <summary>Resolves writes that must not enter the log.</summary>
+    /// <summary>
+    /// Answers writes that must not enter the log: an EXEC that its WATCH aborts, and writes that are refused.
+    /// </summary>
     private bool TryResolveWithoutEntry(in WriteRun run, bool forwards)
     {
         bool isAborted = run.First.Watches is { AbortsExec: true };
@@ -277,6 +287,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         return true;
     }
 
+    // MayPropose is false once this node has given up on the client, whose writes must not take effect late. IsOverdue
+    // means that the backlog of uncommitted writes has not shrunk for raft.proxy-response-timeout.
     private Refusal? RefusalOfAnyWrite(RequestQueue queue)
     {
         if (!queue.Lifecycle.MayPropose)

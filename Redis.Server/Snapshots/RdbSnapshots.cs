@@ -57,6 +57,7 @@ internal sealed class RdbSnapshots(
 
     /// <summary>
     /// An upper bound for the size of the next snapshot: the memory of the data or of its replacement, plus a quarter.
+    /// A replacement (Copy) is a backup or an upstream Redis's full sync that is being loaded through the log.
     /// </summary>
     public long MaxSnapshotBytes =>
         Math.Max(context.Databases.UsedMemory, DataReplacement.Of(context).Copy?.UsedMemory ?? 0) / 4 * 5;
@@ -141,6 +142,8 @@ internal sealed class RdbSnapshots(
             return;
         }
 
+        // At a pace of 4, for example, 1 MB of allocations obliges the snapshot to write 4 MB more. The backpressure
+        // defers a leader's new writes while too much of that is unwritten.
         _pacedAllocation += allocated;
         backpressure.OnApplied(allocated, _pace);
         if (_pace > 0)
@@ -270,6 +273,7 @@ internal sealed class RdbSnapshots(
         }
     }
 
+    /// <summary>What the file holds besides keys: Raft's metadata, and the rest of the replicated state.</summary>
     private RdbExtras Extras(SnapshotFields fields)
     {
         RdbExtras extras = [];
@@ -313,6 +317,7 @@ internal sealed class RdbSnapshots(
     {
         try
         {
+            // Runs slices on the apply loop until the first function returns true, and pauses while the sink is full.
             applyLoop.InvokeInSlices(() => sink.IsAborted || _view!.Step(SliceBytes), () => sink.IsFull);
             backpressure.End();
         }

@@ -14,7 +14,8 @@ namespace Raft.Storage.Node;
 /// A step is one input to Raft, which runs under the consensus lock. A waiter is the request of a caller on this node.
 /// A request can be withdrawn until TryBegin is called. Refuse tells it that it had no effect, and Lose that its
 /// outcome is unknown. Protocol.Required is the version of the library's wire protocol that all members speak, and so
-/// decides which features may be used.
+/// decides which features may be used. The "application version" instead numbers the embedding program's logic. During
+/// a rolling upgrade, Upgrades raises both, and may defer reads and proposals meanwhile.
 /// </remarks>
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
@@ -71,16 +72,16 @@ internal sealed class NodeMember
         {
             ProposalHeader = Header,
             PoolsPayloads = poolsPayloads,
-            IsolatesPayloads = Platform.IsSimulated,
+            IsolatesPayloads = Platform.IsSimulated, // so that using a released payload throws
             ConfigureLog = static log => log with { SharesThreads = true, FirstSegmentBytes = FirstSegmentBytes },
             SharesClock = true,
-            AllowsEchoes = () => Protocol.Required >= NodeCodec.EchoesVersion,
+            AllowsEchoes = () => Protocol.Required >= NodeCodec.EchoesVersion, // echo frames detect slow members
             DigestSource = digests,
             TimeProvider = options.TimeProvider,
             Logger = logger,
             Tracing = tracing,
             SnapshotInterval = options.IntervalAfter,
-            SurvivesOptionalSnapshots = true,
+            SurvivesOptionalSnapshots = true, // a program with a small log may not implement snapshots
             SnapshotSpacing = options.Raft.HeartbeatInterval,
             HousekeepingInterval = TimeSpan.FromMilliseconds(100),
         };
@@ -90,6 +91,9 @@ internal sealed class NodeMember
         Replica.Housekeeping += Upgrades.UpdateVersion;
         Replica.StateChanged += _ => UpdateLeadership();
         _driver = Replica.Driver;
+
+        // Each proposal waits for its whole timeout, however long there has been no leader. TryRepeat allows resending
+        // one that may have been applied already, if it has an idempotency token.
         _driver.Forwarding.WaitsThroughOutages = true;
         _driver.Forwarding.TryRepeat = static request => request.TryRepeat();
     }
@@ -222,6 +226,7 @@ internal sealed class NodeMember
         if (server.NeedsSnapshot || Upgrades.DefersProposals)
             return ProposeResult.NotLeader;
 
+        // Fit checks whether the entry's form is too new for the cluster's protocol.
         return Upgrades.Fit(server, payload, request) switch
         {
             EntryFit.Allowed => AppendOrForward(server, payload, request),
@@ -513,7 +518,7 @@ internal sealed class NodeMember
         NodeCodec.WriteProposalReply(queue, number, result, id);
         if (result == ProposeResult.Accepted)
         {
-            _driver.AwaitCommit(from, id);
+            _driver.AwaitCommit(from, id); // the follower then learns of the commit before the next heartbeat
             server.Replicate();
         }
     }
@@ -521,6 +526,7 @@ internal sealed class NodeMember
     /// <summary>The admission check for every proposal.</summary>
     private ProposalRefusal CheckAdmission(int length)
     {
+        // The backlog consists of the committed entries that wait in memory for this node's disk.
         if (IsBootstrapping || Replica.Steps.Backlog.IsFull)
             return ProposalRefusal.Deferred;
 

@@ -31,7 +31,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private static readonly TimeSpan FillingDiskTick = TimeSpan.FromMilliseconds(10);
     // If other work occupies a socket thread for longer than this, a new thread takes over its sockets.
     private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
-    // Housekeeping continues at about this interval while the cluster is quiescent.
+    // Housekeeping continues at about this interval while the cluster is quiescent (idle, with fewer heartbeats).
     private static readonly TimeSpan LongestSleep = TimeSpan.FromSeconds(1);
 
     private readonly ReplicaOptions _options;
@@ -39,7 +39,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     private INodeClock? _clock;
     private TimeSpan _stopTimeout;
     private long _lastHousekeepingAt;
-    private (TimeSpan Lease, long DueAt)? _deferredLease;
+    private (TimeSpan Lease, long DueAt)? _deferredLease; // see RecordLease
     private bool _isStopped;
 
     private protected RaftReplica(ReplicaOptions options, IReplicaHost host, ApplyLoop loop, ISnapshotFormat format)
@@ -120,10 +120,13 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Finds members that run but are slow.</summary>
     internal abstract LimpDetector Limping { get; }
 
+    /// <summary>Owns the lock of the steps, and the Raft server that it guards.</summary>
     internal abstract RaftSteps Steps { get; }
 
+    /// <summary>Tracks which members have a working disk, and so can acknowledge entries.</summary>
     internal abstract Acknowledgers Acknowledgers { get; }
 
+    /// <summary>Counts the members that have synced an entry.</summary>
     internal abstract DurabilityTracker Durability { get; }
 
     long IDriverOwner.AppliedIndex => Loop.AppliedIndex;
@@ -192,7 +195,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         RaftLog log = OpenLog();
         RaftRestart restart = Files!.Restart(snapshot);
         log.SnapshotTime = snapshot?.Time ?? 0;
-        log.CanRepairDamage = true;
+        log.CanRepairDamage = true; // the Scrubber does so, by compacting the damaged entries
         if (snapshot is not null)
         {
             Files.Snapshots.ComputeChecksum();
@@ -200,7 +203,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
 
         Holds?.Open();
-        Files.OnStarting();
+        Files.OnStarting(); // records how much is durable, so that a later start can detect lost data
         RecordLease(restart.GrantedLease, options.LeaseReads ? options.ElectionTimeout : TimeSpan.Zero);
         _stopTimeout = options.ElectionTimeout;
         using (Steps.Lock())
@@ -252,7 +255,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        // The ban keeps the apply loop off this thread, because the connection is not read until this call returns.
+        // The apply loop may run "inline", on the thread that signals it. The ban prevents that here, because the
+        // connection is not read until this call returns.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         Steps.Receive(from, frame, scratch);
     }
@@ -382,6 +386,9 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 
         // The snapshot of the member that bootstrapped the cluster may hold imported data, which is in no log entry.
         bool mayHoldImport = snapshot is not null && BeginsWithOwnBootstrap(log);
+
+        // The cluster's state originates from a member that has imported it, is bootstrapping (IsFounding), or is
+        // alone. Its state hash counts in comparisons at once, while another member's must first match a trusted one.
         bool isOriginOfState = mayHoldImport || Files!.Identity.IsFounding || IsAloneIn(server.Configuration);
         Digests.Start(server, isOriginOfState);
 
@@ -456,7 +463,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         if (IsStarted && (isHousekeepingDue || Disk.IsFilling))
         {
             _lastHousekeepingAt = now;
-            Files!.Log!.LookForRoom();
+            Files!.Log!.LookForRoom(); // measures the free disk space, and deletes spare segments if it is low
             Step(RunHousekeeping);
         }
 
@@ -466,8 +473,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     }
 
     /// <summary>
-    /// Stores the length of the read leases that this member grants. A longer length is written at once, before any
-    /// such lease is granted. A shorter one is written by housekeeping, after the previous run's leases have expired.
+    /// Stores the length of the read leases that this member grants, so that it does not vote for that long after a
+    /// restart. "recorded" is the stored length, and "granted" that of this run. A longer length is written at once,
+    /// before any such lease is granted. A shorter one is written by housekeeping, after the previous run's leases have
+    /// expired.
     /// </summary>
     private void RecordLease(TimeSpan recorded, TimeSpan granted)
     {
@@ -492,7 +501,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         RecordDeferredLeaseIfDue();
         Disk.Check(server, Acknowledgers, canSave: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)
-            Rotation.Decide(server);
+            Rotation.Decide(server); // whose turn it is to take a snapshot
 
         Housekeeping?.Invoke(server);
     }

@@ -39,6 +39,7 @@ internal sealed class SnapshotSchedule(
     // The log may grow to this multiple of its size limit while a follower receives the latest snapshot.
     private const int TransferLimitFactor = 4;
 
+    // Estimates how long a restart would take to replay the entries since the latest snapshot.
     private readonly ReplayCost _replayCost = new(loop, options.TimeProvider);
     private int _optionalFailures;
     private long _optionalRetryAt = long.MinValue;
@@ -128,6 +129,8 @@ internal sealed class SnapshotSchedule(
             return SnapshotUrgency.None;
 
         long size = replica.Files!.Log!.FileSize;
+
+        // SnapshotInterval is a function from the latest snapshot's size to the growth at which the next one is due.
         SnapshotUrgency urgency = options.SnapshotInterval is { } intervalForSize
             ? UrgencyByGrowth(intervalForSize(Volatile.Read(ref _latestSize)), size)
             : UrgencyBySize(size);
@@ -175,6 +178,7 @@ internal sealed class SnapshotSchedule(
         if (size > hardLimit)
             return SnapshotUrgency.Immediate;
 
+        // Read takes the consensus lock, and returns its second argument while Raft is not running.
         if (replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false))
             return SnapshotUrgency.None;
 

@@ -19,7 +19,10 @@ namespace Redis.Server.Engine.Execution;
 /// </summary>
 /// <remarks>
 /// A payload is one command, a transaction, or an internal entry. A prepared request has a <c>Command</c> only in the
-/// first case, and only if decoding has accepted it.
+/// first case, and only if decoding has accepted it. <c>IsQuick</c> tells the caller that it is cheap enough to run on
+/// a network thread. In the context, <c>Step.IsApplying</c> distinguishes an entry from a read,
+/// <c>Step.WillRunAgain</c> marks a read whose reply will be discarded, and <c>State.Slots</c> is null without
+/// sharding.
 /// </remarks>
 internal sealed class CommandRunner
 {
@@ -65,6 +68,7 @@ internal sealed class CommandRunner
         context.Observers = Observers = new LocalObservers(context);
     }
 
+    /// <summary>This node's subscribers, client tracking and statistics, which are not replicated.</summary>
     public LocalObservers Observers { get; }
 
     /// <summary>The replicated state.</summary>
@@ -92,7 +96,10 @@ internal sealed class CommandRunner
     public long NextDueTime => Math.Min(
         _context.Databases.Blocked.NextDueTime, ExpiresActively ? _context.Databases.EarliestExpiry : long.MaxValue);
 
-    /// <summary>Whether applying an entry also deletes expired keys that no command has accessed.</summary>
+    /// <summary>
+    /// Whether applying an entry also deletes expired keys that no command has accessed. Under REPLICAOF (IsReplica),
+    /// the upstream Redis decides when keys expire.
+    /// </summary>
     private bool ExpiresActively => _context.Options.ExpiresActively && !_context.State.IsReplica;
 
     // Without "-" and CRLF.
@@ -299,12 +306,14 @@ internal sealed class CommandRunner
         }
 
         int errors = _context.Reply.ErrorCount;
-        // MONITOR must show a script command before the commands that the script calls.
+        // MONITOR must show a script command, which has the flag SkipMonitor, before the commands that it calls.
         if (command.Has(CommandFlags.SkipMonitor) && client is not null)
             Observers.CallObserver = _meter?.OnScriptStarting(command, args, client);
 
         long started = _meter?.Start() ?? 0;
         int replyStart = _context.Reply.Length;
+
+        // The memory budget calls the handler, or replies with OOM if the command does not fit.
         _context.Budget.Run(command, args, admittedBytes);
         client?.Database = _context.Keyspace.Number; // SELECT in a transaction may have changed it
         Observers.CallObserver = null;
@@ -387,6 +396,7 @@ internal sealed class CommandRunner
         if (!isTransaction && request.Command is null)
             return; // Decode has written the error
 
+        // Permissions were checked on arrival. User is set if the ACL users have changed since.
         if (request.User is { } user && !_rights.Allows(payload, user))
             return;
 
@@ -515,6 +525,8 @@ internal sealed class CommandRunner
         OnceRequest once = OnceRequestOf(request);
         if (_once.TryReplyToDuplicate(once, out ReadOnlySpan<byte> repeated))
         {
+            // The retry does not run, but a SELECT in its transaction must still take effect for this client. And the
+            // reply to a command such as SCRIPT LOAD must still wait until the other shard groups have the change.
             client?.Database = _commands.DatabaseAfter(payload, repeated, _context.Keyspace.Number);
             if (_commands.Any(payload, static command => command.IsForAllGroups))
                 _context.State.SharedItemObserver?.OnChangeRepeated();
@@ -575,6 +587,7 @@ internal sealed class CommandRunner
             return;
         }
 
+        // Watch the transaction's keys during the eviction, to learn whether it removes one of them.
         WatchSet watches = new(onChange: static () => { }); // belongs to no client
         watches.AddEncodedKeys(watchedKeys, _context.Databases);
         EvictionPayload.EvictDownTo(maxUsed, _context);
@@ -611,6 +624,10 @@ internal sealed class CommandRunner
             Observers.OnBlockedCommandFailed(command, isRefused: true);
     }
 
+    /// <summary>
+    /// Describes a request with a token for the duplicate check. Its fingerprint is a hash of the request, which tells
+    /// a retry from another request that reuses the token.
+    /// </summary>
     private OnceRequest OnceRequestOf(in PreparedRequest request)
     {
         const int NoSlot = -1;

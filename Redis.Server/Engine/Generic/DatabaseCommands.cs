@@ -52,8 +52,9 @@ internal static class DatabaseCommands
             return;
         }
 
-        // The old target is credited to the allowance for data, but not to that for the heap. If the copy does not fit,
-        // Clone ends the command with OOM. Work is what a calling script is charged.
+        // OnReplacing lets the copy reuse the old target's share of the limit for data, though both must fit into the
+        // heap at once. If the copy does not fit, Clone ends the command with OOM. Work counts toward the instruction
+        // limit of a calling script.
         context.Budget.OnReplacing(to, target);
         RedisValue copy = context.Budget.Clone(value);
         context.Request.Work += WorkCost.OfCopy(value);
@@ -64,7 +65,8 @@ internal static class DatabaseCommands
         if (expiry >= 0)
             to.SetExpiry(target, expiry);
 
-        // Elements that blocked clients have reserved from the old target must not be put back into the copy.
+        // An element that is popped for a blocked client stays "reserved", and is put back if that client has left.
+        // Those of the old target must not be put back into the copy.
         ReservedKeys.Of(context)?.OnDeleted(database, target);
         to.SignalModified(target, EventClass.Generic, "copy_to"u8);
         to.NotifyReplaced(target, replaced, value.Type);
@@ -178,8 +180,8 @@ internal static class DatabaseCommands
     /// cluster, and before <see cref="GroupVersion.Databases"/>.
     /// </summary>
     /// <remarks>
-    /// A sharded cluster always replies with <paramref name="legacyError"/>. At an old group version only scripts get
-    /// that text: they may store it, so it must equal the text of older members.
+    /// A sharded cluster always replies with <paramref name="legacyError"/>. At an old group version, a client is
+    /// told to upgrade the nodes instead. A script still gets the text that older members give, since it may store it.
     /// </remarks>
     private static bool CheckMultipleDatabases(CommandContext context, ReadOnlySpan<byte> legacyError)
     {

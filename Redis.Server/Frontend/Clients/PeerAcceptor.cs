@@ -54,6 +54,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     public bool TryAnswerLogin(
         ClientConnection client, Command? command, CommandArgs args, ReadOnlySpan<byte> following)
     {
+        // A node sends "AUTH user password" to a regular port. ModulePort is an extra one, such as Sentinel's.
         bool isAuthWithUser = command is LocalCommand { Role: LocalRole.Auth } && args.Count == 3;
         if (!isAuthWithUser || client.Session.ModulePort is not null)
             return false;
@@ -107,6 +108,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (refusal.Length > 0)
             return false;
 
+        // PeerUser is set if the peer has logged in with the credentials of raft.cluster-user.
         AclUser user = client.Session.PeerUser ?? client.Session.User;
         handshake = new InboundPeer(
             (int)from, address, purpose, user, PeerHandshake.Negotiate(version), UnverifiedLoginOf(client));
@@ -135,6 +137,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
             if (changed != user)
                 return;
 
+            // PeerHandshake.Row is RAFT.PEER's row in the command table.
             bool isDeleted = users.Find(user.Name) != user;
             if (isDeleted || !user.Rights.Selectors.Exists(selector => selector.Commands.Has(PeerHandshake.Row)))
                 transport.Close();
@@ -199,6 +202,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
     {
         while (!receiving.IsCompleted)
         {
+            // A read barrier passes once this node has applied all that was committed before it began.
             Completion<bool> caughtUp = new();
             bool hasBegun = nodeStatus.State == NodeState.Up
                 && readBarrier.TryBegin(hasPassed => caughtUp.SetResult(hasPassed));
@@ -273,6 +277,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         return null;
     }
 
+    /// <summary>Whether the input begins with a complete RAFT.PEER request that this user may run.</summary>
     private bool IsPermittedHandshake(ClientConnection client, ReadOnlySpan<byte> user, ReadOnlySpan<byte> input)
     {
         RequestParser parser = new() { IsAuthenticated = false };

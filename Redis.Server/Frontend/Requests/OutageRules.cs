@@ -110,12 +110,13 @@ internal static class OutageRules
         if (!IsCausedByOutage(refusal, request, group))
             return OutageAction.Error;
 
-        // No later request can take effect: none is submitted after a blocking command, and none is proposed once the
-        // node has given up on the client.
+        // Whether no later request can take effect: none is submitted after a blocking command, and none is proposed
+        // once the node has given up on the client.
         bool isLastToRun = request.MayBlock || !queue.Lifecycle.MayPropose;
 
-        // A refused request cannot wait for the outage to expire. Treating it as expired now sets its Action, unless an
-        // earlier event has, so that a client that cannot handle errors is disconnected instead.
+        // A refused request cannot wait for the Expiry event, so in these cases the event is applied now. WasRelayed
+        // means that another shard group has refused it. Unless an earlier event has decided, GiveUp sets Action to
+        // Error for a Plain request, and to Close for any other.
         bool countsAsExpired = isLastToRun || request.WasRelayed || NodeGivesUp(group, isFollowerProxy);
         if (countsAsExpired)
             request.GiveUp(OutageEvent.Expiry);
@@ -166,9 +167,10 @@ internal static class OutageRules
     private static bool MayTakeEffect(ClientRequest request, RequestQueue queue) => request.State switch
     {
         RequestState.Proposed => true,
-        RequestState.Resolved => request.Reply.Span is not [(byte)'-', ..],
+        RequestState.Resolved => request.Reply.Span is not [(byte)'-', ..], // the reply is not a RESP error
         RequestState.Relayed => !request.MayBlock,
-        RequestState.Blocked => queue.Blocking.Entry is null, // the entry that completes its pop may commit
+        // Entry is cleared once an element is reserved for the client. The entry that completes the pop may commit.
+        RequestState.Blocked => queue.Blocking.Entry is null,
         _ => false,
     };
 
@@ -182,8 +184,9 @@ internal static class OutageRules
             : Array.Exists(OutageRefusals, refusal.Is);
 
     /// <summary>
-    /// A node that forwards gives up on a refused request whenever it cannot commit. Any other node returns errors at
-    /// first, so that its clients look for the leader, and gives up once the outage is Overdue or Expired.
+    /// A node that forwards gives up on a refused request whenever it cannot commit, which includes any moment without
+    /// a known leader. Any other node returns errors at first, so that its clients look for the leader. It gives up
+    /// once the outage has lasted for raft.proxy-response-timeout; until then, group.Outage is None.
     /// </summary>
     private static bool NodeGivesUp(IGroupView group, bool isFollowerProxy) =>
         isFollowerProxy ? group.CannotCommit : group.Outage != OutageStage.None;

@@ -19,11 +19,14 @@ namespace Raft.Storage.Typed;
 /// place      where a value is declared: the root, an element, or a field, which is also called a slot
 /// sequence   any type that can be built from the elements of another collection, which ContentOf describes
 /// Member     gets a value's metadata, such as "$type" for ImageFormat.Type; null if it is absent
+/// Static     "$static" names the static field that holds the value, such as Status.Open
+/// Json       "$json" holds an object of a third-party class, as System.Text.Json writes it
 /// Follow     resolves {"$ref":1} to the object with "$id":1
 /// Bare       strips the metadata: {"$id":1,"$value":[2]} becomes [2]
 /// Unwrap     follows a reference, and steps into wrappers such as a ReadOnlyCollection
 /// </code>
 /// A collection shape's Key is the place of its elements or keys, and its Value is null unless the elements are pairs.
+/// An object shape has a Collection if its class derives from a collection.
 /// </remarks>
 internal sealed class ImageAdapter(
     ShapeCatalog catalog, JsonElement image, Utf8JsonWriter json, Func<string, bool> warn)
@@ -117,8 +120,8 @@ internal sealed class ImageAdapter(
         : MustBecomeGrowable(shape, place) ? place.Shape
         : shape;
 
-    // An initializer can change in two ways. A collection that takes a comparer may have gained one, which is left to
-    // ReplaceLostComparer. For any other, the change is from a fixed size, as of an array, to a list that can grow.
+    // Whether a stored collection of a fixed size must be rebuilt, as when the initializer of an IList member was an
+    // array and is now a List. A collection that takes a comparer is left to ReplaceLostComparer instead.
     private bool MustBecomeGrowable(Shape? shape, Place place) =>
         shape is not (null or CollectionShape { Comparer: not null }) && HasInitializerChanged(place, shape);
 
@@ -196,7 +199,8 @@ internal sealed class ImageAdapter(
     private bool HasInitializerChanged(Place place, Shape shape) =>
         place is Slot slot && slot.DiffersFromInitializer(shape) && IsKindOfFormerInitializer(slot, shape);
 
-    // IsOwnKind is true if the program itself had assigned this kind of collection, and null if the image does not say.
+    // Whether the stored kind of collection came from the old build's initializer. IsOwnKind is true if the program
+    // assigned that kind on purpose, and null if the image does not say; in both cases, the kind is kept.
     private bool IsKindOfFormerInitializer(Slot slot, Shape shape) =>
         ImageNotes.IsOwnKind(_notes, slot, shape) == false;
 
@@ -206,6 +210,8 @@ internal sealed class ImageAdapter(
     /// </summary>
     private bool WriteHeader(JsonElement value, Shape shape, Place place, out bool isShared)
     {
+        // forms lists the copies written so far, and is null for an unshared value. known is the shape of a copy that
+        // this place can refer to, if there is one.
         List<(Shape Shape, int Id)>? forms = place.IsReference && Member(value, ImageFormat.Id) is { } stored
             ? WrittenFormsOf(stored) : null;
         (Shape? known, int id) = forms?.Find(form => form.Shape.Type.IsAssignableTo(place.Type)) ?? default;
@@ -253,6 +259,8 @@ internal sealed class ImageAdapter(
         }
     }
 
+    // A stored comparer is lost if this build has no fitting class. If none was stored, the default one was in use,
+    // which is outdated once the initializer names another. A static instance is exempt from that.
     private bool IsComparerLost(JsonElement value, CollectionShape shape, Place comparerPlace, Place place) =>
         Member(value, ImageFormat.Comparer) is { } comparer
             ? ShapeOfStored(comparer, comparerPlace) is null
@@ -267,6 +275,7 @@ internal sealed class ImageAdapter(
             return false;
         }
 
+        // "$value" holds any content other than fields, such as a collection's items.
         if (Sequences.ContentOf(shape, catalog) is null)
             return Member(value, ImageFormat.Value) is null;
 
@@ -341,6 +350,7 @@ internal sealed class ImageAdapter(
     {
         foreach (JsonProperty field in FieldsOf(value))
         {
+            // TryFind gives the index -1, and so no slot, for a field that this build has but no longer stores.
             Slot? slot = shape.TryFind(field.Name, out int index) ? shape.Slots.ElementAtOrDefault(index)
                 : FindRespelledSlot(value, shape, field.Name);
 
@@ -366,6 +376,7 @@ internal sealed class ImageAdapter(
         if (content.Value is null && WasArrayInStruct(value, shape, content, storedType))
             value = Bare(value)[0];
 
+        // This build declares an ImmutableArray or a Memory, whose single part is the array.
         if (shape is PartsShape parts)
         {
             json.WriteStartArray(ImageFormat.Value);
@@ -397,6 +408,8 @@ internal sealed class ImageAdapter(
             return IsArrayOf(Bare(value), 1) && Sequences.IsArrayInStruct(storedType);
 
         JsonElement only = _graph.Follow(value[0]);
+
+        // A static instance is taken for the struct's array if this build has such an array under that name.
         if (Member(only, ImageFormat.Static) is { } name)
             return shape is PartsShape && content.Statics?.InstanceOf(name.GetString()!) is not null;
 

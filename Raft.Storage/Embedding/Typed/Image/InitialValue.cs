@@ -15,7 +15,9 @@ namespace Raft.Storage.Typed;
 /// </summary>
 /// <remarks>
 /// The values are read from a "sample", an object that is created only for this purpose. A "shape" says how a type is
-/// stored, the catalog has the shapes of all types, and a "slot" is a stored field.
+/// stored, the catalog has the shapes of all types, and a "slot" is a stored field. A type is stored as its fields
+/// (ObjectShape), its elements (CollectionShape), the arguments that create it (PartsShape, whose Split returns them),
+/// or by a JsonConverter (ConvertedShape). A "note" is the hint in the stored data that a member is unset.
 /// </remarks>
 /// <param name="Name">The member's name in the <see cref="ImageNotes"/>.</param>
 /// <param name="Number">Identifies that name within its catalog.</param>
@@ -107,6 +109,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
     private static bool IsEmpty(object value, ShapeCatalog catalog) => catalog.Of(value.GetType()) switch
     {
         CollectionShape items => value is ICollection counted ? counted.Count == 0 : !items.Entries(value).Any(),
+        // A struct around one array, such as an ImmutableArray.
         PartsShape { Parts: [{ Shape: ArrayShape }] } array => array.Split(value)[0] is null or Array { Length: 0 },
         ObjectShape { Type: var wrapper } =>
             (wrapper.IsFramework() || wrapper.IsGenerated()) && value is ICollection { Count: 0 },
@@ -165,6 +168,7 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
         : !shape.Type.GetConstructors(TypeFacts.Declared)
             .Any(constructor => MayChangeStatics(MethodBodies.Trace(constructor, followsAll: true), catalog));
 
+    // The steps are the calls and field accesses in the IL of a constructor and of the program's methods that it calls.
     private static bool MayChangeStatics(List<(ILOpCode Code, MemberInfo Operand)> steps, ShapeCatalog catalog)
     {
         // Looks for a static field of the program that may be assigned, or whose mutable object is used.
@@ -175,11 +179,13 @@ internal sealed record InitialValue(JsonEncodedText Name, int Number, object? Va
         // Ldsfld only loads the value. The other instructions store one, or take the field's address.
         static bool MayBeAssigned(FieldInfo source, ILOpCode code) => code != ILOpCode.Ldsfld && !source.IsInitOnly;
 
+        // ImpliedBy returns the type's shape, or for a collection interface the shape of its usual class.
         bool HoldsMutableObject(FieldInfo source) =>
             catalog.ImpliedBy(source.FieldType) is { IsMutable: true } and (MutableCollectionShape or ObjectShape);
 
         // Whether the static field is only copied into a member that the constructor does not use otherwise, as in the
-        // initializer "= Settings.Default".
+        // initializer "= Settings.Default". The next step must store it (Stfld). The two type checks make sure that it
+        // can be the stored value, and cannot be the object that is changed, as in "Last.Next = this".
         bool IsOnlyCopied(FieldInfo source, int index) =>
             steps.ElementAtOrDefault(index + 1) is (ILOpCode.Stfld, FieldInfo target)
             && source.FieldType.IsAssignableTo(target.FieldType)

@@ -13,7 +13,8 @@ namespace Raft.Storage.Typed;
 /// </summary>
 /// <remarks>
 /// The "shape" of a class divides its fields into "slots", which this build stores, and omitted ones. Arrays such as
-/// stored, arguments and made have one element for each slot.
+/// stored (the image's values), arguments (those that a constructor may get) and made (the constructor's values) have
+/// one element for each slot.
 /// <para>
 /// A constructor may "wire" an object that it creates for a slot: subscribe to its events, or refer to it from an
 /// omitted field. After "_items = new(); _items.Changed += OnChanged;", replacing _items with the stored object would
@@ -57,12 +58,13 @@ internal sealed class Initializers
     /// </summary>
     private Candidate[] PublicAlternative => field ??= FindPublicAlternative();
 
+    // The slots that PublicAlternative initializes without a required argument, and the hidden constructor does not.
     private int[] SlotsOnlyPublicSets => field ??= FindSlotsOnlyPublicSets();
 
     /// <summary>Runs the initializers of an object whose stored fields have been read.</summary>
     /// <param name="target">The object.</param>
     /// <param name="isStored">For each slot, whether the image had it.</param>
-    /// <param name="isExclusive">Whether a value is complete, and only this object refers to it.</param>
+    /// <param name="isExclusive">Whether a value is immutable, or else fully restored and not shared.</param>
     /// <returns>What the constructor has put into each slot.</returns>
     public object?[] Run(object target, bool[] isStored, Func<object, bool> isExclusive)
     {
@@ -75,10 +77,12 @@ internal sealed class Initializers
                 $"This version of .NET has other fields in {_shape.Type.DisplayName()}.");
         }
 
-        // A constructor gets only those stored values that are complete and unshared, because it may change them.
+        // A constructor may change its arguments, so it gets no mutable value that is shared or still being restored.
         object?[] stored = ValuesOf(target);
         object?[] arguments = [.. stored.Select(
             (value, i) => value is not null && isStored[i] && isExclusive(value) ? value : null)];
+
+        // Try the public constructor first if the image lacks a slot that the hidden one would leave unset.
         bool needsPublic = isStored.Contains(false) && Array.Exists(SlotsOnlyPublicSets, slot => !isStored[slot]);
         Candidate[] constructors = needsPublic ? [.. PublicAlternative, .. _constructors] : _constructors;
         if (TryConstructors(constructors, target, arguments, isExclusive) is { } failure)
@@ -124,6 +128,8 @@ internal sealed class Initializers
     {
         object sample = _shape.CreateUninitialized();
         Candidate[] constructors = SlotsOnlyPublicSets.Length > 0 ? PublicAlternative : _constructors;
+
+        // MayEndProcess means that the constructor calls Exit or FailFast, or might recurse endlessly on zeros.
         Candidate[] harmless = mayConstruct ? Array.FindAll(constructors, one => !one.Guard.MayEndProcess) : [];
         if (harmless.Length > 0 && TryConstructWithDefaults(harmless, sample))
             return sample;
@@ -161,6 +167,7 @@ internal sealed class Initializers
     private static bool IsNamedLike(FieldInfo field, ParameterInfo parameter) =>
         field.SourceName().TrimStart('_').Equals(parameter.Name, StringComparison.OrdinalIgnoreCase);
 
+    // The argument for a parameter that no slot supplies. Reflection turns null into zero for a value type.
     private static object? Placeholder(ParameterInfo parameter, bool avoidsNull) =>
         parameter.HasDefaultValue ? parameter.DefaultValue
         : !avoidsNull ? null
@@ -211,6 +218,7 @@ internal sealed class Initializers
         return prototype;
     }
 
+    // Whether the constructor may have subscribed to the object that it made, or referred to it from an omitted field.
     private bool MayBeWired(Slot slot, object stored, object made) =>
         CanTakeContent(slot, stored, made) && slot.Shape switch
         {
@@ -220,11 +228,14 @@ internal sealed class Initializers
             _ => false,
         };
 
+    // Content is moved between two objects of exactly the declared class, and for a readonly field. Any other field may
+    // have been given another object since the constructor ran.
     private static bool CanTakeContent(Slot slot, object stored, object made) =>
         slot is { Field.IsInitOnly: true, IsReference: true } && made != stored
         && stored.GetType() == slot.Shape.Type && made.GetType() == slot.Shape.Type;
 
-    // An object that its own constructor has wired must stay the one that was restored.
+    // MoveContent does not transfer what a child's own constructor or serialization callbacks have wired. A child that
+    // may have such wiring must therefore stay the restored object.
     private static bool HasNoWiringOfItsOwn(ObjectShape child) =>
         child.Callbacks is null
         && Array.TrueForAll(child.Omitted, IsEventOrLock)
@@ -358,6 +369,7 @@ internal sealed class Initializers
     /// <summary>A constructor. Sources has, for each parameter, the slot that supplies its argument, or -1.</summary>
     private sealed record Candidate(ConstructorInfo Constructor, ParameterInfo[] Parameters, int[] Sources)
     {
+        // Runs the constructor so that a failed Debug.Assert throws instead of ending the process.
         public ConstructorGuard Guard => field ??= new ConstructorGuard(Constructor);
 
         public bool IsHidden =>

@@ -10,7 +10,10 @@ namespace Raft.Storage.Typed;
 /// stored as the field's name and the object's content, because another build may give that field other content. A
 /// reader uses its own instance if the contents match, and otherwise a separate object. Thread-safe.
 /// </summary>
-/// <remarks>To "describe" an object is to serialize its content as JSON. A "shape" says how a type is stored.</remarks>
+/// <remarks>
+/// To "describe" an object is to serialize its content as JSON. A "shape" says how a type is stored: its Slots are the
+/// stored fields, and its Statics are the type's instances that static fields hold.
+/// </remarks>
 internal sealed class StaticContents(ImageFormat format)
 {
     // The JSON of immutable static instances, which never changes.
@@ -28,6 +31,7 @@ internal sealed class StaticContents(ImageFormat format)
 
         try
         {
+            // DescribedStatic makes the new writer serialize the instance's content instead of its field's name.
             byte[] content = ImageFormat.ToBytes(
                 new(format) { DescribedStatic = instance, Nesting = nesting + 1, HasOlderReaders = hasOlderReaders },
                 instance, PlaceOf(shape));
@@ -69,6 +73,7 @@ internal sealed class StaticContents(ImageFormat format)
     private static IEnumerable<object>? RenamingCandidates(Shape shape) =>
         shape is ObjectShape { IsMutable: false, Slots.Length: > 0 } ? shape.Statics?.All : null;
 
+    // Whether the JSON has "$type". That marks another class than the declared one, and is not an added field.
     private static bool NamesType(JsonElement value) => value.TryGetProperty(ImageFormat.Type.Value, out _);
 
     private static bool AddsOnlyZeros(JsonElement smaller, JsonElement larger) => StoredGraph.FieldsOf(larger).All(
@@ -121,5 +126,6 @@ internal sealed class StaticContents(ImageFormat format)
     private object[]? WithContent(IEnumerable<object>? candidates, byte[] content, Shape shape) =>
         candidates?.Where(one => content.AsSpan().SequenceEqual(TryDescribe(one, shape))).ToArray();
 
+    // A "place" tells the serializer a value's declared type. This one is a root, and has no name for error messages.
     private Place PlaceOf(Shape shape) => new(format.Catalog, shape.Type, "", shape);
 }

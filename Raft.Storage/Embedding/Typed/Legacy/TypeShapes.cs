@@ -23,6 +23,8 @@ namespace Raft.Storage.Typed;
 /// Index      a private field such as _ordersById; left out, since it may refer to objects stored elsewhere
 /// Unstored   left out for any other reason
 /// </code>
+/// A View is "computed" if its getter has a body of its own. "Infrastructure" means fields without data, such as locks,
+/// callbacks and loggers.
 /// </remarks>
 /// <param name="root">The type of the state, command, result or value.</param>
 /// <param name="options">The program's options, with public fields included.</param>
@@ -76,10 +78,12 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     private static bool IsValidityFlag(MemberShape member) => member.Type == typeof(bool)
         && IsPrivateNamed(member, "dirty", "stale", "fresh", "valid", "buil", "cache", "index", "computed", "loaded");
 
+    // Whether a member can be null, and its name does not suggest that it belongs to a cache.
     private static bool IsNullableData(MemberShape member) =>
         (!member.Type.IsValueType || member.Type.Is(typeof(Nullable<>)))
         && !IsPrivateNamed(member, "buil", "cache", "index", "computed", "version");
 
+    // A private member that is not added to the JSON, other than a scalar or a plain object.
     private static bool MayBeOmittedCache(MemberShape member) => member.IsPrivate
         && member.Type != typeof(object) && member.Kind != MemberKind.Added && !member.Type.IsScalar();
 
@@ -104,7 +108,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         || field.Declaration() is PropertyInfo { GetMethod.IsPublic: true } // the program's resolver has removed it
         || field.Declaration().IsDefined(typeof(JsonIgnoreAttribute)) || field.IsHashCode();
 
-    // The prefix keeps the name apart from those of properties and constructor parameters.
+    // Describes a field as a member. The "#" keeps its JSON name apart from properties and constructor parameters.
     public static MemberShape Describe(FieldInfo field, MemberKind kind) =>
         new(field.SourceName(), $"#{field.SourceName()}", field.FieldType, kind, field.GetValue)
         {
@@ -171,6 +175,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         static bool IsPlainStruct(JsonTypeInfo json) =>
             json.Type.IsValueType && json.Properties.Any(property => property.Set is not null);
 
+        // The outline of a type that cannot be read back: it counts as mutable, and none of its fields is stored.
         static TypeShape Opaque(TypeShape shape, string fault) => shape with
         {
             Fault = fault,
@@ -240,6 +245,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             if (property.Get is null && field is not null && !field.IsInfrastructure())
                 ignored.Add(field);
 
+            // The property claims its field, unless it is computed: for "Items => _items", _items is stored itself.
             if (member?.IsComputed != true)
                 unclaimed.RemoveAll(other => other == field || other.SourceName() == declaration?.Name);
 
@@ -257,6 +263,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             member => member is { Kind: MemberKind.View, Field: { } field } && !unclaimed.Contains(field));
         foreach (MemberShape added in unclaimed.Select(field => Describe(field, MemberKind.Added)))
         {
+            // If the name is taken, as by a private field of a base class, qualify it with the declaring class.
             members.Add(members.Exists(other => other.JsonName == added.JsonName)
                 ? added with { JsonName = $"#{added.Field!.DeclaringType!.Name}.{added.Name}" } : added);
         }
@@ -275,8 +282,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         };
     }
 
-    // Uses the constructor without parameters, or else an uninitialized object. No initializer runs for the latter, so
-    // every field has to come from the JSON.
+    // Uses the constructor without parameters, or else an uninitialized object (Zero). No initializer runs for the
+    // latter, so every field has to come from the JSON.
     private static Func<object>? FallbackFactory(Type type, List<FieldInfo> fields, FieldInfo[] omitted) =>
         type.DefaultConstructor() is { } constructor ? () => constructor.Invoke(null)
         : omitted.Length > 0 || fields.Exists(field => field.FieldType == typeof(object)) ? null
@@ -303,6 +310,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         Action<object, object?>? set = ownsField && usesPrivateFields ? field!.SetValue
             : SetterOf(declaration, property);
         bool isPopulated = IsPopulated(owner, property);
+
+        // System.Text.Json reads a member through a constructor parameter, through a setter, or by populating it.
         bool isReadByJson = property.AssociatedParameter is not null ? hasConstructor
             : (property.Set is not null || isPopulated) && MayJsonAssign(owner, property);
         // If System.Text.Json does not read the member, skip it if its field is infrastructure, or if it is known to
@@ -321,6 +330,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         };
     }
 
+    // A public field that the program's own options leave out counts as Restored instead of Stored, unless it is a
+    // scalar or belongs to a tuple. Refine can then still leave it out if its type has a fault.
     private bool MayJsonAssign(JsonTypeInfo owner, JsonPropertyInfo property) =>
         !IsNewField(property) || owner.Type.IsTuple() || property.PropertyType.IsScalar();
 
@@ -343,9 +354,10 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     {
         List<MemberShape> members = [.. outline.Members.Select(member => member with { Kind = KindOf(member) })];
 
-        // If a cache is not stored, other private fields may record whether it is valid, and must be reset with it. So
-        // they become Unstored. ValueComparison, which compares a value with its restored copy, still checks such
-        // members. Obvious caches and validity flags are removed from the list instead, so that they may differ.
+        // A cache that is not stored comes back empty, so a private field that describes it, such as _cachedCount, must
+        // not be restored either. Any Added field may be one, so these become Unstored. ValueComparison, which compares
+        // a value with its restored copy, still checks Unstored members. Obvious caches and validity flags, such as
+        // _isDirty, are removed from the list instead, so that they may differ.
         bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || members.Exists(MayBeOmittedCache);
         if (hasCache || outline.HasIgnoredMember)
         {
@@ -353,8 +365,9 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             if (hasFlag)
                 members.RemoveAll(member => member.Kind == MemberKind.Index && !IsQueue(member)); // it may be stale
 
-            // That comparison takes an Unstored field that comes back as null for a cache, and would miss its loss. So
-            // a nullable field is stored if all caches are explicitly ignored, and no bool may be a validity flag.
+            // Nullable fields are an exception: ValueComparison takes an Unstored field that comes back as null for a
+            // cache, and would miss its loss. So they stay Added, provided that all caches are explicitly ignored, and
+            // that the class has neither a validity flag nor an omitted bool, which might be one.
             bool storesNullable = !hasCache && !hasFlag
                 && !outline.OmittedFields.Any(field => field.FieldType == typeof(bool));
             members = members.ConvertAll(member => member.Kind == MemberKind.Added

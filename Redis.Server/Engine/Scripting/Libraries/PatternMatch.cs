@@ -22,7 +22,7 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan<byte> text, ReadOnlySpan<byte> pattern)
 {
     private const int MaxCaptures = 32;
-    private const int MaxComplexity = 199;
+    private const int MaxComplexity = 199; // limits State.Complexity, and with it the stack of choices
     private const int StepsPerCharge = 256;
     private const int GreedyBytesPerStep = 16;
     private const int ScannedBytesPerInstruction = 64;
@@ -117,9 +117,9 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
                 return true;
             case PatternItemKind.BackReference:
                 return TryConsume(BackReferenceLength(rest, item.Operand[0] - '1'));
-            case PatternItemKind.Balanced:
+            case PatternItemKind.Balanced: // %bxy: from an x to its matching y
                 return TryConsume(BalancedLength(rest, item.Operand[0], item.Operand[1]));
-            case PatternItemKind.Frontier:
+            case PatternItemKind.Frontier: // %f[set]: between a byte outside the set and one inside it
                 return item.Contains(ByteAt(_state.Text)) && !item.Contains(ByteAt(_state.Text - 1));
             default:
                 return false;
@@ -243,6 +243,8 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
             throw new LuaErrorException("invalid capture index");
         (int start, int length) = _captures[capture];
         int common = length == NoText ? 0 : rest.CommonPrefixLength(_text.Slice(start, length));
+
+        // Before GroupVersion.ActualWork, the whole capture is charged even if the comparison ends early.
         machine.Spend((machine.ChargesActualWork ? common : length) / ScannedBytesPerInstruction);
         return common == length ? length : NoMatch;
     }
@@ -253,6 +255,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
         return LuaToReply.TruncateAtNul(pattern);
     }
 
+    /// <summary>Counts the leading bytes that the item matches. Each costs more if the item is a long [set].</summary>
     private readonly int RunLength(in PatternItem item, ReadOnlySpan<byte> rest, int max)
     {
         int length = 0, cost = 1 + item.Operand.Length / 4;
@@ -281,7 +284,7 @@ internal ref struct PatternMatch(LuaMachine machine, LuaThread lua, ReadOnlySpan
     /// <param name="Pattern">The position of the next item.</param>
     /// <param name="Captures">How many captures have begun.</param>
     /// <param name="OpenCaptures">One bit for each capture that has not ended.</param>
-    /// <param name="Complexity">The choices and the ends of captures on the path so far.</param>
+    /// <param name="Complexity">One for each choice, and for each "(", ")" or "()", on the path so far.</param>
     private record struct State(int Text, int Pattern, int Captures, uint OpenCaptures, int Complexity);
 
     [InlineArray(MaxCaptures)]
