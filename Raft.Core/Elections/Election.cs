@@ -80,6 +80,9 @@ internal sealed class Election
             _state.TimedOutCampaigns = Math.Min(_state.TimedOutCampaigns + 1, MaxExtraTimeouts);
 
         string reason = _state.Leader == 0 ? "no leader was heard" : "the leader fell silent";
+
+        // MayCampaign is false for learners and witnesses, and for a voter that is unfit to lead, as while it needs a
+        // snapshot. Such a server just forgets its leader.
         if (_state.MayCampaign && !IsBoundByEarlierRun)
         {
             PreVote(reason);
@@ -104,7 +107,7 @@ internal sealed class Election
         }
         else if (_state.Role == RaftRole.Follower)
         {
-            _state.LeaderSuspected = true;
+            _state.LeaderSuspected = true; // ends HasLeaderContact at once, so that this server grants votes
             _retryFraction = FirstRetryFraction;
             ScheduleCampaignWithin(SuspicionFraction);
         }
@@ -291,7 +294,8 @@ internal sealed class Election
         }
         else if (_state.Role == RaftRole.Candidate && !reply.IsPreVote && !reply.Granted)
         {
-            // A voter that sticks to its leader rejects with that leader's term, which is lower than ours.
+            // A voter that sticks to its leader rejects with that leader's term, which is lower than ours. Such a reply
+            // could also be from an earlier election, so it must not replace one that was already counted.
             bool isFirstReply = _currentReplies.TryAdd(from, false);
             if (isFirstReply)
                 ActOnReplies();
@@ -331,6 +335,8 @@ internal sealed class Election
                 Win("elected by a majority");
                 break;
             case VoteOutcome.Lost when _state.Role == RaftRole.Candidate || _state.LeaderSuspected:
+                // A lost pre-vote is retried early only if the connection to the leader has closed, which the other
+                // voters may not have noticed yet. Otherwise it waits for the normal timeout.
                 RetryWithBackoff();
                 break;
             case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isSplitVoteRetryScheduled
@@ -422,7 +428,8 @@ internal sealed class Election
     /// </summary>
     private void BreakPreVoteTie(in VoteRequest request)
     {
-        // The other's pre-vote was granted, so its log is at least as up to date. This server can only win by its id.
+        // This server has granted the other's pre-vote, so the other's log is at least as up to date. This server
+        // therefore continues if the logs are equal and its id is lower, and otherwise yields.
         if (request.LastEntry <= _state.Log.Last && request.Candidate > _state.NodeId)
             return;
 

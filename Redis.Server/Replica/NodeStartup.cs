@@ -11,8 +11,9 @@ namespace Redis.Server.Replica;
 /// as a new member of one.
 /// </summary>
 /// <remarks>
-/// A founder saves its identity with the flag IsFounding, which stays until the bootstrap is complete. A restart that
-/// finds the flag resumes the bootstrap. There are three ways to the state Up:
+/// The node that bootstraps a cluster saves its identity with the flag IsFounding, which stays until the bootstrap is
+/// complete. A restart that finds the flag resumes the bootstrap. To "import" is to make the files of a Redis or of
+/// another cluster the new cluster's first data. There are three ways to the state Up:
 /// <code>
 /// restart   Open, RecoverAsync   Uninitialized, Loading, Up
 /// INIT      Open, InitAsync      Uninitialized, Joining, Loading (only to import data), Up
@@ -47,16 +48,17 @@ internal sealed class NodeStartup(
     {
         ReplicaFiles files = NodeFiles.Open(options);
         consensus.Replica.Open(files);
-        FileNameCheck.CheckLog(files);
+        FileNameCheck.CheckLog(files); // throws if the configured log is missing, but exists under another name
         nodeStatus.SnapshotPath = files.Snapshots.Path;
         if (files.Path != options.Directory)
             logger.LogInformation("Several nodes share this directory. This one's files are in {Path}", files.Path);
 
-        // A member records them only in StartRaft, once loading has shown that no file name is mistyped.
+        // A member records its port and file names later, in StartRaft, once loading has shown that none is mistyped.
         if (!files.IsMember)
             RecordPortAndFileNames();
 
-        // A node that was removed does not form a new cluster, because its old cluster still runs elsewhere.
+        // A node that was removed has moved its files to removed-node-*. It does not form a new cluster, because its
+        // old cluster still runs elsewhere.
         if (formsAlone && !files.IsMember && Directory.GetDirectories(files.Path, "removed-node-*").Length == 0)
         {
             WarnIfMemberIsLost(files);
@@ -148,7 +150,7 @@ internal sealed class NodeStartup(
             RaftLog log = OpenLog();
             NewerEntries.Check(log); // throws if the log needs a newer release
 
-            // A member without a snapshot looks for the files of a Redis only if its INIT is unfinished.
+            // The snapshot file is loaded if it exists. Other files of a Redis count only while INIT is unfinished.
             bool mayImport = MayRepeatImport(files, log);
             bool hasData = files.Snapshots.Exists
                 || (mayImport && files.Identity.IsFounding && loader.HasData(files.Snapshots));
@@ -159,6 +161,8 @@ internal sealed class NodeStartup(
                 WarnOfReplacedSnapshot();
 
             StartRaft(snapshot);
+
+            // After a change of address, this throws if a node with the same identity still runs at the old one.
             await membership.VerifyIdentityAsync().ConfigureAwait(false);
             if (files.Identity.IsFounding || isImport)
                 await bootstrap.RunAsync(files, isImport).ConfigureAwait(false); // resumes an interrupted INIT
@@ -180,6 +184,7 @@ internal sealed class NodeStartup(
         }
         catch (SnapshotDamagedException) when (FileNameCheck.FindNewerSnapshot(Files!) is { } wrongName)
         {
+            // A newer snapshot exists under another name, so report that dbfilename may be mistyped, instead of damage.
             fail(wrongName);
         }
         catch (Exception exception)
@@ -216,6 +221,7 @@ internal sealed class NodeStartup(
     /// </summary>
     private void WarnIfMemberIsLost(ReplicaFiles files)
     {
+        // A member writes this small file beside its log, so it shows that one has run here.
         if (files.Directory.Disk.Exists(files.Directory.PathOf(DurableNote.FileName)))
         {
             logger.LogWarning("A node has run in {Path}, but its log and {File} are missing. The writes since its "
@@ -261,6 +267,8 @@ internal sealed class NodeStartup(
     {
         consensus.Start(core.Current, snapshot);
         options.Table.IsMember = true;
+
+        // Keep a record of each snapshot for IsOlderCopy, unless a tool has merely opened the files (IsOffline).
         if (!nodeStatus.IsOffline)
             SnapshotStamp.Maintain(Files!);
 

@@ -27,7 +27,7 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
         Dictionary<string, long> snapshots = FindSnapshots(directory, clusterId);
 
         // The stamp is a file in which the node records its snapshot's name. Ignore it if the named file is gone while
-        // other snapshots exist.
+        // other snapshots exist (IsPlausible).
         string? stamped = SnapshotStamp.SnapshotNameIn(directory);
         if (stamped is not null && !IsPlausible(stamped))
             stamped = null;
@@ -45,6 +45,8 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             doubt = log is null ? Doubt("log", LogOption, logs) : Doubt("snapshot", SnapshotOption, snapshots.Keys);
             return null;
         }
+
+        // Without a snapshot, a stamp, a configuration file or the option, the name is merely the default.
         bool hasNoHint = snapshots.Count == 0 && stamped is null && options.ConfigFile is null;
         return new SurvivorFiles(snapshot, log, IsSnapshotNameGuessed: hasNoHint && !IsGiven(SnapshotOption));
 
@@ -53,11 +55,16 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
 
         bool IsNewest(string name) => snapshots.TryGetValue(name, out long index) && index == snapshots.Values.Max();
 
+        // The arguments are searched too, because the operator may have given the default value explicitly.
         bool IsGiven(string option) => !options.Table.Find(option)!.IsDefault
             || arguments.Any(argument => argument.Split(' ')[0] == $"--{option}");
 
-        // Picks a file name; null if it is ambiguous. An explicit option comes first, then the name that the node is
-        // known to use, then the configuration file, and last the only file that was found.
+        // Picks a file name; null if it is ambiguous. "configured" is the option's value, which may be its default, and
+        // "found" lists the directory's files of this kind. The first rule that applies decides:
+        // 1. The option was given: its value, unless it looks mistyped (no such file, no record of it, others exist).
+        // 2. The node is known to use a name: that name.
+        // 3. There is a configuration file, and the name that it implies was found: that name.
+        // 4. Otherwise: the single file that was found, or the default if there is none.
         string? Choose(string option, string configured, string[] found, string? nameInUse)
         {
             // A damaged file may be missing from "found". Accept it anyway, so that loading it reports the damage.
@@ -102,6 +109,7 @@ internal sealed record SurvivorFiles(string Snapshot, string Log, bool IsSnapsho
             .Select(name => Path.Combine(directory, name)),
     ];
 
+    // EntryHolds.FileName lists the entries that an operator has skipped. For DisplacedSuffix, see FindSnapshots.
     private bool IsStateFile(string name) => name == Snapshot || name == MetadataFile.FileName
         || name == EntryHolds.FileName || name == Snapshot + SnapshotStore.DisplacedSuffix;
 

@@ -39,7 +39,7 @@ internal sealed class DigestCoordinator(
 
     private long Now => replica.Time.Milliseconds();
 
-    /// <summary>Starts a comparison now, or after the one in progress.</summary>
+    /// <summary>Starts a comparison now, or after the one in progress. Does nothing unless this node leads.</summary>
     public void OnComparisonRequested(RaftServer server)
     {
         Affinity.Require(ThreadRole.Consensus);
@@ -60,7 +60,8 @@ internal sealed class DigestCoordinator(
     }
 
     /// <summary>
-    /// Records a member's reply, which may be the leader's own. The digest is null if the member cannot provide it.
+    /// Records a member's reply, which may be the leader's own. The digest is null if the member cannot provide it. The
+    /// flag isConfirmed says whether it may count towards the majority (see Decide).
     /// </summary>
     public void OnDigest(RaftServer server, int member, long index, ComputedDigest? digest, bool isConfirmed)
     {
@@ -110,7 +111,8 @@ internal sealed class DigestCoordinator(
 
         _reloading.Add(member);
 
-        // The leader may send its state only if it has matched the majority's. Otherwise request a comparison.
+        // The leader may send its state only if it has matched the majority's. Otherwise request a comparison, unless
+        // one is running or the pause after the last one has not ended.
         if (!digests.AgreesWithMajority)
         {
             _isComparisonRequested |= _round is null && Now - _endedAt >= _pause;
@@ -129,6 +131,7 @@ internal sealed class DigestCoordinator(
             return;
         }
 
+        // Raft learns of a snapshot shortly after its file is stored, and cannot send it before that.
         bool isKnownToRaft = server.Status().Snapshot?.Last.Index >= needed;
         if (isKnownToRaft && server.SendSnapshot(member))
         {
@@ -162,6 +165,7 @@ internal sealed class DigestCoordinator(
     /// </summary>
     private void Begin(RaftServer server)
     {
+        // Ask the connected members, except witnesses, which have no state.
         int[] others = [.. server.Configuration.Members
             .Where(member => member.Id != server.NodeId && member.Role != MemberRole.Witness)
             .Select(member => member.Id).Where(id => links.LinkTo(id)?.Queue is not null)];
@@ -181,8 +185,13 @@ internal sealed class DigestCoordinator(
     /// <remarks>
     /// The verdict's majority counts only "confirmed" voters, which excludes new ones whose state has never been
     /// verified (<c>StateConfirmation</c>). So one old voter can overrule two new ones, although it is no Raft quorum
-    /// and may lack committed entries. If both reloaded together, there might be nobody to elect, because a reloading
-    /// member cannot lead. In such a case they reload one per comparison, under a leader that agrees.
+    /// and may lack committed entries. If the two new ones reloaded together, there might be nobody to elect, because a
+    /// reloading member cannot lead. Hence these cases:
+    /// <code>
+    /// a Raft quorum agrees                all members that differ reload at once
+    /// fewer agree, including the leader   one member reloads, unless a voter is still reloading
+    /// fewer agree, the leader differs     nobody reloads, and the leader hands over to a member that agrees
+    /// </code>
     /// </remarks>
     private void Decide(RaftServer server)
     {

@@ -45,9 +45,11 @@ public sealed class StateDigests
     private readonly ILogger _logger;
     private readonly DigestCoordinator? _coordinator;
     private readonly DivergenceFiles _divergenceFiles;
+
+    // Tracks whether this member is confirmed, and when it should request a comparison to become so.
     private readonly StateConfirmation _confirmation;
-    private readonly List<Call> _calls = [];
-    private volatile OwnDigest? _own;
+    private readonly List<Call> _calls = []; // the pending CompareAsync calls
+    private volatile OwnDigest? _own; // for the latest request that this member accepted; a repair clears it
     private volatile bool _isDiverged;
 
     // Whether the data files are being copied for diagnosis, and the thread that copies them.
@@ -56,7 +58,7 @@ public sealed class StateDigests
 
     // The log index at which the leader has requested a digest.
     private long _awaitedIndex;
-    private long _askAgainAt;
+    private long _askAgainAt; // when OnTick may repeat AskLeader, in monotonic milliseconds
 
     internal StateDigests(RaftReplica replica, IPeerLinks links, ReplicaOptions options)
     {
@@ -239,7 +241,8 @@ public sealed class StateDigests
         StateComparison comparison = verdict.Comparison;
         RecordComparison(comparison);
 
-        // Only CompareOwn sets this flag, once this member's digest has matched.
+        // There is a difference, and this member is not listed among those that agree. CompareOwn sets the flag
+        // again if this member's digest turns out to match.
         if (comparison.Differing.Count > 0 && !comparison.Agreeing.Contains(server.NodeId))
             AgreesWithMajority = false;
 
@@ -291,6 +294,8 @@ public sealed class StateDigests
     {
         Affinity.Require(ThreadRole.Apply);
         ApplyLoop loop = _replica.Loop;
+
+        // Both OnRequest and OnDelivered queue this method, so a call may be outdated, repeated or too early.
         if (own != _own || own.HasBegun || loop.AppliedIndex < own.Index)
             return;
 
@@ -410,12 +415,15 @@ public sealed class StateDigests
     {
         _askAgainAt = Now + (long)server.Options.HeartbeatInterval.TotalMilliseconds;
         IFrameQueue? leader = server.Role == RaftRole.Leader ? null : _links.LinkTo(server.Leader)?.Queue;
+
+        // The snapshot would replace the files that are being copied for diagnosis, so the request waits for the copy.
         if (server.NeedsSnapshot && !_isCopyingFiles)
             DigestCodec.WriteEmpty(leader, PeerFrame.ReloadWanted);
 
         if (_calls.Exists(static call => call.Index == 0) || WantsConfirmation(server))
         {
-            // The first call takes effect only on a follower, and the second only on the leader.
+            // A follower sends the request, and its own coordinator ignores it. On the leader, the queue is null, so
+            // nothing is sent, and its coordinator acts.
             DigestCodec.WriteEmpty(leader, PeerFrame.DigestWanted);
             _coordinator!.OnComparisonRequested(server);
         }
@@ -423,6 +431,7 @@ public sealed class StateDigests
 
     private void EndRepairIfDone(RaftServer server)
     {
+        // NeedsSnapshot is set by BeginRepair, and Raft clears it when the snapshot is installed.
         if (!_isDiverged || server.NeedsSnapshot || _isCopyingFiles)
             return;
 
@@ -486,12 +495,12 @@ public sealed class StateDigests
 
         public int Leader => leader;
 
-        public bool HasBegun { get; set; }
+        public bool HasBegun { get; set; } // Capture has found the requested entry applied
 
-        public bool IsComplete { get; set; }
+        public bool IsComplete { get; set; } // the computation has ended, with or without a digest
 
         public ComputedDigest? Digest { get; set; }
 
-        public ComputedDigest? Majority { get; set; }
+        public ComputedDigest? Majority { get; set; } // null until a verdict brings the majority's digest
     }
 }

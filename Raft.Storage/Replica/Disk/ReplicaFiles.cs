@@ -78,7 +78,7 @@ public sealed class ReplicaFiles : IDisposable
             }
 
             if (!IsMember)
-                EnsureNoLog();
+                EnsureNoLog(); // a metadata file without an identity cannot account for a log either
 
             Snapshots = SnapshotStore.Open(_directory, snapshotName);
         }
@@ -236,7 +236,10 @@ public sealed class ReplicaFiles : IDisposable
         return Log;
     }
 
-    /// <summary>Writes both copies of the note, before the member acknowledges what its accepted files hold.</summary>
+    /// <summary>
+    /// Updates the note, both in the metadata file and in its own file. Called once the files have passed the checks at
+    /// startup, and before the member acknowledges anything that they hold.
+    /// </summary>
     internal void OnStarting() => _noteWriter!.WriteBoth();
 
     /// <summary>Checks that the files fit together, and returns the state from which a server starts.</summary>
@@ -259,6 +262,7 @@ public sealed class ReplicaFiles : IDisposable
 
         return new RaftRestart(Identity.StoreId, Identity.Term, Identity.VotedFor, snapshot)
         {
+            // A leader may still rely on a read lease from before the restart, so Raft refuses votes for this long.
             GrantedLease = new LeaseFile(this).Read(),
         };
     }
@@ -332,6 +336,7 @@ public sealed class ReplicaFiles : IDisposable
         }
     }
 
+    /// <summary>Called while the log is opened, with what was recovered; null if there is no segment.</summary>
     private void EnsureNothingIsLost(LogRecovery? log)
     {
         if (FindLoss(log) is { } loss)
@@ -344,6 +349,7 @@ public sealed class ReplicaFiles : IDisposable
         }
     }
 
+    /// <summary>Compares the files with the note. Returns null if nothing is known to be lost.</summary>
     /// <exception cref="StorageException">
     /// The node's real log seems to have another name. That is not returned as a loss, because a member with a loss may
     /// archive its files and join again.

@@ -26,6 +26,7 @@ internal sealed class MembershipRequestHandler(
     /// <inheritdoc cref="ClusterMembership.Handle"/>
     public void Handle(MembershipRequest request, Action<MembershipReply> reply)
     {
+        // Read runs the function under the consensus lock, or returns its second argument if Raft is not running.
         if (context.Read(server => ImmediateReplyTo(server, request), NoLeader) is { } outcome)
         {
             reply(outcome);
@@ -50,6 +51,8 @@ internal sealed class MembershipRequestHandler(
                     (server, out entry) => server.MoveMember(id, request.Address, out entry));
                 break;
             case MembershipChange.SetRole:
+                // The host (the program that embeds Raft) may object to the future voters, as when they lack memory.
+                // QuorumCheck asks the host too, and then checks that a majority of the remaining voters responds.
                 Task<string?> roleCheck = request.Role == MemberRole.Learner
                     ? QuorumCheck.RunAsync(context, id)
                     : context.CheckVotersAsync(gaining: [id], losing: []);
@@ -72,7 +75,8 @@ internal sealed class MembershipRequestHandler(
                 break;
         }
 
-        // Proposes a change unless its check objects. If this leader loses its vote, its leader-only work ends first.
+        // Proposes a change unless its check objects. If the change takes this leader's own vote away (TakesVote), the
+        // jobs that the host runs on the leader alone (LeaderWork) must end first.
         void Change(Task<string?> check, EntryProposal propose)
         {
             if (request.TakesVote && id == context.NodeId && context.LeaderWork is { } work)
@@ -159,7 +163,8 @@ internal sealed class MembershipRequestHandler(
     /// </summary>
     private void Join(MembershipRequest request, Action<MembershipReply> reply)
     {
-        // Only a RaftNode of release 0.2.0 relies on the leader to remove its former id.
+        // A node that has lost its disk joins again from its old address. Only a RaftNode of release 0.2.0 relies on
+        // the leader to remove its former id.
         if (request.EvictsFormerMember && TryTakeOverAddress(request, reply))
             return;
 
@@ -176,6 +181,9 @@ internal sealed class MembershipRequestHandler(
             return null;
 
         string address = request.Address;
+
+        // Check that the announced address leads to that process. Meanwhile, find the members whose id it may take:
+        // those whose address leads to it as well, perhaps under another host name.
         Task<string?> verification = verifier.VerifyInstanceAsync(address, instance);
         Member[] claimable = [.. attempt.MembersAtArrival.Members.Where(IsIdClaimable)];
         bool[] matches = await Task.WhenAll(claimable.Select(
@@ -241,6 +249,7 @@ internal sealed class MembershipRequestHandler(
         if (members.UsedIds.Contains(requestedId))
             return IdUsed;
 
+        // The id is unused. But with a new id, the node would bypass an operator's registration of it as a learner.
         if (Array.Find(registered, member => member.Role == MemberRole.Learner) is not { } learner)
             return null;
 
@@ -302,6 +311,8 @@ internal sealed class MembershipRequestHandler(
     private async Task<string?> CheckNewVoterAsync(string address)
     {
         IReadOnlyList<Member> members = context.Configuration.Members;
+
+        // The joining node has no id yet, and is listed as 0.
         Member[] voters = [.. members.Where(member => member.IsVoter), new Member(0, IsVoter: false, address)];
         Member[] pending = [.. members.Where(
             member => member is { IsVoter: false, Role: MemberRole.Voter } && context.Mesh.IsConnected(member.Id))];
@@ -315,6 +326,8 @@ internal sealed class MembershipRequestHandler(
     private async Task<string?> CheckRemovalAsync(int id, bool canBeForced)
     {
         string? objection = await QuorumCheck.RunAsync(context, id).ConfigureAwait(false);
+
+        // Suggest FORCE only to a sender that has a way to use it.
         if (objection is null || !canBeForced)
             return objection;
 
@@ -348,7 +361,10 @@ internal sealed class MembershipRequestHandler(
         }).ConfigureAwait(false);
     }
 
-    /// <summary>Appends an entry, unless the check returns an objection.</summary>
+    /// <summary>
+    /// Appends an entry and replies with its outcome, unless the check returns an objection. Such a refusal is marked
+    /// as transient, because it may depend on which nodes respond at the moment.
+    /// </summary>
     private async Task ChangeAsync(
         Task<string?> check, EntryProposal propose, Func<MembershipReply> committed, Action<MembershipReply> reply)
     {

@@ -34,8 +34,8 @@ namespace Raft.Storage.Links;
 /// <param name="minLargeBytes">The size from which an entry is large, and with it the append that carries it.</param>
 internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : IDisposable
 {
-    // The frames that end with a large entry and are not yet acknowledged, oldest first. OnReply matches replies
-    // against them. They do not decide IsInFlight: after a rejection they stay until Route starts anew.
+    // The lane's unacknowledged frames that end with a large entry, oldest first: the index before each frame's first
+    // entry, and its last entry. After a rejection, obsolete items remain until Route sends the next large append.
     private readonly Queue<(long IndexBefore, EntryId Last)> _unanswered = new(0);
     private IFrameLane? _lane;
     private bool _wasLastLaneRefused;
@@ -63,6 +63,8 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </param>
     public AppendRequest Route(in AppendRequest message, long snapshotPermit)
     {
+        // A message follows the large append in flight, unless Raft has changed its term or gone back to entries before
+        // that append.
         if (IsInFlight && message.Term == _mainHeartbeat.Term
             && message.Previous.Index >= _mainHeartbeat.Previous.Index)
         {
@@ -91,6 +93,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))
             return message;
 
+        // No other large append is in flight now, so this one begins a new series.
         _mainHeartbeat = message with { Entries = default };
         _unanswered.Clear();
         Send(_lane, message, snapshotPermit);
@@ -103,6 +106,7 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
         if (_largeAppendEnd == EntryId.None || reply.Term < _mainHeartbeat.Term)
             return;
 
+        // The follower now has these large entries, so the main connection's heartbeats may name them.
         while (reply.Success && _unanswered.TryPeek(out (long, EntryId Last) next) && next.Last.Index <= reply.Match)
             _mainHeartbeat = _mainHeartbeat with { Previous = _unanswered.Dequeue().Last };
 

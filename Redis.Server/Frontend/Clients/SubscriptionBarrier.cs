@@ -34,8 +34,8 @@ internal sealed class SubscriptionChange(ClientConnection client, Action<RespWri
 /// Gives each change of subscriptions a position in the log. The change takes effect, and is confirmed, directly after
 /// the entry that reports the new numbers of subscribers (<see cref="SubscriberReporter"/>). Messages are log entries
 /// too, so a subscriber receives exactly the messages whose PUBLISH counted it, and none from before its subscription.
-/// Until all members support such reports, a change waits for a read barrier instead. A subscription that cannot be
-/// made gets no error: its connection ends. Apply thread only, unless stated otherwise.
+/// Until all members support such reports (Reporter.IsSupported), a change waits for a read barrier instead.
+/// A subscription that cannot be made gets no error: its connection ends. Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
 /// Add queues a change, and Submit proposes one report for all queued changes. When that report is applied, the changes
@@ -57,7 +57,7 @@ internal sealed class SubscriptionBarrier
     // Measures for how long this node has been diverged, which means that its data differs from the majority's.
     private readonly StallTimer _divergedTimer = new(Platform.Time);
 
-    // All unanswered changes, and those among them that no entry or barrier in flight covers.
+    // All waiting changes, and those among them for which Submit has yet to begin a report or a read barrier.
     private readonly HashSet<SubscriptionChange> _unanswered = [];
     private List<SubscriptionChange> _unsubmitted = [];
 
@@ -67,6 +67,8 @@ internal sealed class SubscriptionBarrier
 
     // After a failure the next attempt waits for a tick, because a leader may refuse it again at once.
     private bool _hasFailedSinceTick;
+
+    // For OnTick, which runs on other threads: whether _unanswered has any change, and whether Reconcile is queued.
     private volatile bool _isAnyUnanswered;
     private volatile bool _isTickPosted;
 
@@ -84,7 +86,7 @@ internal sealed class SubscriptionBarrier
         _options = options;
         Reporter = new SubscriberReporter(group, proposer, nodeStatus, _channels, SubscriberCounts.Of(context),
             options);
-        context.State.VersionRaised += _ => SubmitSoon();
+        context.State.VersionRaised += _ => SubmitSoon(); // the new group version may support reports
         _channels.NodeId = () => group.Self.NodeId;
         _channels.Changed = topic =>
         {
@@ -106,7 +108,10 @@ internal sealed class SubscriptionBarrier
         client.ApplySide.Subscriptions.Total > 0 && client.Session.ModulePort is null && Reporter.IsSupported
             && HasLeader;
 
-    /// <summary>The change that includes the client's running request, if its wait has just ended; else null.</summary>
+    /// <summary>
+    /// Tells a command such as SUBSCRIBE whether it has already waited. Returns the change that Finish is running, if
+    /// the client's current request (Head) belongs to it; otherwise null.
+    /// </summary>
     public SubscriptionChange? PassedFor(ClientConnection client) =>
         _passing is { } change && change.Client == client && client.Requests.Head!.Number <= change.LastRequestNumber
             ? change : null;
@@ -116,6 +121,8 @@ internal sealed class SubscriptionBarrier
     {
         Affinity.Require(ThreadRole.Apply);
         change.Since = Platform.TickCount;
+
+        // From now on, reports count the client as if its requests had already run.
         Reporter.AddIntents(change.Client.ApplySide, change.Intents);
         _unanswered.Add(change);
         _unsubmitted.Add(change);
@@ -131,6 +138,7 @@ internal sealed class SubscriptionBarrier
         if (_divergedTimer.HasExpired(waitId, _options.ProxyResponseTimeout))
             _applyLoop.Post(_channels.DisconnectAll);
 
+        // Even without a waiting change, there is work while any node has subscribers (the reporter is not idle).
         if (!_isTickPosted && (_isAnyUnanswered || !Reporter.IsIdle))
         {
             _isTickPosted = true;
@@ -147,7 +155,7 @@ internal sealed class SubscriptionBarrier
 
         _unsubmitted.RemoveAll(change => !_unanswered.Contains(change));
         Submit();
-        Reporter.DropSilentNodes();
+        Reporter.DropSilentNodes(); // the leader stops counting the subscribers of unresponsive or removed nodes
     }
 
     /// <summary>
@@ -200,8 +208,9 @@ internal sealed class SubscriptionBarrier
         // The batch is now in flight.
         _unsubmitted = [];
 
-        // Writes that arrived after these changes have been waiting. They can proceed now, because they follow the
-        // report in the log. A read barrier has no position in the log, so with one they wait until it ends.
+        // This node holds back writes that arrived after a change, so that a PUBLISH cannot overtake a SUBSCRIBE.
+        // EndChanges releases them, because they will now follow the report in the log. A read barrier has no position
+        // in the log, so with one they wait until it ends.
         if (!Reporter.IsSupported)
             return;
 
@@ -209,6 +218,7 @@ internal sealed class SubscriptionBarrier
             _clients.Order.EndChanges(change.Client.Place, change.LastRequestNumber);
     }
 
+    /// <summary>Begins a report or a read barrier. Returns false if none is needed, or none is possible now.</summary>
     private bool TrySubmit(List<SubscriptionChange> batch)
     {
         if (Reporter.IsSupported)
@@ -220,7 +230,7 @@ internal sealed class SubscriptionBarrier
         if (batch.Count == 0)
             return false;
 
-        // A read barrier does not suffice if the group version is raised before it passes.
+        // If reports have become supported by the time the barrier passes, the subscriptions are retried with a report.
         return _readBarrier.TryBegin(isCaughtUp => FinishOrRetry(batch, isCaughtUp && !Reporter.IsSupported));
     }
 

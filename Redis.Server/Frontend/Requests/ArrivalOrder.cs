@@ -49,7 +49,7 @@ internal sealed class ArrivalOrder
     // How many connections have a ticket, and how many of those are parked.
     private int _queuedPlaces;
     private int _parkedPlaces;
-    private bool _isResuming;
+    private bool _isResuming; // Resume is scheduled or running
     private volatile bool _isBusy;
 
     /// <summary>Whether CLIENT PAUSE or an election holds requests back.</summary>
@@ -74,6 +74,8 @@ internal sealed class ArrivalOrder
             if (place.IsQueued)
                 CoverInput(place, received);
 
+            // The request is next if nobody waits, or if the first ticket is this connection's and covers the request.
+            // In the example above, A's request that ends at byte 30 passes, but the one that ends at 60 waits for B.
             Ticket? next = NextTicket();
             bool isNext = next is null || (next.Place == place && requestEnd <= next.Through);
             if (isNext && !WaitsForChanges(place))
@@ -138,7 +140,7 @@ internal sealed class ArrivalOrder
         {
             place.Turn = new TaskCompletionSource();
             Task turn = place.Turn.Task;
-            OnUpdated();
+            OnUpdated(); // the turn may have come since TryPass failed
             return turn;
         }
     }
@@ -167,8 +169,8 @@ internal sealed class ArrivalOrder
     }
 
     /// <summary>
-    /// Called when a connection's requests up to this number have run, or precede all later proposals. If its last
-    /// change is among them, writes stop waiting for the connection.
+    /// Called when a connection's requests up to this number have run, or are proposed, so that later writes follow
+    /// them in the log. If its last change is among them, writes stop waiting for the connection.
     /// </summary>
     public void EndChanges(Place place, long through)
     {
@@ -196,6 +198,7 @@ internal sealed class ArrivalOrder
             foreach (Place place in _changing.Where(one => one.IsBackedUp || one.ChangingSince < overdue).ToArray())
                 StopWaitingForChanges(place);
 
+            // A held connection at the front blocks the others. If backed up or overdue, it loses its tickets.
             while (NextTicket()?.Place is { HeldSince: { } since } held && (held.IsBackedUp || since < overdue))
                 Dequeue(held);
 
@@ -206,7 +209,7 @@ internal sealed class ArrivalOrder
     private bool WaitsForChanges(Place place) =>
         (place.NextOrdering & Ordering.Write) != 0 && _changing.Count > 0 && HasLeader();
 
-    /// <summary>During a pause, the tickets of parked connections are skipped.</summary>
+    /// <summary>The first ticket, or null. During a pause, the tickets of parked connections are skipped.</summary>
     private Ticket? NextTicket()
     {
         if (_parkedPlaces == 0 || !IsAnyPauseActive())
@@ -216,13 +219,15 @@ internal sealed class ArrivalOrder
         return _queue.First(static ticket => !ticket.Place.IsParked);
     }
 
+    /// <summary>The owner of the next ticket, if it waits in WaitForTurnAsync and may continue; else null.</summary>
     private Place? NextToResume() =>
         NextTicket()?.Place is { Turn: not null } next && !WaitsForChanges(next) ? next : null;
 
     /// <summary>Extends the connection's last ticket to the received input, or queues a new ticket for it.</summary>
     private void CoverInput(Place place, long received)
     {
-        // Extending the ticket at the end of the queue overtakes no other connection.
+        // Extending the ticket at the end of the queue overtakes no other connection. At the limit of tickets,
+        // overtaking is accepted. Otherwise input that no ticket covers yet gets a new one.
         if (place.LastTicket is { } last && (last.Next is null || place.Tickets.Count == MaxTicketsOfPlace))
         {
             last.Value.Through = received;

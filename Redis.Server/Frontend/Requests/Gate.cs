@@ -31,6 +31,11 @@ internal readonly record struct StagedToken(bool IsInFrame = false, byte[]? AclC
 /// A request may have to wait at two points. Before the checks, the pipeline asks whether a pause or other connections
 /// hold it back (MustWaitForPause, OrderingOf). During the checks, it may stop at a barrier, because this node's state
 /// could be stale. It is then checked again from the start.
+/// <para>
+/// A LocalCommand, such as PING or CONFIG, is handled by this node itself; the others are "data commands".
+/// OnceCommand.Row and PeerHandshake.Row are the command table's rows for RAFT.ONCE and RAFT.PEER. A session has a
+/// ModulePort if it came in on a module's extra port, such as Sentinel's, which serves no data.
+/// </para>
 /// </remarks>
 internal sealed class Gate(PipelineContext node, ClientConnection client, RequestPipeline pipeline)
 {
@@ -66,8 +71,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
 
     private bool IsLoggedIn => client.Session.IsAuthenticated || node.Users.AllowsAnonymous;
 
+    // Whether the client is a subscriber or a monitor (ReceivesPushes), or uses CLIENT TRACKING.
     private bool ObservesWrites => client.ApplySide.ReceivesPushes || client.Requests.Tracking is not null;
 
+    // This node's memory does not matter for a request that goes to another shard group.
     private bool IsOutOfMemoryHere => node.Capacity.IsOutOfMemoryFor(client.Requests) && !pipeline.IsRoutedToOtherGroup;
 
     /// <summary>
@@ -77,11 +84,12 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool MayRefuseDataCommands => client.Transaction.IsOpen || client.ApplySide.ReceivesPushes
         || node.Capacity.IsOutOfMemory || DataReplacement.Of(node.Engine).IsReadOnly || BusyError is not null;
 
+    // The BUSY reply while a long script runs; otherwise null.
     private byte[]? BusyError => Scripts.Of(node.Engine).Monitor.BusyError;
 
     /// <summary>
-    /// Whether data commands get LOADING. If a running node loads a snapshot, they get it only once the ElectionPause
-    /// no longer holds them back.
+    /// Whether data commands get LOADING. If a running node loads a snapshot, they first wait as they would for an
+    /// election (ElectionPause), and get the error when that pause ends.
     /// </summary>
     private bool IsLoading => node.Status.State == NodeState.Loading
         && !(node.Status.HasStarted && node.Submitter.ElectionPause.IsActive);
@@ -131,6 +139,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         client.Session.LastCommand = command.FullName;
         ClientRequest staged = pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
         staged.KeepArguments(args);
+
+        // Some commands, such as pops, need more care than an error reply if the node cannot commit.
         OutagePolicy policy = OutageRules.PolicyOf(command, args);
         if (policy != OutagePolicy.Plain)
             staged.Classify(policy);
@@ -200,7 +210,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     }
 
     /// <summary>
-    /// How a request is ordered among those of other connections. Pass the command that Unwrap returns.
+    /// How a request is ordered among those of other connections: as a write, as a change of what its client observes
+    /// (Observer, such as SUBSCRIBE), or not at all. Pass the command that Unwrap returns.
     /// </summary>
     public Ordering OrderingOf(Command? command)
     {
@@ -282,6 +293,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool TryAccept(Command command, CommandArgs args, StagedToken token)
     {
         client.Session.LastCommand = command.FullName;
+
+        // A client that logged in with the nodes' credentials becomes the ACL user of that name, once that user has the
+        // same password.
         node.Logins.CompleteLogin(client.Session);
 
         // A module's own port, such as Sentinel's, may offer some commands without a login.
@@ -295,6 +309,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             return false;
         }
 
+        // CLIENT UNBLOCK waits if its target has sent a command that may yet block. RequestEnd, this request's position
+        // in the input, is recorded so that the request does not wait a second time.
         bool isPermitted = !needsAuth && !denial.IsDenied;
         if (isPermitted && TargetOfUnblock(command, args) is { } target
             && UnblockBarrier.IsDue(target, Barrier.RequestEnd))
@@ -322,6 +338,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
             refusal = RefusalOf(command, args, hasToken) ?? node.Hooks.CheckRequest?.Invoke(client, command, args);
         }
 
+        // Refuse stages the error even outside MULTI. Inside, it also makes the transaction fail.
         if (refusal is not null)
             pipeline.Transactions.Refuse(command, refusal, refusal == BusyError ? Refusal.Busy : null);
 
@@ -331,6 +348,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     /// <summary>The other client of this node that the request would unblock, if any.</summary>
     private ClientConnection? TargetOfUnblock(Command command, CommandArgs args)
     {
+        // The index of the argument with the client's id; 0 if the command unblocks nobody.
         int at = (command as LocalCommand)?.AwaitedClientAt?.Invoke(args) ?? 0;
         if (at <= 0 || at >= args.Count || !Numbers.TryParseInteger(args[at], out long id))
             return null;
@@ -341,7 +359,9 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     {
         bool needsCurrentState = NeedsCurrentState(command, args, needsAuth, isDenied);
 
-        // A PING that fetches invalidations waits even without a known leader, because their senders may have one.
+        // A barrier is due unless an earlier one covers this request, or none can complete now, as without a leader. If
+        // CLIENT TRACKING redirects to this client, its PING also fetches invalidations from the other nodes. That PING
+        // waits even if this node knows no leader, because those nodes may know one.
         bool fetchesInvalidations =
             command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
         return needsCurrentState && (fetchesInvalidations ? Barrier.IsDueWithoutLeader : Barrier.IsDue);
@@ -383,12 +403,14 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     {
         if (command is not LocalCommand local || !local.NeedsAllWrites(args))
             return false;
+
+        // At a follower, commands that save or show the data wait. The others stay prompt, for diagnosing its lag.
         return node.Group.MayTrailFollower || (local.WaitsAtFollowers && node.Group.IsFollower);
     }
 
     /// <summary>
-    /// Whether a local command shows what another node may just have changed. The barrier covers a whole pipeline, such
-    /// as the login and the CONFIG GETs with which some clients connect.
+    /// Whether a local command shows what another node may just have changed, such as an option of the whole group. One
+    /// barrier serves a whole pipeline, so clients that connect with a login and several CONFIG GETs wait once.
     /// </summary>
     private bool ShowsReplicatedState(Command command, CommandArgs args)
     {
@@ -466,8 +488,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         if (client.ApplySide.IsMonitor && AccessesData(command))
             return NotForMonitors;
 
-        // A long script needs the leader's permission to continue, so an outage stalls it. BUSY would then be an error
-        // caused by the outage, which some requests must never get (OutagePolicy).
+        // What remains is BUSY. A long script needs the leader's permission to continue, so it stalls while the node
+        // cannot commit (an outage). Requests that must get no error from an outage are then spared BUSY too.
         if (node.Group.CannotCommit && GetsNoErrorInOutage(command, args))
             return null;
 
@@ -487,6 +509,10 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
     private bool MayReplyReadOnly =>
         client.Transaction.IsOpen ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
 
+    /// <summary>
+    /// Whether an error would do harm. For example, the client of a subscription or a blocking command may exit at an
+    /// error, and that of a lock may ignore it.
+    /// </summary>
     private bool GetsNoErrorInOutage(Command command, CommandArgs args) =>
         client.Transaction.IsOpen || command is LocalCommand { Subscription: not null }
         || command.MayWait(args) || OutageRules.PolicyOf(command, args) != OutagePolicy.Plain;
@@ -516,10 +542,13 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
         else if (node.Handlers.Find(command)?.InlineReply is { } answer && client.IsIdle)
         {
+            // An idle client awaits no earlier reply or push message, so this reply can bypass the apply loop.
             client.AnswerAtOnce(answer());
         }
         else if (TransactionControl.IsControl(command, client.Transaction))
         {
+            // This is MULTI, EXEC, DISCARD, WATCH or UNWATCH. If the user's rights have changed since MULTI, the queued
+            // commands that are now denied are first replaced by their errors.
             _access.RecheckQueued();
 
             // MONITOR shows MULTI and EXEC in the client's spelling, which is judged by the first letter.
@@ -565,6 +594,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
         else
         {
+            // The usual case. ToPayload undoes rename-command, and records the RESP version for the stored reply.
             frame = OnceRules.ToPayload(client, args, inside, frame);
             CheckAndStage(inside, args.From(first), frame, new StagedToken(IsInFrame: true));
         }
@@ -586,6 +616,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         }
         else
         {
+            // A refusal is routine if this node has not started yet, or the peer was looking for another member.
             if (!node.Peers.IsRoutine(refusal))
             {
                 string announcedAddress = AclText.Decode(args[5]);

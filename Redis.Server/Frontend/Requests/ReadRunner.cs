@@ -10,8 +10,8 @@ namespace Redis.Server.Frontend.Requests;
 /// have expired by the leader's clock but not yet by cluster time, the timestamp of the last applied entry. The read
 /// then waits for a tick, an entry that only advances cluster time. Second, the read may have a result to cache (the
 /// estimate of PFCOUNT, the script of EVAL_RO), and is then proposed as an entry. A read waits only once, even if the
-/// entry is lost. Its second attempt judges expiry by cluster time alone. That attempt is still linearizable, because
-/// the read index is already confirmed.
+/// entry is lost. Its second attempt (marked by UsesClusterTime) judges expiry by cluster time alone. That attempt is
+/// still linearizable, because the read index is already confirmed.
 /// </remarks>
 internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, CommandMeter meter, Responder responder,
     IGroupView group, IProposer proposer, IRequestSubmitter submitter)
@@ -48,6 +48,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         Affinity.Require(ThreadRole.Apply);
         if (loop.IsStateIncomplete)
         {
+            // A snapshot must replace the data first. The caller sends this error, which INFO commandstats omits.
             read.ResolveUncounted(Loading);
             return true;
         }
@@ -64,15 +65,17 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         if (runner.IsWritingFunction(prepared) && TryConvertToWrite(queue, read))
         {
             bool wasRefused = read.State == RequestState.Resolved;
-            return wasRefused;
+            return wasRefused; // a refusal can be sent now, whereas a proposal waits for its entry
         }
 
-        // Command is null for a transaction. Node-local commands such as CLIENT KILL have side effects, so a
-        // transaction that contains one (and therefore has OriginalCommands) must not run twice.
+        // A transaction (whose Command is null) has OriginalCommands if it contains a node-local command. Such a
+        // command may have side effects, as CLIENT KILL does, so the transaction must not run twice. Whether it needs
+        // a tick is therefore decided before it runs.
         bool runsOnce = read.Command is null && queue.OriginalCommands is not null;
         if (!read.UsesClusterTime && NeedsTickFirst(read, runsOnce) && TryWaitForEntry(queue, read, entry: null))
             return false;
 
+        // A reply that grows beyond this length is discarded, which sets ExceedsInlineLimit.
         _context.Reply.DeferralThreshold = isInline ? Responder.MaxInlineReply : int.MaxValue;
         if (TryAbortExec(read, loop.ClusterTime))
         {
@@ -80,7 +83,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             return true;
         }
 
-        // If another read follows at once, tell the meter, which can then time the two reads together.
+        // If the next request is a confirmed read of this run, the command statistics can time the two together.
         bool isFollowedByRead = read.Number < _runThrough && read.Number < queue.ConfirmedThrough;
         meter.NextCommand = isFollowedByRead ? queue[read.Number + 1].Command : null;
 
@@ -105,7 +108,10 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         return !isWaiting; // a read that cannot wait runs again at once
     }
 
-    /// <summary>Answers a read that cannot wait, because a later write of its client is about to be applied.</summary>
+    /// <summary>
+    /// Answers a read that cannot wait, because a later write of its client is about to be applied. Expiry is judged at
+    /// the given time, which is that of the write's entry.
+    /// </summary>
     public void AnswerAsOf(long time, RequestQueue queue, ClientRequest read)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -128,6 +134,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
 
     private void BeginRun(RequestQueue queue, long first)
     {
+        // LastPublished is the newest request that the network thread has handed to the apply thread.
         long limit = Math.Min(queue.LastPublished, first + Prefetch.MaxKeys - 1);
         long last = first;
         while (last < limit && queue[last + 1].Kind == RequestKind.Read)
@@ -181,6 +188,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
     /// </summary>
     private bool TryConvertToWrite(RequestQueue queue, ClientRequest read)
     {
+        // It stays a read if a write of this client already waits for its entry, or the group's version is too old.
         if (queue.HasProposal || _context.Version < GroupVersion.ProposalIds)
             return false;
 
@@ -194,9 +202,12 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         UserPayload.Take(ref request, out _); // skips the header that names the user
         byte[] userHeader = read.Payload.Span[..^request.Length].ToArray();
         read.MarkProposed();
+
+        // Decide what an outage does to the new write, which is either a transaction or the FCALL alone.
         read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Script);
 
-        // The function may pop. Other nodes may then keep its reply (PopReplies), so the header names the RESP version.
+        // The function may run a pop such as LPOP. Other nodes may then keep the reply, in case this node gets a
+        // snapshot instead of the entry. HeaderOfPop tells them the client's RESP version for that reply.
         byte[]? header = read.ReplyHoldsRemovedData ? queue.HeaderOfPop(userHeader, _context.Version) : userHeader;
         submitter.ProposeAgain(queue, [.. header ?? [], .. request]);
         return true;
@@ -220,7 +231,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
             waits = TryProposeTick([waiter]);
 
         if (waits)
-            read.MarkRepeating();
+            read.MarkRepeating(); // Wake makes it ready again
 
         return waits;
     }

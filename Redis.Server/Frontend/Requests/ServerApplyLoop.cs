@@ -14,8 +14,9 @@ namespace Redis.Server.Frontend.Requests;
 /// the keyspace or writes replies.
 /// </summary>
 /// <remarks>
-/// An entry may hold several pipelined requests, and a request's "ordinal" is its position among them. In three cases,
-/// a committed request is not applied here in full:
+/// A work item's Queue holds the unanswered requests of its client, and is null unless that client is connected to this
+/// node. Its Number identifies a request in that queue. An entry may hold several pipelined requests, and a request's
+/// "ordinal" is its position among them. In three cases, a committed request is not applied here in full:
 /// <para>
 /// An operator may "skip" a request that crashes or hangs the nodes. Its client then gets an error.
 /// </para>
@@ -140,7 +141,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Whether only some requests of an entry have been applied. No other work runs meanwhile.</summary>
     public bool IsWithinEntry => _nextRequest.Ordinal > 0;
 
-    /// <summary>Whether a snapshot is replacing the state. Reads must not run meanwhile. Apply thread only.</summary>
+    /// <summary>
+    /// Whether reads must not run, because a snapshot is replacing the state or has yet to. DiscardsEntries means that
+    /// this node has run a request that the group then skipped. Apply thread only.
+    /// </summary>
     public bool IsStateIncomplete => IsInstallingSnapshot || IsDiverged || DiscardsEntries || ScriptAnswers.IsStale;
 
     /// <summary>Whether an operator has skipped the request that is being applied. Thread-safe.</summary>
@@ -161,6 +165,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         if (work.Kind == WorkKind.Apply)
         {
             PayloadBlock.Retain(work.Entry.Payload); // the log may release it before it is applied
+
+            // A paused script blocks the loop, so an answer must reach it without waiting in the queue.
             ScriptAnswers.OnCommitted(work.Entry);
         }
 
@@ -228,7 +234,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         Observers.Channels.DisconnectAll(); // subscribers may have missed messages that the snapshot covers
         _runner.BookkeepingEntries = JoinedRequests = 0;
         ScriptAnswers.Resume(isStateComplete: true);
-        _context.Observe(snapshot.Configuration);
+        _context.Observe(snapshot.Configuration); // tells the engine the members and voters
         _discardedPops.ForEach(EndMissedWrite);
         _discardedPops.Clear();
     }
@@ -240,7 +246,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         ClientRequest request = write.Queue[write.Number];
         byte[] reply = request.ReplyHoldsRemovedData ? _pops.Find(write) : [];
 
-        // FailWrite sends the reply if one was found. GiveUp chooses the fallback: an error, or a closed connection.
+        // FailWrite sends the reply unless it is empty. GiveUp records the fallback: an error, or a closed connection.
         request.GiveUp(OutageEvent.Snapshot);
         Add(Work.FailWrite(queue, write.Number, reply));
 
@@ -250,7 +256,10 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             Enqueue(tracking.Client.CloseAfterPending);
     }
 
-    /// <summary>The snapshot that was to replace the state was rejected. Apply thread only.</summary>
+    /// <summary>
+    /// Called when a received snapshot was rejected. Throws if a script was abandoned for it, because the state is then
+    /// unusable. Apply thread only.
+    /// </summary>
     public void OnSnapshotRejected() => ScriptAnswers.Resume(isStateComplete: !ScriptAnswers.IsStale);
 
     protected override void Dispose(bool disposing)
@@ -266,6 +275,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         _requestsInBatch = 0;
         _allocatedBeforeBatch = GC.GetAllocatedBytesForCurrentThread();
 
+        // If the previous batch ended at a request that was too slow to run inline, serve that client first.
         if (Responder.LeftForDedicatedThread is { } queue)
         {
             Responder.LeftForDedicatedThread = null;
@@ -273,7 +283,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         }
     }
 
-    // Prefetches the keys of as many items as fit in one round, and returns the number of those items.
+    // Loads the next items' keys into the processor's cache, and returns the number of items covered. It takes the
+    // first item, and further ones up to a total of MaxKeys requests.
     protected override int Prefetch(ReadOnlySpan<Work> upcoming)
     {
         int count = 0;
@@ -302,7 +313,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
     protected override WorkResult Execute(in Work work, bool isInline)
     {
-        MeasureEntries(work.Kind == WorkKind.Apply);
+        MeasureEntries(work.Kind == WorkKind.Apply); // the time spent on entries helps to schedule snapshots
         switch (work.Kind)
         {
             case WorkKind.Apply:
@@ -311,7 +322,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
                 break;
             case WorkKind.ConfirmReads:
-                work.Queue!.ConfirmedThrough = work.Number;
+                work.Queue!.ConfirmedThrough = work.Number; // the reads up to this request may now run
                 break;
             case WorkKind.FailWrite:
                 work.Queue!.ResolveLostWrite(work.Number, work.Reply);
@@ -321,6 +332,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
                 break;
         }
 
+        // Answer the client's requests in order, until one has to wait.
         if (work.Queue is { } queue)
             Responder.Advance(queue, isInline);
 
@@ -371,11 +383,13 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
 
         // If the command blocks, its waiter records this session, which identifies the proposing node's process.
         _context.State.Waiting.SessionId = work.Proposal.Session;
+
+        // Snapshots record each session's latest proposal, so that a resent one is not applied twice.
         AppliedProposalsPart.Of(_context).Add(work.Proposal.Session, work.Proposal.Sequence);
         if (work.Entry.Type == EntryType.Application)
             return TryApplyIfKnown(work, isInline);
 
-        Responder.BeginReply(null);
+        Responder.BeginReply(null); // there is no client, so any reply is discarded
         ApplyRaftEntry(work.Entry);
         SetApplied(work.Entry.Id, work.Entry.Time);
         PayloadBlock.Release(work.Entry.Payload);
@@ -383,8 +397,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     }
 
     /// <summary>
-    /// Applies an application entry. An entry of a newer release stops the node. That must not count as a crash in the
-    /// entry, because after repeated crashes a node waits before the entry for an operator.
+    /// Applies an application entry, and returns false as TryApply does. An entry that needs a newer release stops the
+    /// node. CancelCommand keeps that from counting as a crash, because after repeated crashes in one entry, a node
+    /// waits for an operator.
     /// </summary>
     private bool TryApplyIfKnown(in Work work, bool isInline)
     {
@@ -450,11 +465,12 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         PreparedRequest prepared;
         if (isSkipped)
         {
-            ScriptAnswers.OnSkipped(entry.Index, ordinal);
+            ScriptAnswers.OnSkipped(entry.Index, ordinal); // later scripts must not take this request's answers
             _runner.PrepareSkipped(entry.Payload, out prepared);
         }
         else
         {
+            // For a client of this node, reuse the command and arguments that were parsed on arrival.
             _runner.Prepare(
                 entry.Payload, request?.Command, request is null ? default : request.Arguments, out prepared);
         }
@@ -494,6 +510,9 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     {
         bool capturesReply = work.Queue is null && _pops.TryBeginReply(entry.Payload.Span, prepared, MayBeMissed(work));
         _runner.BeginApply(prepared, entry.Id.Position, entry.Time, work.Queue, ordinal);
+
+        // MayBeMissed is evaluated again, because answers may have arrived while a script ran. An undecided EXEC has
+        // not run (see this class's EndReply), so it has no reply to keep.
         if (capturesReply)
             _pops.EndReply(work.Proposal, entry.Id.Position, ordinal, MayBeMissed(work) && !_runner.IsUndecided);
     }
@@ -511,13 +530,13 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
         else
         {
             JoinedRequests++;
-            ReportProgress();
+            ReportProgress(); // so that the loop does not count as stalled
         }
     }
 
     /// <summary>
     /// Connects a command that has blocked with its client. This must precede EndApply, which may already serve the
-    /// command: the entry's expiries and evictions wake the readers of the stream of changes.
+    /// command. For example, a key that expires in this entry wakes an XREAD on the stream of key changes.
     /// </summary>
     private void RegisterWaiter(in Work work, ClientRequest? request, in LogEntry entry)
     {
@@ -537,8 +556,8 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Applies an entry of Raft itself: a new leader's no-op, or a configuration change.</summary>
     private void ApplyRaftEntry(in LogEntry entry)
     {
-        // Raft has acted on the entry already, so an operator's skip leaves out only Observe, the engine's step. Like
-        // EndApply, that step may serve blocked commands, and so must follow ConfirmCommand.
+        // Observe applies the entry in the engine. An operator's skip omits just that, because Raft has acted on the
+        // entry already. Like EndApply, Observe may serve blocked commands, and so must follow ConfirmCommand.
         bool isSkipped = !BeginCommand(entry.Index, ordinal: 0);
         ConfirmCommand(entry.Index, ordinal: 0);
         if (!isSkipped)
@@ -568,7 +587,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
             write.Assert(write.Watches is not null, "only a transaction with watched keys is undecided");
             if (!write.Watches!.AbortsExec)
             {
-                queue.Blocking.ForgetEntry(write.Number);
+                queue.Blocking.ForgetEntry(write.Number); // this entry no longer stands for the request
                 _submitter.ProposeAgain(queue, WatchedPayload.NextAttempt(entry.Payload.Span, entry.Index));
                 return;
             }
@@ -591,6 +610,7 @@ internal sealed class ServerApplyLoop : ApplyLoop<Work>
     /// <summary>Drops an entry, because a snapshot that includes the entry is about to replace the state.</summary>
     private void Discard(in Work work)
     {
+        // If the client is on this node, settle those of the entry's requests that have not been applied.
         int first = _nextRequest.Ordinal;
         for (int ordinal = first; work.Queue is { } queue && ordinal < RequestCountOf(work); ordinal++)
         {

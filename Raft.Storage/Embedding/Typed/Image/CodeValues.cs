@@ -11,8 +11,8 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// For example, a field is initialized with a SortedSet whose comparer is a lambda. The image has the set's elements,
 /// and the origin "constructor" in place of the comparer. The reader runs the constructor of the field's class (the
-/// holder) to get that comparer. The writer tries IsMadeByConstructor first, and otherwise searches the state machine's
-/// initial state for code with an equal KeyOf.
+/// holder) to get that comparer. The writer chooses that origin if IsMadeByConstructor is true. Otherwise it searches
+/// the state machine's initial state for the same code, by comparing the results of KeyOf.
 /// </remarks>
 internal static class CodeValues
 {
@@ -22,6 +22,7 @@ internal static class CodeValues
     /// </summary>
     public const string FromConstructor = "constructor";
 
+    // Captured values are followed through at most this many references. The limit also ends cycles.
     private const int MaxDepth = 8;
 
     /// <summary>
@@ -32,8 +33,8 @@ internal static class CodeValues
     {
         Initializers initializers = ((ObjectShape)catalog.Of(holder.GetType())).Initializers;
 
-        // The prototype is a new object of the holder's type, which shows what the constructor creates. The constructor
-        // gets only the holder's immutable values, because it could change the others.
+        // Construct a second object of the holder's type, the prototype, to see what the constructor creates. Its
+        // arguments come from the holder's fields. Mutable values are replaced by null, because it could change them.
         object prototype = initializers.Prototype(Array.ConvertAll(initializers.ValuesOf(holder),
             value => value is not null && catalog.Of(value.GetType()).IsDeeplyImmutable ? value : null));
 
@@ -42,7 +43,8 @@ internal static class CodeValues
         object? madeCode = slot.Field.GetValue(holder) == code ? made : ComparerOf(made, catalog);
         return AreEquivalent(code, madeCode, depth: 0);
 
-        // Code that captures the holder matches code that captures the prototype.
+        // Two values match if they are the same object, or have the same type and equivalent content. The holder also
+        // matches the prototype, because a lambda that captures "this" refers to a different one in each.
         bool AreEquivalent(object? one, object? other, int depth) => one == other
             || (one == holder && other == prototype)
             || (one is not null && one.GetType() == other?.GetType() && depth < MaxDepth
@@ -54,6 +56,7 @@ internal static class CodeValues
             : catalog.Of(one.GetType()) is ScalarShape ? one.Equals(other)
             : one is not Array && HaveEquivalentFields(one, other, depth);
 
+        // A delegate's Target holds what it has captured.
         bool AreEquivalentDelegates(Delegate first, Delegate second, int depth) =>
             first.Method == second.Method && AreEquivalent(first.Target, second.Target, depth + 1);
 
@@ -62,11 +65,13 @@ internal static class CodeValues
     }
 
     /// <summary>
-    /// Identifies code that captures nothing mutable, and so can serve any state: equal keys mean equal behavior. Null
-    /// for other code.
+    /// Flattens a comparer made from a lambda (a CodeShape) into a list, so that equal lists mean equal behavior.
+    /// Returns null for other values, and if the lambda captures a mutable object, which ties it to one state.
     /// </summary>
     public static List<object?>? KeyOf(object code, ShapeCatalog catalog)
     {
+        // For example, Comparer<int>.Create((a, b) => sign * (a - b)), where the local variable sign is -1, gives
+        // [the comparer's type, the lambda's method, the closure's type, -1].
         List<object?> key = [];
         return catalog.Of(code.GetType()) is CodeShape && Add(code, 0) ? key : null;
 
@@ -79,7 +84,8 @@ internal static class CodeValues
             return isLeaf || (depth < MaxDepth && AddCaptured(value!, depth));
         }
 
-        // Below the top level, the only mutable objects allowed are delegates and the compiler's closures.
+        // Descends into a delegate, the comparer itself (depth 0), or a closure that the compiler has generated. Any
+        // other object here is mutable data, so there is no key.
         bool AddCaptured(object value, int depth) => value is Delegate function
             ? Add(function.Target, depth + 1)
             : (depth == 0 || value.GetType().IsGenerated()) && AddFields(value, depth);

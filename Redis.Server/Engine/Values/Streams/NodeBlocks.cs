@@ -55,7 +55,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
 
     /// <summary>
     /// Whether blocks are a smaller share of the stream, and a small stream's nodes grow on demand. The stream sets it
-    /// from GroupVersion.MemoryBudget on. Older log entries must keep their MEMORY USAGE, which scripts may store.
+    /// from GroupVersion.MemoryBudget on. It changes MEMORY USAGE, whose result a script may store, so log entries of
+    /// earlier versions must run without it.
     /// </summary>
     public bool SavesMemory { get; set; }
 
@@ -79,6 +80,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
         if (SavesMemory && isSmallStream)
             return ListPack.Create();
 
+        // If the stream is too small for a worthwhile block, the node gets a full-sized array of its own.
         int blockSize = BlockSizeFor(streamBytes);
         int minBlockSize = SavesMemory ? SavingMinBlockSize : MinBlockSize;
         return blockSize < minBlockSize ? ListPack.Create(DefaultNodeSize) : AllocateSlice(blockSize);
@@ -106,7 +108,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
                 : GC.AllocateUninitializedArray<byte>(newBlockSize);
             _spareBlock = null;
             _nextOffset = FirstNodeOffset;
-            UnusedBytes += _currentBlock.Length;
+            UnusedBytes += _currentBlock.Length; // it all counts as unused until TrimExcess measures it
         }
 
         // SealNode advances _nextOffset, once the node's final size is known.
@@ -188,6 +190,7 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     // A spare block would be a large part of a small stream.
     private static bool AllowsSpareBlock(long streamBytes) => streamBytes >= MaxBlockSize;
 
+    // Copying the stream, as for a snapshot, raises the table's generation. Both streams share the older nodes.
     private bool MayBeSharedWithCopy(in StreamNode node) => !node.IsUnshared(nodes.Generation);
 
     /// <summary>
@@ -195,7 +198,8 @@ internal sealed class NodeBlocks(IdTable<StreamNode> nodes)
     /// </summary>
     private long VacateBlockIfNearlyEmpty(StreamId id, in StreamNode removed, long streamBytes)
     {
-        // Find the removed node's neighbors that lie in the same block, from first up to end.
+        // Find the adjacent nodes in the same block: from "first" up to, but excluding, "end". The removed id is gone,
+        // so Seek finds its successor. IsNone is true for a position beyond either end of the table.
         byte[] block = removed.Pack.BackingArray;
         IdPosition first = nodes.Seek(id);
         while (IsIn(block, nodes.Previous(first)))

@@ -18,9 +18,11 @@ internal sealed class StreamValue : RedisObject
     /// <summary>The maximum total size of an entry's fields and values.</summary>
     public const long MaxEntryBytes = 1 << 30;
 
-    // A stream has three sizes. MEMORY USAGE reports MemoryBytes, and maxmemory counts CountedBytes. Each adds up an
-    // overhead, the nodes, and what tables and groups have recorded in _memory. EstimatedHeapBytes approximates the
-    // real allocation, which TrimExcess keeps close to CountedBytes.
+    // A stream has three sizes:
+    // - MemoryBytes is what MEMORY USAGE reports.
+    // - CountedBytes is what counts towards maxmemory.
+    // - EstimatedHeapBytes approximates the real allocation, which TrimExcess keeps close to CountedBytes.
+    // The first two each add up an overhead, the nodes, and what tables and groups have recorded in _memory.
     private const int OverheadBytes = 200;
     private const int CountedOverheadBytes = CountedSize.Stream;
     private const int CountedNodeBytes = 72; // beyond the node's listpack
@@ -30,7 +32,7 @@ internal sealed class StreamValue : RedisObject
 
     private readonly MemoryCounter _memory = new();
     private readonly IdTable<StreamNode> _nodes;
-    private readonly NodeBlocks _blocks;
+    private readonly NodeBlocks _blocks; // allocates the nodes' bytes, in a large stream as slices of shared arrays
     private readonly NameTable<StreamGroup> _groups;
     private int _count;
 
@@ -313,6 +315,8 @@ internal sealed class StreamValue : RedisObject
         bool hasNoGaps = MaxDeletedId < FirstId;
         if (isAllUnread && hasNoGaps)
             return _count;
+
+        // The group's own counter is used if it is known, unless a deletion may lie among its unread entries.
         bool isCountExact = group.EntriesRead != StreamGroup.UnknownCount && !HasDeletedFrom(group.LastDeliveredId);
         long read = isCountExact ? group.EntriesRead : EntriesReadAt(group.LastDeliveredId);
         // XSETID can lower EntriesAdded below what the group has read. Older versions then return a negative lag.
@@ -469,6 +473,8 @@ internal sealed class StreamValue : RedisObject
     {
         ref StreamNode node = ref _nodes.ValueForWrite(place);
         Account(node, sign: -1);
+
+        // Each copy of the stream raises the table's generation, so a node of an earlier generation may be shared.
         if (!node.IsUnshared(_nodes.Generation))
         {
             _blocks.OnNodeLeaving(node);
@@ -485,7 +491,7 @@ internal sealed class StreamValue : RedisObject
         if (_nodes.Count > 0)
         {
             ref StreamNode full = ref BeginNodeChange(_nodes.Last);
-            _blocks.SealNode(ref full);
+            _blocks.SealNode(ref full); // releases its unused capacity
             EndNodeChange(full);
         }
 
@@ -501,6 +507,8 @@ internal sealed class StreamValue : RedisObject
         StreamNode removed = _nodes.ValueAt(place);
         Account(removed, sign: -1);
         _nodes.RemoveAt(place);
+
+        // To free a nearly empty array, the allocator may move the other nodes in it, which can change their capacity.
         long sizeChangeOfOtherNodes = _blocks.OnNodeRemoved(id, removed, _nodeBytes);
         _nodeBytes += sizeChangeOfOtherNodes;
         _removedNodeCount++;

@@ -46,11 +46,13 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     private BackgroundThread? _thread;
     private bool _isWoken;
     private long _enabledAt; // in Unix milliseconds; 0 while the archive is off
+
+    // When TryRun last logged each kind of failure, or null. A successful upload resets the first.
     private long? _uploadFailureLoggedAt;
     private long? _baseFailureLoggedAt;
     private long? _budgetFailureLoggedAt;
 
-    // Null unless this node leads.
+    // Does the uploads for one Raft term and one destination. Null unless this node leads.
     private volatile ArchiveTerm? _term;
 
     /// <summary>Describes a gap of the archive whose end lies within the last day; else null. Thread-safe.</summary>
@@ -76,6 +78,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
     /// <summary>Measures the seconds by which the archive's lag exceeds backup-archive-every. Thread-safe.</summary>
     public Reading MeasureDelay()
     {
+        // The lag counts from the last archived entry, or from when the archive was enabled if that is later.
         long lag = node.Group.Time - Math.Max(_state.Current.Last.Time, Volatile.Read(ref _enabledAt));
         double overdue = CanArchive ? Math.Max(0, (lag / 1000.0) - Interval.TotalSeconds) : 0;
         string cause = node.Group.State.Role != RaftRole.Leader ? "the leader's log says why"
@@ -123,6 +126,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         if (!IsEnabled)
             return long.MaxValue;
 
+        // The leader knows how far it has copied. Other nodes go by the last checkpoint.
         return _term?.RetainAfter ?? _state.Current.Last.Index;
     }
 
@@ -164,7 +168,8 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
         using ArchiveTerm term = new(node, logger, store, leadership.Term, IsCurrent, _stop.Token);
         _term = term;
 
-        // This method runs within TryRun. End that activity now, or the whole term would look like a hang.
+        // TryRun times its work in _activity, to detect a store that hangs. This method runs within TryRun for the
+        // whole term, so stop that timing now. An empty failure means success.
         _activity.End(failure: "");
         try
         {
@@ -194,7 +199,7 @@ internal sealed class LogArchiver(ModuleContext node, ILogger logger) : IDisposa
 
         _uploadFailureLoggedAt = null;
 
-        // Imported keys are in no log entry, so the archive may need a snapshot of them.
+        // Keys that the cluster imported from a file are in no log entry, so the archive may need a snapshot of them.
         TryRun(term.CoverImport, BaseFailure, ref _baseFailureLoggedAt);
         TryRun(term.EnforceBudget, BudgetFailure, ref _budgetFailureLoggedAt);
     }

@@ -32,7 +32,7 @@ internal sealed class RestoreState(CommandContext context)
     private IncomingCopy? _copy;
     private long _id;
     private volatile RestoreProgress _progress = new(0, 0);
-    private long _completedId;
+    private long _completedId; // the last successful restore, so that End recognizes a retry
 
     /// <summary>Whether a restore is in progress, during which clients cannot write. Thread-safe.</summary>
     public bool IsInProgress => Volatile.Read(ref _copy) is { } copy && copy == DataReplacement.Of(context).Copy;
@@ -106,6 +106,8 @@ internal sealed class RestoreState(CommandContext context)
     {
         if (Find(id) is not { } copy)
             return NotInProgress;
+
+        // TryFinish waits for the parser, and fails for lack of memory. Complete reports a corrupt or unsupported file.
         if (!copy.TryFinish())
             return "OOM this node has no memory for the backup. Cancel the restore with RAFT.RESTORE ABORT";
         if (copy.Complete() is { } refusal)
@@ -119,12 +121,15 @@ internal sealed class RestoreState(CommandContext context)
         if (Find(id) is not { } copy)
             return id == _completedId && !IsInProgress ? null : NotInProgress; // a repeated END succeeds
 
+        // Adopt swaps in the keys and functions. The other parts of the state, such as users, then restore themselves
+        // from the file's auxiliary fields (Extras).
         string? refusal = DataReplacement.Of(context).Adopt(copy);
         if (refusal is null)
         {
             foreach (ISnapshotPart part in context.State.SnapshotParts)
                 part.RestoreBackup(copy.Extras);
 
+            // With sharding, all groups share users and scripts, so that module must learn of the change.
             context.State.SharedItemObserver?.OnBackupRestored();
             _completedId = id;
         }

@@ -65,7 +65,7 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
             .Select(member => AskAsync(member.Address))).ConfigureAwait(false);
 
         // The data must fit on a majority. That must include the leader, which loads a full sync before completing it.
-        long own = node.Capacity.HeapForCopies;
+        long own = node.Capacity.HeapForCopies; // the heap size that limits imported data
         long memory = Math.Min(own, GroupMemory.MajorityOf([.. others, own]));
         return new SourceAdmission(node, HeapBudget.DataCapacity(memory));
 
@@ -87,6 +87,8 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
     /// <summary>Why a full sync cannot continue with a chunk of this length, or null.</summary>
     public string? CheckCopy(IncomingCopy? copy, int length)
     {
+        // The old data stays until the copy is complete, so what is loaded so far must fit beside it. The chunk itself
+        // counts as 0 bytes here.
         if (copy is not null && !node.Capacity.HasMemoryFor(0, copy, capacity))
         {
             return $"{CopyTooLarge} beside the cluster's: {Shortage}, or first back the cluster up and run "
@@ -160,6 +162,8 @@ internal sealed class SourceAdmission(ModuleContext node, long capacity)
         // The estimate is only an upper bound. Before refusing, measure what the earlier commands have really added.
         await proposer.SettledAsync().ConfigureAwait(false);
         _projected = node.Capacity.UsedMemory + growth;
+
+        // A refusal is based on the commands' plain size, without the pessimistic MaxExpansion.
         return Check(length + padding);
     }
 
