@@ -203,7 +203,7 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         byte[] userHeader = read.Payload.Span[..^request.Length].ToArray();
         read.MarkProposed();
 
-        // Decide what an outage does to the new write, which is either a transaction or the FCALL alone.
+        // The policy says what the client gets if the node cannot commit. The FCALL now counts as a script that writes.
         read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Script);
 
         // The function may run a pop such as LPOP. Other nodes may then keep the reply, in case this node gets a
