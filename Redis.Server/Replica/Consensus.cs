@@ -12,6 +12,8 @@ namespace Redis.Server.Replica;
 /// <remarks>
 /// Each proposal or read has a waiter, which Raft hands back with the outcome (fate). A waiter with a Queue stands for
 /// requests of a client, and one with a Done callback for the server itself. For a read, Committed means confirmed.
+/// A client's waiter covers either Count writes that share an entry, from the request Number on, or the reads up to
+/// Number. Forwarding a proposal needs Group.SupportsProposalIds, which a group gains as soon as it has a leader.
 /// <para>
 /// In an outage, the node may give up on a write: its Action is then no longer Wait, and it is not sent to another
 /// leader. A copy that was sent earlier may still commit (mayCommit), so the node may await the outcome even then. That
@@ -260,12 +262,12 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     {
         ProposeTickEntriesIfDue();
         ProbeInOutage();
-        ApplyLoop.GiveBackMemory();
+        ApplyLoop.GiveBackMemory(); // queues a step of defragmentation, if one is needed
         if (_capacity.Heap.DataLimit != MemoryBudget.Unlimited)
             ApplyLoop.Post(_capacity.MeasureHeap); // OnApplied may not run while writes are refused
 
-        _context.Budget.NextString.OnTick();
-        ApplyLoop.Blocked.Reconciler.OnTick();
+        _context.Budget.NextString.OnTick(); // frees the spare buffer of a string that has stopped growing
+        ApplyLoop.Blocked.Reconciler.OnTick(); // compares the replicated blocked commands with this node's clients
     }
 
     /// <summary>
@@ -367,8 +369,9 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             or { Request.Action: not OutageAction.Wait }; // this node has given up on the write
 
     /// <summary>
-    /// Whether the client itself must take this write, such as a transaction, to the new leader. With
-    /// raft.follower-proxy off, a deposed leader waits to learn the write's outcome, but does not resend the write.
+    /// Whether the client itself must take this write to the new leader. CloseInsteadOfError marks a write whose client
+    /// would mishandle an error, such as a transaction. With raft.follower-proxy off, a deposed leader waits to learn
+    /// such a write's outcome, but does not resend it.
     /// </summary>
     private bool ClientMustResend(in RaftWaiter waiter) => !_options.FollowerProxy && State.Role != RaftRole.Leader
         && waiter.Request is { Policy: OutagePolicy.CloseInsteadOfError, MayBlock: false };
@@ -395,12 +398,15 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
         if (queue.Lifecycle.IsGone || (!mayCommit && (queue.Client.IsProxied || queue.Blocking.IsWithdrawn)))
             return false;
 
+        // Until the outage has lasted that long (Expired), an ordinary (Plain) write fails at its timeout. The others,
+        // such as transactions, scripts and pops, keep waiting.
         if (Group.Outage != OutageStage.Expired && waiter.Request!.Action == OutageAction.Wait)
             return OutageRules.Waits(OutageEvent.Timeout, waiter.Policy, mayCommit);
 
         waiter.Request!.GiveUp(OutageEvent.Expiry);
 
-        // Closing the connection would also lose the reply to a pop that is pipelined after this request.
+        // From now on, just a pop that may commit is awaited. But a failed write that is not Plain closes the
+        // connection, which would lose the reply to a pop pipelined after it. Such a write therefore waits like a pop.
         bool precedesPop = mayCommit && waiter.Policy != OutagePolicy.Plain
             && OutageRules.AnyWaits(OutageEvent.Expiry, queue, waiter.Number);
         return OutageRules.Waits(OutageEvent.Expiry, precedesPop ? OutagePolicy.Pop : waiter.Policy, mayCommit);
@@ -445,6 +451,8 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
             return;
         }
 
+        // Withdrawn means that this node has dropped the proposal (IsWithdrawn). If the client has left, its later
+        // requests are discarded. If it must resend the write, giving up disconnects it.
         ClientRequest write = waiter.Request!;
         if (reason == ProposalRefusal.Withdrawn)
             queue.Lifecycle.CloseIfGone();
@@ -504,12 +512,15 @@ internal sealed class Consensus : IRequestSubmitter, IProposer, IReadBarrier, IP
     private Action BindReadFailure(RaftWaiter reader) => () =>
     {
         RequestQueue queue = reader.Queue!;
+
+        // Confirming means that the request still lacks its read index. TryRead requests the new one.
         bool waits = queue.Find(reader.Number) is { State: RequestState.Confirming } last
             && OutageRules.Waits(OutageEvent.Timeout, last.Policy) && OutageRules.MayRepeatRead(queue, Group)
             && Replica.TryRead(reader);
         queue.FailReads(waits ? reader.Number - 1 : reader.Number, includesConfirmed: false);
     };
 
+    /// <summary>The proposal may get another entry, so CLIENT UNBLOCK must no longer refer to its old one.</summary>
     void IReplicaHost<RaftWaiter>.OnProposalRequeued(in RaftWaiter waiter) =>
         waiter.Queue?.Blocking.ForgetEntry(waiter.Number);
 

@@ -80,6 +80,8 @@ public sealed class DiskBudget
             long available = Log.FreeBytes;
             if (available <= long.MaxValue / 2)
             {
+                // The latest snapshot is on disk already. The log and an unfinished snapshot count as free here,
+                // because their space is part of what is being divided.
                 long inTemporaryUse = _files!.Snapshots.UnfinishedBytes + Log.FileSize;
                 long forSecondSnapshot = _files.Snapshots.Size;
                 available += inTemporaryUse - forSecondSnapshot - Reserve;
@@ -117,6 +119,8 @@ public sealed class DiskBudget
             long twoLogs = 2 * Math.Min(_maxLogBytes(), long.MaxValue / 2); // capped against overflow
             long forLog = Math.Min(snapshots.Size + margin, twoLogs);
 
+            // The log, its spare segment files and an unfinished snapshot already have a part of the space that they
+            // need.
             long forSnapshotAndLog = snapshots.Size + forLog;
             long alreadyOccupied = log.FileSize + log.SpareBytes + snapshots.UnfinishedBytes;
             long wanted = forSnapshotAndLog - alreadyOccupied;
@@ -228,6 +232,8 @@ public sealed class DiskBudget
     {
         RaftOptions options = server.Options;
         long limit = LogLimit;
+
+        // CountWithin returns how many entries, back from the snapshot's last, fit in the given bytes.
         long tail = keepsTail ? Math.Min(options.KeptEntries, Log.CountWithin(limit / 4, id.Last.Index)) : 0;
         retained = Math.Min(retained, Log.CountWithin(limit / 2, id.Last.Index));
         server.Options = options with
@@ -237,7 +243,7 @@ public sealed class DiskBudget
         };
         server.SnapshotTaken(id);
         server.Options = options;
-        Log.LookForRoom();
+        Log.LookForRoom(); // measures the free space again, and deletes spare segment files if it is low
         _hasLastSnapshotSucceeded = true;
         EstimateRequiredSpace();
     }

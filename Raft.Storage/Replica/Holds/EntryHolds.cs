@@ -59,14 +59,19 @@ public sealed class EntryHolds
     private readonly IPeerLinks _links;
     private readonly ReplicaOptions _options;
     private readonly ApplyGate _gate; // makes the apply loop obey skips and promises
-    private readonly HoldCoordinator _coordinator;
+    private readonly HoldCoordinator _coordinator; // the leader's side: it polls, and decides on requests to skip
     private readonly byte _skipKind;
-    private HoldFile _file = null!;
+    private HoldFile _file = null!; // stores the skips, the promise, and the request from RequestSkip
+
+    // Applying or Held, according to _held, except in these cases:
+    //   AwaitingSnapshot   Held, and the operator has called Reload. It lasts until the hold ends or moves.
+    //   MustReload         An applied command was skipped. UpdateHold then requests a snapshot, and ends this state.
+    //   AwaitingRestart    The running command was skipped, and may have made a part of its changes.
     private HoldState _state;
     private Call? _call; // this member's unanswered request to skip
     private volatile EntryPart? _held;
     private volatile EntryPart? _slow;
-    private volatile LoggedSkip[] _skips = [];
+    private volatile LoggedSkip[] _skips = []; // a copy of _file.Skips for other threads
 
     // The last committed entry that was examined for a skip.
     private long _scannedThrough;
@@ -106,7 +111,10 @@ public sealed class EntryHolds
     /// <summary>The committed skips of which this member knows.</summary>
     public IEnumerable<EntryPart> Skipped => _skips.Select(static skip => skip.Part);
 
-    /// <summary>Records the running command, and the one in which earlier runs have died (the suspect).</summary>
+    /// <summary>
+    /// Records the running command in a file, so that the next run knows in which one the process has died (Suspect).
+    /// IsHeld means two such deaths. AllowRetry clears IsHeld until the next death there.
+    /// </summary>
     private ApplyMark Mark => _gate.Mark;
 
     private long Now => _replica.Time.Milliseconds();
@@ -145,7 +153,7 @@ public sealed class EntryHolds
         ApplyMark mark = ApplyMark.Read(files);
         EntryPart part = EntryPart.IndexOf(mark.Suspect) == index
             ? EntryPart.At(mark.Suspect)! : new EntryPart(index, EntryPart.Whole);
-        bool wasApplied = mark.Passed >= part.Start;
+        bool wasApplied = mark.Passed >= part.Start; // Passed is the last command applied in any run
         if (wasApplied && !isForced)
             return null;
 
@@ -293,6 +301,9 @@ public sealed class EntryHolds
     internal void OnPoll(RaftServer server, in HoldPoll poll)
     {
         Affinity.Require(ThreadRole.Consensus);
+
+        // A poll can end this member's promise, so the member must first know whether the entry was skipped. A skip
+        // from an earlier round is at or before the index DecidedThrough, or will never commit.
         bool isStale = poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_lastPoll) < 0;
         if (isStale || !TryLearnSkipsThrough(server, poll.DecidedThrough) || _state == HoldState.AwaitingRestart)
             return;
@@ -302,7 +313,8 @@ public sealed class EntryHolds
         SetPromiseFrom(poll);
         UpdateHold(server);
 
-        // A retry ends the hold that was just computed, so it needs a second update.
+        // The leader has got past the entry, so its slowness here is no reason to stay held. A retry ends the hold that
+        // was just computed, so it needs a second update.
         if (HasLeaderAppliedHeldEntry && MayRetryByItself(tolerated: Evidence.Slow))
         {
             RetryBecause("the leader has applied it");
@@ -320,6 +332,7 @@ public sealed class EntryHolds
         if (_call is not { } call || call.Request.Id != answer.RequestId)
             return;
 
+        // A refusal of the stored request has no caller to report it to. If it is final, stop repeating the request.
         if (answer.Outcome != SkipOutcome.Skipped && _file.Requested?.Index == call.Request.Index)
         {
             _options.Logger.LogWarning("Entry {Index} is not skipped: {Outcome} (node {Member})",
@@ -390,9 +403,10 @@ public sealed class EntryHolds
         CompactSkippedEntries(server);
     }
 
+    /// <summary>Updates Slow, and notes it in the mark as evidence in case the process dies.</summary>
     private void WatchRunningCommand(RaftServer server)
     {
-        // Without a leader, a command may merely be waiting for one.
+        // Without a leader, a command may merely be waiting for one. So its timer restarts, unless it is slow already.
         long position = Mark.Running;
         if (position != _running.Position || (server.Leader == 0 && _slow is null))
             _running = (position, Now);
@@ -413,6 +427,7 @@ public sealed class EntryHolds
         ReleaseAppliedOrSkipped(applied);
         EntryPart? held = FindHeldCommand();
 
+        // Raft stops delivering entries at the held or the promised entry, whichever comes first.
         long promised = _file.Promise.Index > applied ? _file.Promise.Index : 0;
         long holdAt = Earlier(held?.Index ?? 0, promised);
         if (holdAt != server.HeldAt)
@@ -481,7 +496,8 @@ public sealed class EntryHolds
                 budget -= entry.Payload.Length + EntryOverhead;
                 OnDelivering(entry);
 
-                // A running command, such as a long script, may be waiting for a later entry.
+                // A running command, such as a long script, may be waiting for a later entry, so the host sees them
+                // too. No command runs once the apply loop has reached the held entry.
                 if (!_host.IsOffline && !IsHeldEntryNext)
                     _host.OnLookAhead(entry);
             }
@@ -549,6 +565,8 @@ public sealed class EntryHolds
             if (_replica.Files!.Log!.Base.Index >= part.Index || Applied < loggedAt || _replica.Snapshots.IsInProgress)
                 continue;
 
+            // First take a snapshot that includes the skip. A later call then compacts the log, once no outside reader,
+            // such as an archiver, needs those entries (RetainedCount).
             if ((server.Status().Snapshot?.Last.Index ?? 0) < loggedAt)
                 _replica.Loop.Enqueue(_replica.Snapshots.TakeUnlessPaused);
             else if (_replica.Snapshots.RetainedCount(part.Index) == 0)
@@ -579,9 +597,10 @@ public sealed class EntryHolds
     }
 
     /// <summary>
-    /// Whether this member may try again without the operator: no skip is under way, and all evidence against the entry
-    /// is <c>tolerated</c>. The deaths alone prove little, because a process that is killed from outside is often in
-    /// the middle of some entry too, most likely a slow one.
+    /// Whether this member may try again without the operator: no skip is under way, and there is no evidence against
+    /// the entry beyond the <c>tolerated</c> kind. Evidence is that it threw, was slow, or has been retried before. The
+    /// deaths alone prove little, because a process that is killed from outside is often in the middle of some entry
+    /// too, most likely a slow one.
     /// </summary>
     private bool MayRetryByItself(Evidence tolerated) => Mark.IsHeld && (Mark.Evidence & ~tolerated) == Evidence.None
         && _call is null && !HasPromised && _file.Requested is null;

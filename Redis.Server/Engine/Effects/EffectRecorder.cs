@@ -110,6 +110,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         _poppedCount++;
     }
 
+    /// <summary>Records as XCLAIM that a stream entry is now pending for a consumer.</summary>
     public void OnDelivered(ReadOnlySpan<byte> key, StreamGroup group, StreamId id)
     {
         if (group.TryFindPending(id, out PendingEntry pending))
@@ -154,6 +155,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public void OnConsumerCreated(ReadOnlySpan<byte> key, StreamGroup group, ReadOnlySpan<byte> consumer) =>
         Begin(5, "XGROUP"u8).With("CREATECONSUMER"u8).With(key).With(group.Name).With(consumer);
 
+    // The next two replicate the stream of changes, to which the server itself appends keyspace notifications.
     public void OnChangeAppended(ReadOnlySpan<byte> key, StreamId id, CommandArgs fields) =>
         Begin(3 + fields.Count, "XADD"u8, database: 0).With(key).With(id).With(fields, 0, fields.Count);
 
@@ -162,7 +164,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public void OnFieldExpiring(int database, ReadOnlySpan<byte> key, ReadOnlySpan<byte> field)
     {
-        if (_context.Step.IsApplying)
+        if (_context.Step.IsApplying) // false during a read, which has no log entry and so no effects
             Begin(3, "HDEL"u8, database).With(key).With(field);
     }
 
@@ -204,10 +206,16 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private static bool IsRecordedByNestedCalls(Command command) =>
         command is ScriptCommand || command.Form is not null;
 
+    /// <summary>
+    /// True for commands such as PUBLISH, XGROUP and XCFGSET, whose effect OnModified may not report.
+    /// </summary>
     private static bool IsRecordedWithoutChangedKey(EffectForm form) =>
         form is EffectForm.AlwaysVerbatim or EffectForm.Group or EffectForm.Producers;
 
-    /// <summary>All nodes must record the same, so an older group keeps the forms of its own version.</summary>
+    /// <summary>
+    /// Returns how a command is recorded. All nodes must record the same, so until all support RedisTieOrder, a command
+    /// such as SORT … STORE (Stored) is sent verbatim, and HPERSIST (Persisted) is not sent.
+    /// </summary>
     private EffectForm EffectFormOf(Command command)
     {
         if (_context.Version >= GroupVersion.RedisTieOrder)
@@ -236,10 +244,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 DeleteExpiredSources(command, args);
                 RecordVerbatim(args);
                 break;
-            case EffectForm.String:
+            case EffectForm.String: // such as SETEX and INCRBYFLOAT
                 RecordString(args[1]);
                 break;
-            case EffectForm.ChangedString:
+            case EffectForm.ChangedString: // PFCOUNT, which caches its estimate in the key
                 RecordString(FirstChangedKey);
                 break;
             case EffectForm.Strings:
@@ -248,7 +256,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.Expiry:
                 RecordExpiry(args[1]);
                 break;
-            case EffectForm.Field:
+            case EffectForm.Field: // HINCRBYFLOAT
                 RecordField(args[1], args[2]);
                 break;
             case EffectForm.PoppedMembers:
@@ -257,13 +265,13 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.FieldExpiries or EffectForm.Persisted:
                 RecordFields(args, hasValues: false);
                 break;
-            case EffectForm.FieldValues:
+            case EffectForm.FieldValues: // HSETEX
                 RecordFields(args, hasValues: true);
                 break;
             case EffectForm.Restored:
                 RecordValue(_context.Keyspace.Number, args[1]);
                 break;
-            case EffectForm.Stored:
+            case EffectForm.Stored: // such as SORT … STORE, whose changed key is the destination
                 RecordValue(_context.Keyspace.Number, FirstChangedKey);
                 break;
             case EffectForm.Pop:
@@ -279,7 +287,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             case EffectForm.StreamEntry:
                 RecordStreamEntry(args);
                 break;
-            case EffectForm.StreamRemovals:
+            case EffectForm.StreamRemovals: // XDELEX and XACKDEL
                 RecordRemovedIds(args[1]);
                 break;
             case EffectForm.StreamLength when _removedCount > 0: // the trimmed entries may not be the oldest
@@ -429,9 +437,9 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     }
 
     /// <summary>
-    /// Records the fields of a FIELDS block. Expiry times are replicated only from the group version
-    /// <see cref="GroupVersion.ReplicatedFieldExpiries"/> on. In every version, a field whose expiry is already in the
-    /// past is recorded as deleted (HDEL).
+    /// Records the resulting state of the hash fields that a command names after FIELDS. In HSETEX, each is followed by
+    /// a value (hasValues); in commands such as HEXPIRE, it is not. A field that is gone or has expired becomes HDEL.
+    /// Before <see cref="GroupVersion.ReplicatedFieldExpiries"/>, a mere change of expiry is not recorded.
     /// </summary>
     private void RecordFields(CommandArgs args, bool hasValues)
     {
@@ -611,7 +619,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
         RecordSelect(database);
     }
 
-    /// <summary>The buffer must hold only whole commands.</summary>
+    /// <summary>Sends a long buffer before the entry ends. Call it between commands, so that none is split.</summary>
     private void SendPartIfLong()
     {
         // ReplicaFeed wraps an entry in MULTI if it has several commands, and must know that at the first part.

@@ -224,7 +224,8 @@ internal sealed class ClientConnection
     {
         Affinity.Require(ThreadRole.Apply);
 
-        // LastChange is the number of a request such as SUBSCRIBE, for which other clients' writes wait.
+        // Other clients' writes wait for a change such as SUBSCRIBE that has arrived before them. LastChange is the
+        // number of this client's latest such request, or 0. Once it is answered, they may go on.
         if (Place.LastChange != 0 && Place.LastChange <= Requests.LastAnswered)
             EndChangesSoon(Requests.LastAnswered);
 
@@ -241,9 +242,9 @@ internal sealed class ClientConnection
         if (Requests.InFlight > 0)
             return;
 
-        // Reset the size of the EXEC that was in flight. A count of -1 stands for none.
+        // Transaction.InFlight counts the commands and bytes of an unanswered EXEC. (-1, 0) stands for none.
         if (Transaction.InFlight.Count >= 0)
-            Transaction.InFlight = (-1, 0); // nothing is staged after an EXEC in flight
+            Transaction.InFlight = (-1, 0); // the client's next request waits for the reply to EXEC
 
         if (drained is not null)
             EndDrain(drained);
@@ -318,6 +319,7 @@ internal sealed class ClientConnection
         End(ConnectionState.Killed);
     }
 
+    /// <summary>Logs the client out and disconnects it, because its ACL user no longer exists.</summary>
     public void OnUserDeleted()
     {
         Affinity.Require(ThreadRole.Apply);
@@ -343,7 +345,8 @@ internal sealed class ClientConnection
         if (state < ConnectionState.Quiescing && (IsPaused || ApplySide.ReceivesPushes))
             return;
 
-        // No further request may begin. On a node that stops, its pause already ensures that.
+        // Keep further requests from beginning, and give the client a limited time to read its replies. A stopping node
+        // skips this, as it has already paused new requests.
         if (state != ConnectionState.Stopping)
         {
             if (!TryQuiesce(state) || !Lifecycle.TryBecome(ConnectionState.Lingering))
@@ -352,7 +355,7 @@ internal sealed class ClientConnection
             _ = KillAfterGraceAsync(Output.WaitUntilEmptyAsync());
         }
 
-        Lifecycle.EndStream(state); // only ends the stream, since that state has been reached or passed
+        Lifecycle.EndStream(state); // shuts the output down after the queued replies; the state does not change
     }
 
     /// <summary>Lets no further request begin. Returns false if one may have begun just before.</summary>
@@ -366,16 +369,17 @@ internal sealed class ClientConnection
     }
 
     /// <summary>
-    /// Whether the connection must stay for a reply. A dismissed client is owed only the replies that OutageRules
-    /// names, because a request such as WAIT could keep it forever.
+    /// Whether the connection must stay for a reply. A dismissed client is owed those of pops and scripts that may take
+    /// effect (AnyWaits), but not every reply, because a request such as WAIT could keep it forever.
     /// </summary>
     private bool OwesReply(ConnectionState state) => state != ConnectionState.Dismissed
         ? Requests.InFlight > 0
         : OutageRules.AnyWaits(OutageEvent.Dismissal, Requests) || AwaitsProposalsInOutage();
 
     /// <summary>
-    /// In an outage, Raft must first give up on the client's proposals, or it could resend them after the connection
-    /// has ended. The connection ends at the request that has expired, so those before it get their replies.
+    /// Whether this node has given up on the client in an outage (MayPropose is false), but requests have yet to end.
+    /// Raft must first drop a Proposed one, or it could resend it after the connection has ended. A Resolved one has a
+    /// reply that is still to be written. Neither is awaited behind a Deferred request, such as WAIT.
     /// </summary>
     private bool AwaitsProposalsInOutage() => !Lifecycle.MayPropose
         && Requests.Head?.State != RequestState.Deferred

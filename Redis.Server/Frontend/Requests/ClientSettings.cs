@@ -17,8 +17,8 @@ internal enum ReplyMode : byte
 }
 
 /// <summary>
-/// The base class of a client's RequestQueue: who the client is, and the settings that decide how its requests are
-/// submitted and answered.
+/// Who a client is, and the settings that decide how its requests are submitted and answered. Raft's callbacks and the
+/// apply loop know a client by its queue of unanswered requests, so that queue (RequestQueue) inherits these settings.
 /// </summary>
 internal abstract class ClientSettings(IRequester client) : EngineClient, IClientIdentity
 {
@@ -27,6 +27,9 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
 
     private byte[] _resp3Header = [];
 
+    /// <summary>
+    /// Where the requests come from: a connection to this node, or a client that another node relays.
+    /// </summary>
     public IRequester Client => client;
 
     public string Address => client.Address;
@@ -37,7 +40,7 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
 
     public override IDenialObserver DenialObserver => client;
 
-    // The network thread sets the next properties before it stages or submits the requests that they apply to.
+    // The network thread sets the next properties before it queues or submits the requests that they apply to.
 
     /// <summary>Whether the last MULTI or EXEC was sent in lower case. MONITOR shows them as they were sent.</summary>
     public bool SentLowerCaseMultiExec { get; set; }
@@ -55,8 +58,8 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     public Refusal? LoginRefusal { get; set; }
 
     /// <summary>
-    /// The commands of the current EXEC as they were sent, including passwords that are kept out of the log (see
-    /// UnloggedRequestAt). Null unless one of them runs only on this node.
+    /// The commands of the current EXEC with their RESP bytes as they were sent, for UnloggedRequestAt. Null unless one
+    /// of them is a local command, which runs only on this node.
     /// </summary>
     public (Command Command, byte[] Frame)[]? OriginalCommands { get; set; }
 
@@ -92,15 +95,19 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     public byte[] NullReply => ProtocolVersion == 3 ? Resp3Null : Resp2Null;
 
     /// <summary>
-    /// The log entry prefix for a pop (such as LPOP), which also gives the client's RESP version. Other nodes build the
-    /// reply and keep it in their snapshots, because this node cannot compute it if a snapshot replaces the entry.
+    /// Returns the log entry prefix for a pop, such as LPOP: the user's header, and a marker if the client uses RESP3.
     /// </summary>
+    /// <remarks>
+    /// This node may propose a pop, fall behind, and then receive a snapshot in place of the entry. It cannot compute
+    /// the reply, because the element is gone. From GroupVersion.PopReplies on, the other nodes therefore put the reply
+    /// into their snapshots, and the marker tells them how to encode it.
+    /// </remarks>
     public byte[]? HeaderOfPop(byte[]? userHeader, int groupVersion)
     {
         if (ProtocolVersion == 2 || groupVersion < GroupVersion.PopReplies)
             return userHeader;
 
-        // The header is the user's header and one more byte. Reuse the last one while the user's part is the same.
+        // To save an allocation, reuse the last result if its bytes before the marker are the same user's header.
         byte[] last = _resp3Header;
         if (last.AsSpan() is [.. var user, _] && user.SequenceEqual(userHeader))
             return last;
@@ -112,16 +119,16 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
     public void AddCommandTime(long nanoseconds) => RunningNanoseconds += nanoseconds;
 
     /// <summary>
-    /// The original command at a position in the running transaction, if the log has only a placeholder for that
-    /// command. A placeholder is logged for a command that may contain a password.
+    /// Returns the original bytes of the command at a position in the running transaction, if it is a local command;
+    /// otherwise null. The engine runs them in place of what the log has at that position.
     /// </summary>
     public override byte[]? UnloggedRequestAt(int position)
     {
         if (OriginalCommands?.ElementAtOrDefault(position) is not ({ } command, var frame))
             return null;
 
-        // Only this node runs a local command, so only such a command can have a placeholder. If it has none, returning
-        // the original does no harm.
+        // If a local command may contain a password, as AUTH does, the log has a placeholder for it. Other local
+        // commands are logged unchanged, so they need not be told apart.
         return command.Has(CommandFlags.Local) ? frame : null;
     }
 

@@ -26,8 +26,9 @@ internal sealed class DeferredWrites(CommandContext context)
     // A retry is recognized by the hash of this many bytes at the start of its payload.
     private const int IdentifyingBytes = 256;
 
-    // The admitted writes that are not applied yet. The latest is kept apart in _last, because it may still be refused
-    // for another reason, and get no entry. _unappliedBytes is the sum of both.
+    // The admitted writes that are not applied yet, whose bytes the budget's UsedBytes therefore lacks. The latest is
+    // kept apart in _last, because it may still be refused for another reason, and get no entry. _unappliedBytes is the
+    // sum of both.
     private readonly Queue<(long Index, long Bytes)> _unapplied = new();
 
     // For each node whose queue of proposals is waiting, the first write in that queue. The oldest comes first.
@@ -83,6 +84,8 @@ internal sealed class DeferredWrites(CommandContext context)
     {
         SettleLastAdmitted(index);
         bool fits = context.Budget.UsedBytes + _unappliedBytes <= maxUsed;
+
+        // Eviction has not stalled if there is space, or if it has removed a key since the last call.
         if (fits || _evictedKeysLastSeen != context.Databases.EvictedKeys)
         {
             _stalledSince = null;
@@ -158,10 +161,13 @@ internal sealed class DeferredWrites(CommandContext context)
         }
         else
         {
+            // It waits for eviction. If that has stalled, it is admitted although it does not fit.
             _stalledSince ??= now;
             waits = now - _stalledSince <= StallTimeout;
         }
 
+        // A write with a position has been deferred before. One that is not in a queue of proposals yet (queued is
+        // empty) gets no record until that queue retries it.
         if (position >= 0 && waits)
         {
             _deferred[position] = _deferred[position] with { MaxUsed = maxUsed, RetriedAt = now };

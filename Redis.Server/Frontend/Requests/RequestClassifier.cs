@@ -54,13 +54,17 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
 
     /// <summary>
     /// Rewrites a request, and queues or stages it. <paramref name="token"/> describes its idempotency token
-    /// (RAFT.ONCE), if any.
+    /// (RAFT.ONCE), if any. The token is normally still part of the frame (IsInFrame). For a change of users it is
+    /// passed separately (AclChangeToken), and is added again after the rewrite.
     /// </summary>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
         Affinity.Require(ThreadRole.Network);
+
+        // A LocalCommand normally runs on this node alone. Its role identifies the few that need special treatment.
         LocalRole? role = (command as LocalCommand)?.Role;
-        // An invalid ACL rule stays out of the log, because it may be a mistyped password.
+
+        // ACL SETUSER with an invalid rule stays local and out of the log, because the rule may be a mistyped password.
         bool setsUser = role == LocalRole.SetUser && node.Users.AreReplicated(node.Status)
             && !node.UserEntries.HasInvalidRule(args);
         bool changesUsers = setsUser || (role == LocalRole.DeleteUser && node.Users.AreReplicated(node.Status));
@@ -107,12 +111,18 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         // Scripts and SORT check permissions while they are applied, so their entries carry the user's ACL rules.
         if (command.NeedsCallerRights)
             frame = AccessCheck.WithCallerRights(client, node.Group.Version, frame);
+
+        // A retry must get its stored reply even above maxmemory. So a request with a token is not refused here, but
+        // carries this node's out-of-memory flag to where it is applied.
         if (token.IsInFrame)
             frame = OnceRules.WithLimits(node.Capacity, command, frame);
 
         StageByKind(command, args, frame);
         ClientRequest staged = client.Requests[client.Requests.LastStaged];
         staged.HasToken = token.IsInFrame;
+
+        // Choose what happens to the request in an outage. WAIT and commands such as SUBSCRIBE (those with a
+        // Subscription) then get a closed connection instead of an error.
         bool getsNoErrorInOutage = role == LocalRole.Wait || command is LocalCommand { Subscription: not null };
         staged.Classify(OutageRules.PolicyOf(command, args), getsNoErrorInOutage);
         if (changesUsers)
@@ -151,7 +161,7 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         else
         {
             pipeline.Stage(command.EntersLog ? RequestKind.Write : RequestKind.Read, command, frame);
-            if (command.IsForAllGroups)
+            if (command.IsForAllGroups) // its reply waits until the effect has reached all shard groups
                 pipeline.DrainAfterThis();
         }
     }
@@ -202,9 +212,11 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
     /// </param>
     private bool ExceedsQueueMemory(Command command, bool mayBeRetry)
     {
-        long limit = node.Capacity.WriteLimit;
+        long limit = node.Capacity.WriteLimit; // the size of the data at which writes are refused; 0 if none
         if (limit <= 0)
             return false;
+
+        // MayJudgeOnArrival is false if an unapplied write of this client, such as DEL, may still free memory.
         if (command.Has(CommandFlags.DenyOom) && !mayBeRetry && node.Capacity.MayJudgeOnArrival(client.Requests))
             return node.Clients.QueuedBytes > node.Capacity.SpaceForQueues(limit);
         return node.Clients.QueuedBytes > Math.Max(limit, MinQueueLimit);

@@ -44,7 +44,7 @@ internal sealed class Responder
         _reply = _context.Reply;
         _reply.ErrorWritten = meter.Statistics.CountError;
         _reply.MayGrowTo = length => Running?.Client.MayReceive(length) != false;
-        _reply.CanBeDropped = true;
+        _reply.CanBeDropped = true; // a reply that may not grow is discarded, and Finish disconnects its client
         _pushesAfterReply = CreateWriter(canBeDropped: false);
         _reads = new ReadRunner(loop, runner, meter, this, group, proposer, submitter);
     }
@@ -143,7 +143,7 @@ internal sealed class Responder
         EndRunningRequest(); // the previous request may have blocked, or deferred its reply
         Running = queue;
         _reply.Clear();
-        _reply.DeferralThreshold = int.MaxValue;
+        _reply.DeferralThreshold = int.MaxValue; // no length at which the reply is left to the dedicated thread
         _reply.IsMuted = queue is null || queue.WantsNoReply;
         _reply.Version = queue?.ProtocolVersion ?? _reply.Version;
     }
@@ -153,7 +153,7 @@ internal sealed class Responder
     {
         Finish(queue, request, _reply);
         if (Invalidations.HasPending)
-            Invalidations.FlushOwnChanges();
+            Invalidations.FlushOwnChanges(); // CLIENT TRACKING: those for the running client follow its reply
     }
 
     /// <summary>Queues the reply to the request at the head of a queue, and frees its slot.</summary>
@@ -288,6 +288,8 @@ internal sealed class Responder
         // Command is null for an EXEC, and for every request of a proxied client.
         if (write.Command is null)
             return !queue.Client.IsProxied;
+
+        // ACL SETUSER is logged as an internal command, whose Form names the command that the client sent.
         return write.Command.Form?.ClientCommand?.Has(CommandTraits.SetsUser) == true;
     }
 
@@ -297,6 +299,8 @@ internal sealed class Responder
         if (request.State == RequestState.Confirming && request.Number <= queue.ConfirmedThrough)
             request.MarkReady();
 
+        // A Ready request (a confirmed read or a local command) has yet to run, and a Resolved one already has its
+        // reply. The others wait, for example for their log entry.
         return request.State switch
         {
             RequestState.Ready => TryRun(queue, request, isInline),

@@ -97,10 +97,12 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
         if (_required == 0 && server.Configuration.Members.Count(member => member.IsVoter) < initialVoters)
             return true;
 
-        // A member that is down during a rolling upgrade prevents the upgrade, whichever version it last spoke.
+        // In a cluster that has upgraded before, a member that is down prevents the next upgrade, whichever version it
+        // last spoke. Before the first upgrade, such a member gets the wait below to connect.
         if (_required > 0 && others.Any(member => network.ProtocolOf(member.Id) == NotConnected))
             return false;
 
+        // Nothing is known to prevent the upgrade, so give the leader time to announce it.
         return StartOrContinueWait();
     }
 
@@ -126,6 +128,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
             _notified.ForgetRemoved(server.Configuration);
         }
 
+        // While an upgrade is outstanding, every node tracks the members' versions, and the leader attempts it.
         if (_required < offered)
         {
             foreach (Member member in server.Configuration.Members)

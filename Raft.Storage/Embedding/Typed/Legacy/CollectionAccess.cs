@@ -127,8 +127,9 @@ internal sealed class CollectionAccess
     public static object? Create(CollectionKind kind) => Of(kind.Type)._create?.Invoke([kind.Comparer]);
 
     /// <summary>
-    /// Returns the elements in a collection of the given kind. Returns the value itself if it already has a comparer of
-    /// its own, or if the conversion would merge elements.
+    /// Gives a collection that JSON has read the class and comparer that it should have. Returns the value itself if it
+    /// already has a custom comparer, already is of that kind, cannot be converted, or would lose elements that the new
+    /// comparer finds equal.
     /// </summary>
     public static object Convert(IEnumerable value, CollectionKind kind)
     {

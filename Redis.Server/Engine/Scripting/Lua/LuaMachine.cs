@@ -110,7 +110,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private long _nextPause; // a value of UnmeteredWork
 
     private long _memoryLimit;
-    private bool _isStopping;
+    private bool _isStopping; // if set, a script that ends in an error counts as Stopped, and not as Failed
     private bool _hasReturned;
     private NodeFaultException? _nodeFault;
 
@@ -234,6 +234,7 @@ internal sealed unsafe class LuaMachine : IDisposable
 
     private int ScannedBytesPerInstruction => ChargesActualWork ? 256 : 8;
 
+    /// <summary>The heap's growth since Run began, including an allocation that waits in a pause.</summary>
     private long ScriptMemory => _heap.Used + _heap.PendingBytes - _usedAtStart;
 
     private long UnmeteredWork => (_instructionLimit - _instructionsLeft) * InstructionBytes + _heap.Charged;
@@ -288,6 +289,9 @@ internal sealed unsafe class LuaMachine : IDisposable
     public void Begin()
     {
         _meter?.BeginArguments();
+
+        // Lua hashes objects by address, so a script's objects get deterministic addresses (ObjectSpace).
+        // TryBeginScript fails while the garbage of earlier scripts leaves no range of such addresses free.
         if (_heap.TryBeginScript())
             return;
         _ = LuaApi.lua_gc(_main, LuaApi.CollectStep, 0, 0); // a minor collection usually frees earlier scripts' objects
@@ -430,6 +434,8 @@ internal sealed unsafe class LuaMachine : IDisposable
     {
         byte* activation = stackalloc byte[LuaActivation.Size];
         Spend(CaughtErrorCost);
+
+        // Each frame costs one instruction. An unmetered machine begins to count after its free frames.
         if (LuaApi.lua_getstack(lua.Handle, IsMetered ? 0 : UnmeteredFreeFrames, activation) == 0)
             return; // there is no frame at that depth
         int frames = 1;
@@ -483,7 +489,10 @@ internal sealed unsafe class LuaMachine : IDisposable
         return null;
     }
 
-    /// <summary>Whether a frame is a managed function's. It has a callee only while its error is raised.</summary>
+    /// <summary>
+    /// Whether a frame is a managed function's. Such a frame appears as a caller while Lua raises the function's error
+    /// (RaiseOnReturn), and must not be taken for a C caller such as pcall.
+    /// </summary>
     private static bool IsManaged(LuaThread lua, byte* activation)
     {
         fixed (byte* what = "f\0"u8)
@@ -658,7 +667,7 @@ internal sealed unsafe class LuaMachine : IDisposable
     private bool OnUnmeteredCount(nint state)
     {
         _hookThread = state;
-        _instructionsLeft -= HookInterval;
+        _instructionsLeft -= HookInterval; // a whole interval, even if HookNextInstruction has cut it short
         if (_instructionsLeft <= 0 || _isStopping || !InvokeCallback(_pollAndPauseIfDue))
             return false;
         if (LuaApi.lua_gethookcount(state) != HookInterval) // undoes HookNextInstruction

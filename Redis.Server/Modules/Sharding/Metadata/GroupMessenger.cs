@@ -17,6 +17,8 @@ namespace Redis.Server.Modules.Sharding;
 /// <para>
 /// One request is in flight at a time. Each step does the first of these that is due: fetch the digest, send the table,
 /// send metadata, send messages. What is sent is a log entry, which the other group commits in its own log.
+/// After a reply or a failure, service.Reconcile acts on the news, for example by acknowledging a change that all
+/// groups now have.
 /// </para>
 /// </remarks>
 internal sealed class GroupMessenger(string group, ModuleContext node, ShardProposals proposals, GroupFinder finder,
@@ -41,16 +43,17 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private long _refreshesDone;
     private long _digestReceivedAt;
 
-    // The value of ShardState.Changes up to which all changes have been sent; -1 after a new digest has arrived.
+    // ShardState.Changes counts this group's changes of table and metadata. This is its value when SendMetadata last
+    // found nothing to send. A new digest sets it to -1, so that the next step looks again.
     private long _sentChanges = -1;
 
     // The number of the last pub/sub message that the group has acknowledged.
     private long _lastDeliveredMessage;
 
-    // The metadata version up to which the group has all gossiped changes; -1 while that is unknown.
+    // For Gossip: the metadata version up to which the other group has all changes; -1 while that is unknown.
     private long _gossipedVersion = -1;
 
-    // The position of the joining group when its items were last merged into this group's.
+    // For Sync: the other group's position when its metadata was last merged into this group's.
     private MetadataPosition? _mergedPosition;
 
     public string Group => group;
@@ -70,6 +73,7 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     /// </summary>
     public bool IsExempt => Failure.Length > 0 && _state.Table?.Find(group) is not { Ranges.Count: > 0 };
 
+    /// <summary>The time between two digests. It is urgent while this group catches up, or waits for others.</summary>
     private TimeSpan Interval => service.IsUrgent ? UrgentInterval : node.Options.Sharding.UpdateInterval;
 
     public void Start() => _ = RunAsync();
@@ -186,7 +190,10 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         return WaitAsync(_wakeSignal.Task, untilNextDigest);
     }
 
-    /// <summary>Sends the next batch of pub/sub messages; returns null if there is none.</summary>
+    /// <summary>
+    /// Sends the next batch of pub/sub messages; returns null if there is none. Messages are numbered, and a batch
+    /// names the number before its first, so that the receiver can skip duplicates.
+    /// </summary>
     private Task? SendMessages(RespClient client)
     {
         long previous = _lastDeliveredMessage; // Messages.After advances it past messages that are no longer buffered
@@ -248,6 +255,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
     private async Task AdoptSuccessorAsync(GroupDigest found)
     {
         string? failure = null;
+
+        // With raft.external-sharding (IsExternal), the slot table is managed from outside, and is left alone.
         if (!node.Options.Sharding.IsExternal && _state.Table is { } table
             && table.Find(group) is { } old && found.Succeeds(group, table.Successors))
         {
@@ -299,8 +308,8 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         if (Digest!.Position is not { } theirs || !own.IsAfter(theirs))
             return null;
 
-        // Only the coordinator may bring a group over from another branch of the metadata history, because the
-        // coordinator must wait for every group on its branch.
+        // Bringing a group over from another branch is left to the coordinator, because it must wait for every group on
+        // its branch. The exception is a group that was restored from a snapshot, and is catching up (IsRestored).
         if (theirs.Branch != own.Branch && !Digest.IsRestored && own.Owner != table.Own.Id)
             return null;
 
@@ -310,10 +319,12 @@ internal sealed class GroupMessenger(string group, ModuleContext node, ShardProp
         // member's items could bring back deleted users.
         if (theirs.Lineage != own.Lineage && !Digest.IsRestored)
         {
+            // If any groups serve slots, it is left to them to merge and overwrite.
             bool onlyOthersServeSlots = !table.Own.ServesSlots && table.AssignedSlotCount > 0;
             if (onlyOthersServeSlots)
                 return null;
 
+            // This step fetches and merges the items. A later step finds _mergedPosition current, and sends the result.
             bool isFormerMember = !Digest.ServesSlots && Digest.IsGossiping;
             if (_mergedPosition != theirs && !isFormerMember)
                 return CallAsync(client, ItemsRequest, reply => MergeAsync(reply, theirs));
