@@ -6,7 +6,8 @@ namespace Redis.Server.Replica;
 
 /// <summary>
 /// Gives commands and modules a read-only view of the Raft group. It reads the replica's state, under the consensus
-/// lock where needed.
+/// lock where needed: Replica.Read runs a function under that lock, or returns its second argument if Raft is not
+/// running.
 /// </summary>
 internal sealed class GroupView(Consensus consensus, CommandContext context, NodeStatus nodeStatus, RaftSection options)
     : IGroupView
@@ -25,6 +26,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     public RaftChange State => Replica.State;
 
+    /// <summary>The members, with the leader first. There are none while Raft is not running.</summary>
     public GroupMembers Members => Replica.Read<GroupMembers?>(MembersOf, null)
         ?? new GroupMembers(Self.ClusterId, Self.NodeId, 0, null, []);
 
@@ -37,7 +39,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
             // These values are available even while Raft is not running.
             ReplicaStatistics always = new(Replica.Counters, Replica.Clocks, Replica.Scrubber,
                 Replica.Files?.Log?.Statistics, Replica.Files?.Snapshots.ReceivedBytes ?? 0,
-                consensus.Backpressure.HoldCount)
+                consensus.Backpressure.HoldCount) // how often reading from clients was paused
             {
                 DiskWantedBytes = Replica.Disk.WantedFreeBytes,
                 SlowSync = Replica.Steps.SlowSync,
@@ -117,7 +119,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
 
     /// <summary>
     /// Whether a member has stopped answering. Only the leader gets Raft messages from all members, so a follower
-    /// relies on its own polls (SilentMembers).
+    /// relies on its own polls (SilentMembers), and takes its leader to be answering.
     /// </summary>
     public bool IsSilent(int nodeId) => State.Role == RaftRole.Leader
         ? Status?.Peers.Any(peer => peer.Id == nodeId && peer.Silence > 2 * options.ElectionTimeout) == true

@@ -27,10 +27,10 @@ internal sealed class LogSyncer : IDisposable
 
     private readonly DataDirectory _directory;
     private readonly RaftLogOptions _options;
-    private readonly LogWriter _writer;
+    private readonly LogWriter _writer; // buffers the appended records until SyncOnce takes them
     private readonly SegmentSet _segments;
     private readonly FreeSpaceTracker _freeSpace;
-    private readonly ILogObserver? _observer;
+    private readonly ILogObserver? _observer; // records the synced position elsewhere, to detect a lost tail
 
     // Used with a thread of its own.
     private readonly Thread? _thread;
@@ -48,7 +48,8 @@ internal sealed class LogSyncer : IDisposable
     private LogPosition _synced;
     private ulong _durable; // a packed LogPosition
 
-    // A change is an entry, a truncation, a compaction or a reset. A mark (see MarkIdle) is not a change.
+    // A record is either a change (an entry, a truncation, a compaction or a reset) or a mark, which has no data and
+    // tells recovery how far the log was synced.
     private LogPosition _endOfChanges;
     private bool _isMarked; // whether a mark follows the last change
 
@@ -59,7 +60,7 @@ internal sealed class LogSyncer : IDisposable
     private long _requestedFillBytes; // of the next segment
     private long _writtenBytes;
     private int _unsyncedBytes;
-    private int _isPreparing;
+    private int _isPreparing; // 1 while a background job prepares the next segment
     private int _isRequested;
     private volatile bool _stop;
     private volatile bool _failed;
@@ -95,6 +96,7 @@ internal sealed class LogSyncer : IDisposable
         }
     }
 
+    /// <summary>Called on the syncing thread when a batch with changes has become durable.</summary>
     public Action? Synced { get; set; }
 
     public Action<Exception>? Failed { get; set; }
@@ -206,6 +208,8 @@ internal sealed class LogSyncer : IDisposable
                 SyncOnce();
 
             bool needsNoMark = _isMarked || _failed;
+
+            // Wait returns false at its timeout: the log has then been idle for the duration IdleMark.
             if (!_wakeup!.Wait(_hasWork, needsNoMark ? Timeout.Infinite : (int)_options.IdleMark.TotalMilliseconds))
                 MarkIdle();
         }
@@ -258,7 +262,7 @@ internal sealed class LogSyncer : IDisposable
             Write();
             SyncIfNeeded();
             ReportDurable();
-            _isMarked = !_batch.ChangesLog;
+            _isMarked = !_batch.ChangesLog; // a batch without changes consists of marks
             RemoveFreed(_batch.FreeBelow);
             return true;
         }
@@ -339,7 +343,7 @@ internal sealed class LogSyncer : IDisposable
                 _segment.Length += growth;
             }
 
-            _directory.Load.OnWriting(_unsyncedBytes + count);
+            _directory.Load.OnWriting(_unsyncedBytes + count); // allows time for these bytes before a stall is assumed
             _segment.File.Write(bytes[..count], _written.Offset);
             if (count == WritebackBytes && DoesSync)
                 _segment.File.BeginSync(_written.Offset, count);
@@ -451,6 +455,8 @@ internal sealed class LogSyncer : IDisposable
             _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_segmentStartedAt).TotalSeconds;
 
         long fillTarget = FillTargetAfter(_segment.Sequence);
+
+        // The job either fills a further part, or finishes the file because no more zeros are to follow.
         bool completes = !preallocate || fillTarget >= _options.BytesOf(next);
         bool hasMoreToDo = completes || fillTarget > _requestedFillBytes;
         if (!hasMoreToDo || _segments.Find(next) is not null)

@@ -39,27 +39,27 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 {
     private readonly IReplicaHost<TWaiter> _host;
     private readonly IDriverOwner _owner;
-    private readonly FrameDispatcher<TWaiter> _dispatcher;
+    private readonly FrameDispatcher<TWaiter> _dispatcher; // handles the frames from other members
     private readonly IPeerLinks _links;
-    private readonly StatusExchange _status;
-    private readonly PayloadPacker _packer;
+    private readonly StatusExchange _status; // the clock, disk and snapshot status attached to Raft's messages
+    private readonly PayloadPacker _packer; // copies received payloads into reference-counted blocks
     private readonly ProposalHeader _header;
     private readonly RaftTracing _tracing;
     private readonly ILogger _logger;
     private readonly LogTrace _logTrace;
     private readonly PendingProposals<TWaiter> _pending = new();
-    private readonly ForwardedProposalHandler<TWaiter> _forwardedProposalHandler;
+    private readonly ForwardedProposalHandler<TWaiter> _forwardedProposalHandler; // appends followers' proposals
     private readonly ThriftyReadQuorum _readQuorum;
-    private readonly CommitNotifier _commitNotifier;
-    private readonly StallTimer _commitStall;
-    private readonly PeerRoundTrips _roundTrips;
-    private readonly FollowerSyncTimes _syncTimes;
+    private readonly CommitNotifier _commitNotifier; // sends the commit index after the last write of a burst
+    private readonly StallTimer _commitStall; // times out the waiters of _pending
+    private readonly PeerRoundTrips _roundTrips; // finds the slow links, on which messages are pipelined
+    private readonly FollowerSyncTimes _syncTimes; // finds the followers with slow disks
     private long _pendingCompleted; // how many waiters of _pending were resolved, or failed at their timeout
     private int _pendingOverdue; // how many of the oldest waiters of _pending are overdue
     private long _lastGivenToHost; // a log index; reset by a snapshot, which may end before it
     private long _timeouts;
     private ReplicaFiles? _files;
-    private bool _isNewLeader;
+    private bool _isNewLeader; // from winning an election until the end of that step
     private volatile bool _isReplicationDeferred;
     private volatile bool _isApplyLagging;
     private volatile StateBox _state = new(new RaftChange(RaftRole.Follower, 0, 0, "not a member"));
@@ -149,6 +149,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     protected override PeerStatusFlags StatusFlags => _status.OwnFlags;
 
+    /// <summary>The id of the member that the leader allows to take a snapshot now; 0 if all may.</summary>
     protected override long SnapshotPermit => _status.SnapshotPermit;
 
     /// <summary>Creates the server. Until then, steps do nothing. Thread-safe.</summary>
@@ -158,7 +159,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         {
             _files = files;
             Forwarding.Begin(files.Identity.NodeId);
-            Steps.Terms = new TermWriter(files, _links, Steps);
+            Steps.Terms = new TermWriter(files, _links, Steps); // persists the term and the vote
             Steps.Start(files.Log!, () => create(this));
             _links.UpdateMembers(Steps.Server!.Configuration, files.Identity.NodeId);
         }
@@ -335,7 +336,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public void DeliverNow()
     {
         _links.Flush();
-        Steps.OnSent();
+        Steps.OnSent(); // a leader starts its own sync after it has sent the entries
         _owner.OnFlushed();
     }
 
@@ -394,7 +395,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
 
     public override void Send(int to, in TimeoutNow message)
     {
-        // The message must not overtake large appends in flight, because the successor needs them to win.
+        // Large appends use a second connection. If any is in flight, TryFollow sends the message after it, because the
+        // successor needs those entries to win.
         if (_links.LinkTo(to)?.Appends.TryFollow(message) != true)
             base.Send(to, message);
     }
@@ -466,7 +468,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         }
 
         if (change.Role == RaftRole.Follower)
-            _status.Reset();
+            _status.Reset(); // drops the samples of the peers' clocks, which a follower cannot keep current
 
         if (change.Leader != 0)
             Steps.Terms!.OnLeaderKnown();
@@ -503,6 +505,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _owner.OnSnapshotReceived(snapshot);
     }
 
+    // With these three, Limping watches how fast this member's requests pass through their queues.
     int IRequestQueues.OldestProposalBytes => Forwarding.OldestLength;
 
     QueuePositions IRequestQueues.Newest(long index) => new(Reads.Newest, Forwarding.Newest, index);
@@ -637,6 +640,8 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _roundTrips.OnSent(to, message.Term, message.Round);
         _syncTimes.OnSent(to, message);
+
+        // If Route sends the append on the connection for large entries, it returns a heartbeat to send in its place.
         if (QueueTo(to, PeerFrame.AppendRequest) is { } queue)
             PeerCodec.Write(queue, _links.LinkTo(to)!.Appends.Route(message, SnapshotPermit), SnapshotPermit);
     }
@@ -649,7 +654,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private void EnforceDeadlines(RaftServer server)
     {
         TimeSpan timeout = _host.RequestTimeout;
-        long bytes = server.WaitingBytes;
+        long bytes = server.WaitingBytes; // a leader's backlog of entries, which extends the timeouts of proposals
         bool hasExpired = ExpirePending(timeout, bytes);
 
         // The proposals in Forwarding were made after those in _pending, so they must not time out first.
@@ -712,6 +717,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private bool AwaitsOutcome(in TWaiter waiter, LogEntry? entry) => entry is { Type: EntryType.Application } proposed
         && _host.AwaitsOutcome(waiter, _header.Unwrap(proposed.Payload.Span), mayCommit: true);
 
+    /// <summary>Reads an entry from the log; null if it has been truncated or overwritten.</summary>
     private LogEntry? FindEntry(EntryId id)
     {
         RaftLog log = _files!.Log!;

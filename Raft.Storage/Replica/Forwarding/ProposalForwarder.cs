@@ -54,7 +54,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     private IPeerLink? _laneOwner;
     private bool _isLargeInFlight;
 
-    // Set while proposals have had to wait. The host is then asked whether each is still wanted before it is sent.
+    // Set while proposals have had to wait, as for a new leader. The host may no longer want such a proposal (it is
+    // "withdrawn"), and is therefore asked before the proposal is sent or appended.
     private bool _checksWithdrawals;
     private volatile bool _reachesLeader = true;
     private long _leaderSeenAt = time.Milliseconds();
@@ -134,8 +135,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     }
 
     /// <summary>
-    /// Called after each call into the Raft server. Reports refusals, then sends the queued proposals to the leader, or
-    /// appends them if this member leads.
+    /// Called after each call into the Raft server. Reports refusals, then sends the queued proposals to the leader. If
+    /// this member leads, it appends them instead, and moves their waiters to <c>pending</c> to await the commit.
     /// </summary>
     public void Forward(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
@@ -284,7 +285,10 @@ internal sealed class ProposalForwarder<TWaiter>(
         _hasResolvedSinceTick = false;
     }
 
-    /// <summary>In milliseconds. A large proposal is costly to resend, so it gets half of its whole timeout.</summary>
+    /// <summary>
+    /// The milliseconds of silence after which to resend. A large proposal is costly to resend, so it gets half of the
+    /// request timeout. StallTimer.Limit extends either timeout in proportion to the oldest proposal's size.
+    /// </summary>
     private double ResendTimeout() => _isLargeInFlight
         ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2
         : StallTimer.Limit(TimeSpan.FromMilliseconds(_silenceLimit), _proposals.OldestLength);
@@ -332,6 +336,10 @@ internal sealed class ProposalForwarder<TWaiter>(
         server.Replicate();
     }
 
+    /// <summary>
+    /// Lets the host refuse a proposal, or returns None. Its payload is checked first, like that of a follower's
+    /// proposal, and then its waiter.
+    /// </summary>
     private ProposalRefusal Admit(RaftServer server, RaftLog log, in OutstandingProposal<TWaiter> proposal)
     {
         if (_checksWithdrawals && host.IsWithdrawn(proposal.Waiter))
@@ -376,6 +384,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         }
         else if (_resendBudget <= 0 && !_proposals.AnySent)
         {
+            // The whole window has been resent, and none of it is still in flight.
             _resendBudget = _resendWindow = Math.Min(2 * _resendWindow, MaxResendWindow);
         }
 
@@ -385,8 +394,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     }
 
     /// <summary>
-    /// Returns why a proposal must not be sent. If it may be sent, returns None and provides the precondition for the
-    /// leader to check.
+    /// Returns why a proposal must not be sent, or None. The host may attach a condition, which the leader checks
+    /// before appending. A proposal that was sent before is not refused here, because it may be in the log.
     /// </summary>
     private ProposalRefusal CheckBeforeSending(
         in OutstandingProposal<TWaiter> proposal, long maxEntryBytes, out IProposalCondition? condition)
@@ -455,6 +464,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             SendFrame(queue, term);
     }
 
+    /// <summary>Leaves _lane null if the large proposal has to use the main connection.</summary>
     private void OpenLaneIfNeeded(IPeerLink link)
     {
         if (_lane is { HasEnded: false } && _laneOwner == link)

@@ -51,7 +51,7 @@ internal sealed class SnapshotView : IDisposable
     // The replies kept for retries of idempotent requests (RAFT.ONCE). They are written after the keys.
     private readonly Queue<ReadOnlyMemory<byte>> _storedReplies;
     private int _sectionIndex;
-    private int _defaultListFill;
+    private int _defaultListFill; // list-max-listpack-size; a list that was created with another value records its own
 
     // The database last selected in the file. One field serves both _output and _earlyOutput, because the content of
     // _earlyOutput is later appended to _output.
@@ -241,6 +241,10 @@ internal sealed class SnapshotView : IDisposable
 
     private bool IsWalkFinished => _sectionIndex == _sections.Count;
 
+    /// <summary>
+    /// Writes more of the large value, until _output.Count reaches the limit. Once the value is complete, appends the
+    /// keys that were saved early in the meantime.
+    /// </summary>
     private void ContinueLargeValue(long limit)
     {
         if (_currentString is { } text)
@@ -266,8 +270,9 @@ internal sealed class SnapshotView : IDisposable
     /// <summary>Freezes a large value and marks its key as saved. Returns null if the value is not large.</summary>
     private FrozenKey? FreezeIfLarge(SnapshotSection section, int index, bool isInOrder)
     {
+        // A small value that is packed with its key yields the default here.
         RedisValue value = section.Keys.OutOfLineValueAt(index);
-        FrozenString? longString = value.FreezeString();
+        FrozenString? longString = value.FreezeString(); // null unless the value is a long string
         if (longString is not null)
             _frozenStrings.Add(longString);
         else if (HoldsNoLargeCollection(value))

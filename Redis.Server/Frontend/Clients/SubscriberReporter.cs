@@ -113,6 +113,8 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             return false;
 
         int node = group.Self.NodeId;
+
+        // LastOf is the node's last report that the replicated state has accepted; null if its counts were dropped.
         bool isLastReportMissing = _inFlight <= 0 && replicated.LastOf(node) != _lastReport;
         if (isLastReportMissing)
             _mayReportOnlyChanges = false;
@@ -138,6 +140,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
             if (_beingDropped.Contains(last.Node))
                 continue;
 
+            // The entry names the node's last report, so that it has no effect if a newer one is applied first.
             byte[] payload = SubscribersPayload.Build(ReportKind.Dropped, last, []);
             if (proposer.ProposeAsLeader(payload, _ => _beingDropped.Remove(last.Node)))
                 _beingDropped.Add(last.Node);
@@ -179,6 +182,9 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         bool isProposed = proposer.ProposeQueued(payload, fate =>
         {
             _inFlight--;
+
+            // Even a committed report of changes is ignored unless it directly follows the last accepted report. The
+            // counts then need a complete report, unless a later one has been proposed already.
             bool isAccepted = replicated.LastOf(node) == id;
             bool isSuperseded = _lastCompleteNumber > id.Number;
             if (!isAccepted && !isSuperseded)
@@ -231,6 +237,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
         {
             foreach ((ISubscriber client, bool subscribes) in clients)
             {
+                // Count the client by its intent instead of its present subscription.
                 if (client.Subscriptions.Contains(topic))
                     count--;
                 if (subscribes)

@@ -14,10 +14,16 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
     IGroupView group, ServerApplyLoop applyLoop, UserDirectory users, Authenticator logins, ModuleHooks hooks,
     ReportedRole role, SubscriptionBarrier barrier)
 {
+    // These are Redis's flags, except NoBarrier: the command need not wait until this node has all acknowledged writes.
     private const CommandFlags Always = CommandFlags.Fast | CommandFlags.Loading | CommandFlags.Stale
         | CommandFlags.NoBarrier;
     private const CommandFlags NoAuth = Always | CommandFlags.NoScript | CommandFlags.NoAuth | CommandFlags.AllowBusy;
 
+    /// <summary>
+    /// The rows of the command table: name, arity, flags, ACL categories, and a function that selects the handler from
+    /// an instance of this class. With AllowsPipelining, later requests are checked without waiting for the reply. A
+    /// Role identifies a command that the request path treats specially.
+    /// </summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new Local("ping", -1, CommandFlags.Fast | CommandFlags.NoBarrier, AclCategories.Connection, _ => Ping)
@@ -207,6 +213,7 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         if (userNameAt > 0 && !TryAuthenticate(client, args[0], args[userNameAt], args[userNameAt + 1], reply))
             return;
 
+        // A module's own port, such as Sentinel's, may allow HELLO without a login.
         if (!client.Session.IsAuthenticated && !users.AllowsAnonymous
             && client.Session.ModulePort?.IsPublic("hello") != true)
         {
@@ -239,6 +246,8 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         if (port is null)
         {
             reply.BulkString("role"u8);
+
+            // State.IsReplica means that the whole group replicates an upstream Redis.
             bool isReplica = role.IsFollower(client.Session, RoleQuery.Routing)
                 || context.State.IsReplica;
             reply.BulkString(isReplica ? "replica"u8 : "master"u8);
@@ -248,7 +257,10 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
         reply.EmptyArray();
     }
 
-    /// <summary>Handles RESET. As with UNSUBSCRIBE, the reply waits until no node counts the client any more.</summary>
+    /// <summary>
+    /// Handles RESET. The numbers of subscribers are replicated, so a subscriber's RESET waits like UNSUBSCRIBE: the
+    /// barrier proposes the new numbers, and calls ResetNow afterwards.
+    /// </summary>
     private LocalResult Reset(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         // While a script keeps the node busy, no entry is applied, so RESET does not wait for one.
@@ -260,12 +272,12 @@ internal sealed class ConnectionCommands(ServerOptions options, CommandContext c
 
         SubscriptionChange change = new(client, writer => ResetNow(client, writer))
         {
-            LastRequestNumber = client.Requests.Head!.Number,
+            LastRequestNumber = client.Requests.Head!.Number, // this RESET
         };
         foreach (SubscriptionKind kind in Enum.GetValues<SubscriptionKind>())
         {
             foreach (byte[] name in client.ApplySide.Subscriptions.NamesOf(kind))
-                change.Intents[new Topic(kind, name)] = false;
+                change.Intents[new Topic(kind, name)] = false; // false means to unsubscribe
         }
 
         barrier.Add(change);

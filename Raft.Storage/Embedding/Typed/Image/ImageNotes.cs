@@ -30,7 +30,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     private static readonly JsonEncodedText Kinds = JsonEncodedText.Encode("$kinds");
 
     private readonly Dictionary<string, decimal?> _enumNumbers = []; // null if two enums disagree
-    private readonly List<InitialValue> _members = [];
+    private readonly List<InitialValue> _members = []; // the members that were passed to Add, each once
     private readonly HashSet<string> _classesWithNamesake = [];
     private readonly HashSet<string> _membersWithOwnKind = [];
     private readonly List<ObjectShape> _writtenClasses = [];
@@ -102,6 +102,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
 
     public void AddClassWithNamesake(string name) => _classesWithNamesake.Add(name);
 
+    /// <summary>Lists a member in "$kinds", because the program has assigned its own kind of collection.</summary>
     public void AddOwnKind(Slot slot) => _membersWithOwnKind.Add(slot.StoredName);
 
     /// <summary>Records that the image contains an object of this class.</summary>
@@ -202,6 +203,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     {
         foreach (ObjectShape holder in _writtenClasses)
         {
+            // Dropped means that the class has such a field, but does not store it.
             if (holder.TryFind(name, out int index) && index != ObjectShape.Dropped
                 && IsUntrackedOrHasData(holder, index))
             {
@@ -212,6 +214,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
         return false;
     }
 
+    // A slot without an InitialValue is not tracked in _seen, so it has to be assumed to hold data.
     private bool IsUntrackedOrHasData(ObjectShape holder, int index) =>
         holder.InitialValues[index] is not { } member || _seen[member.Number] >= Seen.Data;
 
@@ -227,6 +230,7 @@ internal sealed class ImageNotes(ShapeCatalog catalog)
     /// <summary>Whether the highest flag is UnsetButNotZero, so that the note is false.</summary>
     private static bool IsNotedAsIgnorable(Seen seen) => seen is > Seen.Unset and < Seen.SetToZero;
 
+    /// <summary>Combines the notes "X.member" of all classes X that this build lacks, as described at Find.</summary>
     private static bool? FindInUnknownClasses(JsonElement notes, string member, TypeNames names)
     {
         List<JsonValueKind> verdicts = notes.EnumerateObject()

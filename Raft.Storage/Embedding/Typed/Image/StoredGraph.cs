@@ -7,7 +7,8 @@ namespace Raft.Storage.Typed;
 /// LinkedList and is now an array, for example, Unwrap and then ItemsOf extract the elements from the old JSON.
 /// </summary>
 /// <remarks>
-/// Names that begin with '$' are metadata. The others are fields, including the private ones of .NET's classes.
+/// Names that begin with '$' are metadata. The others are fields, including the private ones of .NET's classes. A
+/// "static instance" is an object that a static field holds, and its "$static" names that field.
 /// <code>
 /// method   from                       to
 /// Follow   {"$ref":1}                 the object that has "$id":1
@@ -30,6 +31,7 @@ internal sealed class StoredGraph
     /// <summary>The shared objects by their ids.</summary>
     public IReadOnlyDictionary<int, JsonElement> Objects => _objects;
 
+    /// <summary>A property of a JSON object; null if it is absent, or the value is no object.</summary>
     public static JsonElement? Member(JsonElement value, JsonEncodedText name) =>
         value.ValueKind == JsonValueKind.Object && value.TryGetProperty(name.EncodedUtf8Bytes, out JsonElement member)
             ? member : null;
@@ -72,10 +74,11 @@ internal sealed class StoredGraph
         List<JsonElement> items = [];
         switch (FieldsOf(value))
         {
+            // An ordinary collection has no fields, and is stored as a JSON array.
             case [] when Bare(value) is { ValueKind: JsonValueKind.Array } array && !IsText(array)
                 && Member(value, ImageFormat.Static) is null:
                 return [.. array.EnumerateArray()];
-            case [{ Name: "_item" } single]: // a collection expression
+            case [{ Name: "_item" } single]: // the compiler's class for a collection expression with one element
                 return [single.Value];
             case [{ Name: "head" } head, { Name: "count" } count]: // a LinkedList
                 for (value = head.Value; items.Count < count.Value.GetInt32(); value = Field(value, "next"))
@@ -97,7 +100,8 @@ internal sealed class StoredGraph
 
     /// <summary>
     /// Whether a stored value has the JSON structure that this build writes for a type. The type's "shape" says whether
-    /// it is stored as elements (pairs, if Value is set), as an array of constructor arguments ("parts"), or as fields.
+    /// it is stored as elements, as an array of constructor arguments ("parts"), or as fields. A "place" is the
+    /// declared type of an element or a part.
     /// </summary>
     public bool HasFormOf(JsonElement value, Shape shape)
     {
@@ -114,10 +118,11 @@ internal sealed class StoredGraph
         return shape switch
         {
             CollectionShape when !isArray => shape.Type == typeof(byte[]) && value.ValueKind == JsonValueKind.String,
+            // Key describes the elements. If there is a Value too, as in a dictionary, each is a pair [key, value].
             CollectionShape items => value.EnumerateArray().All(item => items.Value is null
                 ? HasFormOf(item, items.Key.Shape) : HasParts(item, [items.Key, items.Value])),
-            PartsShape { IsText: false } parts => HasParts(value, parts.Parts),
-            ObjectShape { Collection: not null } => isArray,
+            PartsShape { IsText: false } parts => HasParts(value, parts.Parts), // IsText: one string, without an array
+            ObjectShape { Collection: not null } => isArray, // the program's subclass of a .NET collection
             ObjectShape => value.ValueKind == JsonValueKind.Object,
             _ => !isArray,
         };

@@ -49,7 +49,7 @@ internal sealed class BlockingCommands
     private readonly CommandContext _context;
     private readonly BlockedClients _clients;
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private byte[]? _servedKey;
+    private byte[]? _servedKey; // while a waiter's command runs again, the key that woke it
 
     public BlockingCommands(CommandContext context)
     {
@@ -106,6 +106,8 @@ internal sealed class BlockingCommands
         byte[][] keys = new byte[keyCount][];
         for (int i = 0; i < keyCount; i++)
             keys[i] = args[firstKey + i].ToArray();
+
+        // A command that its node proposes again after an interrupted wait keeps its original deadline.
         if (_context.Request.ResumedDeadline != 0)
             deadline = _context.Request.ResumedDeadline;
 
@@ -127,7 +129,7 @@ internal sealed class BlockingCommands
         IsWaiting = false;
         while (_clients.NextTimedOut(_context.Now) is { } due)
         {
-            _context.State.Once.OnWaitTimedOut(due);
+            _context.State.Once.OnWaitTimedOut(due); // stores the reply for retries, if there is an idempotency token
             EndWithReply(due, static reply => reply.NullArray());
         }
 
@@ -198,8 +200,8 @@ internal sealed class BlockingCommands
     public void Claim(Reservation reservation)
     {
         _clients.Reservations.Remove(reservation);
-        _context.State.Once.OnClaimed(reservation);
-        Replies!.OnClaimed(reservation);
+        _context.State.Once.OnClaimed(reservation); // stores the reply for retries, if there is an idempotency token
+        Replies!.OnClaimed(reservation); // sends the reply, which was held back since the pop
     }
 
     /// <summary>Puts reserved elements back. If their client still waits, its node repeats the command.</summary>
@@ -209,6 +211,7 @@ internal sealed class BlockingCommands
         Replies!.OnInterrupted(reservation.Waiter);
     }
 
+    /// <summary>Releases the reservations of these waiters, newest first, which restores a list's order.</summary>
     public void ReleaseWhere(Func<BlockedClient, bool> which)
     {
         foreach (Reservation reservation in _clients.Reservations.NewestFirst().Where(one => which(one.Waiter)))
@@ -256,6 +259,8 @@ internal sealed class BlockingCommands
     public void BeginTerm()
     {
         ForceUnblock(static client => client.IncarnationId == 0);
+
+        // OnSuspended prompts each node to confirm its session (EndSessions).
         if (_clients.Reservations.Count > 0)
             Replies!.OnSuspended(); // a restarted node has to release the reservations of its earlier session
 
@@ -323,6 +328,10 @@ internal sealed class BlockingCommands
         RemoveAndDeliver(client, reply, isRefused);
     }
 
+    /// <summary>
+    /// Removes a waiter and sends its reply. If it has a reservation, it is being failed, so the elements are put back.
+    /// <c>isRefused</c> tells the command statistics that an error is due to a lost permission.
+    /// </summary>
     private void RemoveAndDeliver(BlockedClient client, RespWriter reply, bool isRefused)
     {
         if (_clients.Reservations.Find(client.Id) is { } reservation)
@@ -356,6 +365,8 @@ internal sealed class BlockingCommands
         IsWaiting = false; // TryWait sets it again if the command still finds no data
         Reservation? reservation = MayReserve(client, key) ? new Reservation(client) : null;
         Reserving = reservation;
+
+        // This runs the command, and keeps its reply for retries if it has an idempotency token.
         _context.State.Once.Serve(client, _context.Table.Find(args[0])!, args);
         _servedKey = null;
         Reserving = null;

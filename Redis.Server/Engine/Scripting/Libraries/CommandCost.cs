@@ -71,6 +71,7 @@ internal sealed class CommandCost(CommandContext context)
         return command.Name is "zrangestore" ? OfValue(context.Keyspace.Peek(args[1]), SortedElement) : 0;
     }
 
+    /// <summary>Whether the option compares a hash of the stored string, which takes a pass over it.</summary>
     private static bool IsDigestCondition(CommandArgs args, int position) =>
         args.Is(position, "ifdeq"u8) || args.Is(position, "ifdne"u8);
 
@@ -94,6 +95,7 @@ internal sealed class CommandCost(CommandContext context)
         "sort" or "sort_ro" => OfSort(args),
         "copy" or "dump" => OfValue(context.Keyspace.Peek(args[1]), SetElement) * 2,
         "restore" or "restore-asking" => args[3].Length * 4L,
+        // LCS fills a table with a cell for each pair of bytes.
         "lcs" => Math.Min(BytesOf(context.Keyspace.Peek(args[1])) * BytesOf(context.Keyspace.Peek(args[2])),
             int.MaxValue) / 2,
         "delex" when args.Count > 3 => OfStrings(command, args),
@@ -128,6 +130,7 @@ internal sealed class CommandCost(CommandContext context)
         _keys.RemoveAll(static key => key.Flags.HasFlag(KeyFlags.Overwrite));
     }
 
+    /// <summary>The cost of a pass over the bytes of the command's source keys.</summary>
     private long OfStrings(Command command, CommandArgs args) => OfSources(command, args, perElement: 0);
 
     /// <summary>The cost of reading the whole value of each key that the command does not overwrite.</summary>
@@ -171,6 +174,9 @@ internal sealed class CommandCost(CommandContext context)
         return OfValue(value, SetElement + 3 * comparisonsPerElement) + CountOf(value) * optionArguments * Lookup;
     }
 
+    /// <summary>
+    /// The cost of visiting COUNT elements (10 by default), and of matching each against the pattern.
+    /// </summary>
     private static long OfScan(CommandArgs args, int firstOption, long size)
     {
         long count = 10, perElement = SetElement;

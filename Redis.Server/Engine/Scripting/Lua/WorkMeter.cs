@@ -78,20 +78,21 @@ internal sealed unsafe class WorkMeter : IDisposable
     private GCHandle<WorkMeter> _self;
     private LuaInternals _internals = null!;
     private InstructionCost _costs = null!;
-    private nint _main;
-    private LuaStack* _script;
-    private long _stackSize;
+    private nint _main; // the main Lua thread
+    private LuaStack* _script; // the Lua thread (lua_State) on which scripts run
+    private long _stackSize; // its number of slots when a script begins
 
+    // OwnedByState between scripts, Uncounted from BeginArguments, and the script's number from BeginRun to EndRun.
     private long _newBlockOwner;
     private long _scriptNumber; // of the running or last script
 
     private long _instructionLimit;
-    private long _nextCheck;
+    private long _nextCheck; // the value of Used at which Check is due
     private long _pauseInterval;
-    private long _nextPause;
+    private long _nextPause; // likewise a value of Used
 
     private uint _random;
-    private int _sampleInterval;
+    private int _sampleInterval; // SampleInterval, or less once the script has created a long string
 
     // After an expensive sample: the shorter interval, and the number of instructions for which it holds.
     private int _shortInterval;
@@ -279,10 +280,12 @@ internal sealed unsafe class WorkMeter : IDisposable
     public bool OnCount(LuaStack* thread)
     {
         _internals.HideCallHandlers(false); // undoes EndLongCallChain
+
+        // Lua calls the hook when HookCountdown, which runs down from HookInterval, reaches zero.
         int executed = thread->HookInterval;
         // The next instruction is the sample: the cost of its operands stands for that of all the executed ones.
         long cost = IsStopping ? 0 : _costs.OfNext(thread);
-        long function = thread->Call->Function->Bits;
+        long function = thread->Call->Function->Bits; // the address of the running function
         bool isInOperator = function == Operators.Modulo || function == Operators.Power;
         int forInstructions = isInOperator ? executed / 3 : executed;
         long forOperands = Math.Min(cost * executed, Math.Max(cost, MaxEstimate));
@@ -397,7 +400,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     }
 
     /// <summary>Forces a hook and a check, in the script's thread and in the coroutines that it waits for.</summary>
-    /// <param name="movingStack">The block that is being resized. If it is a stack, its frames cannot be read.</param>
+    /// <param name="movingStack">The block being resized, or 0. If it is a stack, its frames cannot be read.</param>
     private void HookNextInstruction(nint movingStack)
     {
         _nextCheck = 0;
@@ -411,6 +414,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         }
     }
 
+    /// <summary>Whether the running script owns this string's block.</summary>
     private bool IsOwnString(LuaSlot text)
     {
         int blockSize = sizeof(LuaText) + text.Text.Length + 1; // with the terminating zero
@@ -440,6 +444,7 @@ internal sealed unsafe class WorkMeter : IDisposable
         return 0;
     }
 
+    /// <summary>Subtracts a block from the script's memory, if the script owns it.</summary>
     private void Uncount(long owner, nuint size)
     {
         if (owner != _scriptNumber || owner == OwnedByState)
@@ -451,7 +456,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     private nint AllocateNew(nuint kind, nuint size)
     {
         bool isShortString = kind == LuaHeap.String && size <= LuaHeap.MaxShortStringSize;
-        bool isCallInfo = kind == 0 && size == (nuint)sizeof(LuaCall);
+        bool isCallInfo = kind == 0 && size == (nuint)sizeof(LuaCall); // kind 0: the block is no Lua object
         long owner = isShortString || isCallInfo || IsCompiling ? Uncounted : _newBlockOwner;
         if (IsScript(owner) && !TryCount(block: 0, size, growth: (long)size))
             return 0;
@@ -486,6 +491,7 @@ internal sealed unsafe class WorkMeter : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private bool TryCount(nint block, nuint size, long growth)
     {
+        // A retry goes to TryExceedCeiling even if it now fits, so that the refusal is cleared.
         bool isAtLimit = _heldBytes + growth > Ceiling || _refusedSize != 0;
         if (isAtLimit && growth > 0 && !TryExceedCeiling(block, size, growth))
             return false;
@@ -494,6 +500,8 @@ internal sealed unsafe class WorkMeter : IDisposable
         Used += BlockCost + ((long)size < LargeBlock
             ? (long)size / SmallBlockBytesPerInstruction
             : (long)size / LargeBlockBytesPerInstruction);
+
+        // Do not wait for the regular hook if a collection is due, or allocations have made the check long overdue.
         bool isCheckUrgent = _heldBytes >= _collectAtBytes || Used - _nextCheck > MinCollectionInterval;
         if (growth > 0 && isCheckUrgent)
             HookNextInstruction(block);

@@ -149,6 +149,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
     public bool MayLackImport()
     {
         bool mayLack = false;
+
+        // The segment with entry 1 shows whether the group began under a release that did not archive its import.
         if (Files.Containing(group, 1).LastOrDefault(file => !file.IsBase) is { } first && IsIntact(first))
             store.Read($"{first}", file => mayLack = ArchiveSegment.MayLackImport(ArchiveSegment.Read(file).Entries));
 
@@ -169,8 +171,9 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         List<ArchiveName> ranges = ArchiveCatalog.Ranges(
             Files.Where(file => file.Last <= verified || (file.First <= verified && IsIntact(file))));
 
-        // Usually the newest range begins at the first entry or, by its timestamp, before a backup. That avoids
-        // NewestStart, which may have to download the data of all other groups to find this group's index in a backup.
+        // A shortcut: a replay reaches the end of the newest range if that range begins at entry 1 or, judging by the
+        // timestamps, before a backup. This avoids NewestStart, which may have to download the data of all other groups
+        // to find this group's index in a backup.
         if (ranges is [.., var newest] && newest.Last >= verified
             && (newest.First == 1 || SurelyHasBackupAfter(newest.From)))
         {
@@ -179,6 +182,8 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
 
         ArchiveStart? start = NewestStart();
         long index = start?.Index ?? 0;
+
+        // Find the range with the first entry after the start. Without one, the replay ends at the start itself.
         if (ranges.Find(range => range.First <= index + 1 && range.Last > index) is { } reached)
             return (reached.Last, reached.To);
         return (index, start?.Time ?? 0);
@@ -199,6 +204,7 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         if (Files.OldestFirst(group).FirstOrDefault() is not { } oldest || oldest.Last == lastIndex)
             return null;
 
+        // Find the earliest intact start that supersedes the oldest file. Backups from before that file are not tried.
         ArchiveStart? next = StartsOf(_backups.Where(backup => backup.Time >= oldest.To - ClockTolerance))
             .Concat(Bases()).OrderBy(start => start.Index)
             .FirstOrDefault(start => start.Supersedes(oldest) && start.Verify());
@@ -231,6 +237,10 @@ internal sealed class ArchiveInventory(IBackupStore store, string group, Cancell
         }
     }
 
+    /// <summary>
+    /// The starts that the usable backups provide. A backup may hold the snapshots of several groups, and Positions
+    /// reads the last entry of each from the store.
+    /// </summary>
     private IEnumerable<ArchiveStart> StartsOf(IEnumerable<StoredBackup> backups)
     {
         foreach (StoredBackup backup in backups)

@@ -45,11 +45,11 @@ internal sealed class ArchiveTerm : IDisposable
     private readonly ILogger _logger;
     private readonly IBackupStore _store;
     private readonly Func<bool> _isCurrent;
-    private readonly ArchiveWriter _writer;
-    private readonly ArchiveInventory _inventory;
-    private readonly ArchivedSkips _skips;
+    private readonly ArchiveWriter _writer; // buffers entries, and stores them as one file at each Flush
+    private readonly ArchiveInventory _inventory; // the store's contents as of its last Refresh
+    private readonly ArchivedSkips _skips; // stores which entries operators have skipped, for a replay to skip too
     private long _retainAfter;
-    private long? _uploadedAt;
+    private long? _uploadedAt; // when the last successful Upload began; null before this term's first
     private long? _gapBridgedAt;
     private bool _isStoreFull;
     private bool _isImportCheckDue; // set by each inspection, until CoverImport has succeeded
@@ -151,7 +151,7 @@ internal sealed class ArchiveTerm : IDisposable
             {
                 _skips.Store(_node.Control.Holds.Skipped);
                 bool isInLog = TryCopyFromLog(through);
-                if (_writer.Flush())
+                if (_writer.Flush()) // false if no entries were buffered
                     CommitCheckpoint("ARCHIVED");
 
                 if (!isInLog)
@@ -179,6 +179,8 @@ internal sealed class ArchiveTerm : IDisposable
 
         long maxSize = _node.Options.Backups.ArchiveMaxSize;
         long budget = maxSize > 0 ? maxSize : long.MaxValue;
+
+        // There is no limit if none is configured and the store does not report its free space.
         if (budget == long.MaxValue && _store.FreeBytes is null)
             return;
 
@@ -198,6 +200,8 @@ internal sealed class ArchiveTerm : IDisposable
             budget = Math.Min(budget, SpaceForLog(free));
 
         _bytesUntilBudgetCheck = budget / ChecksPerBudget;
+
+        // Shrink deletes nothing below the budget, but from half of it on may store the base that a deletion needs.
         if (TotalLogBytes() > budget / 2)
             Shrink(budget);
     }
@@ -210,6 +214,7 @@ internal sealed class ArchiveTerm : IDisposable
     /// <exception cref="IOException">The store has failed.</exception>
     public void CoverImport()
     {
+        // An index of 0 means that this node has no snapshot yet.
         if (!_isImportCheckDue || _node.Control.Snapshots.Latest.Last.Index == 0 || !AgreesWithAllVoters())
             return;
 
@@ -276,6 +281,7 @@ internal sealed class ArchiveTerm : IDisposable
             && members.All(member => !member.IsVoter || latest.Agreeing.Contains(member.Id));
     }
 
+    /// <summary>Whether this many upload intervals have passed since a timestamp. True if there is none yet.</summary>
     private bool HasElapsed(long? since, int intervals) =>
         since is not { } timestamp || Platform.ElapsedSince(timestamp) >= Interval * intervals;
 
@@ -283,13 +289,13 @@ internal sealed class ArchiveTerm : IDisposable
     private void Inspect()
     {
         _inspection = (Platform.Timestamp, Backups.LastAt);
-        long scheduledAt = Backups.ScheduledAt;
+        long scheduledAt = Backups.ScheduledAt; // when the last completed scheduled backup began; 0 if none
         (long Index, long Time) replayEnd;
         try
         {
             _inventory.Refresh();
             _skips.OnListed(_inventory.Names);
-            replayEnd = _inventory.Reach(Position.Index);
+            replayEnd = _inventory.Reach(Position.Index); // the last entry that a restore could reach
         }
         catch (IOException)
         {
@@ -328,6 +334,7 @@ internal sealed class ArchiveTerm : IDisposable
             return true;
         }
 
+        // Skipping needs an intact backup or base that ends after the last archived entry.
         if (_inventory.NewestStart() is not { } start || start.Index <= Position.Index || !start.Verify())
             return false;
 
@@ -409,7 +416,7 @@ internal sealed class ArchiveTerm : IDisposable
     private void TakeSnapshot()
     {
         long startedAt = Platform.Timestamp;
-        Task<string?> taken = _node.Control.Snapshots.TakeAsync(keepsTail: true);
+        Task<string?> taken = _node.Control.Snapshots.TakeAsync(keepsTail: true); // keeps entries for lagging followers
         while (!taken.IsCompleted && _isCurrent() && !HasElapsed(startedAt, intervals: 1))
             Platform.Sleep(SnapshotPollInterval);
     }

@@ -49,7 +49,10 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// <summary>The stamp of each record. A gossiping group reports them to the others in its digest.</summary>
     public Dictionary<string, long> Stamps => _changes.ToDictionary(pair => pair.Key, pair => pair.Value.Stamp);
 
-    /// <summary>The oldest version from which a delta can be built. Earlier tombstones may have been dropped.</summary>
+    /// <summary>
+    /// The oldest version from which a delta can be built. Earlier tombstones may have been dropped. It advances once
+    /// per Period: for example, it is 1,000 while Latest is between 3,000 and 3,499.
+    /// </summary>
     public long OldestBasis => (Latest / Period * Period) - KeptVersions;
 
     private bool ForgetsTombstones => context.Version >= GroupVersion.ForgottenTombstones;
@@ -58,6 +61,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     private Coordination Coordination => state.Coordination;
 
+    // The keys of all items and records. A "pinned" script, such as one from SCRIPT LOAD, is exempt from eviction.
     private IEnumerable<string> AllKeys =>
         ReplicatedUsers.Of(context).Names.Select(name => KeyOf(SharedItemKind.User, name))
         .Concat(Scripts.Libraries.All.Select(library => KeyOf(SharedItemKind.Library, library.Name)))
@@ -83,7 +87,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// </summary>
     public void OnChangeRepeated()
     {
-        state.Guard.HasChangedMetadata = state.HasOthers;
+        state.Guard.HasChangedMetadata = state.HasOthers; // if set, the reply waits for the other groups
         Coordination.BranchIfSplit();
     }
 
@@ -107,9 +111,12 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     public void OnBackupRestored()
     {
         Coordination.BranchIfSplit();
+
+        // The table of slots is null while this group is alone and has all slots.
         if (state.Table is not null || Coordination.IsOrdered)
             RecordAll(context.Now);
 
+        // The Owner is the coordinator, or the group that is about to become it.
         if (Coordination.IsOrdered && state.HasOthers && Coordination.Position.Owner != state.Table!.Own.Id)
             Latest = 0;
     }
@@ -318,7 +325,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
 
     private void RecordOrderedChange(string key)
     {
-        // A group that was split off alone records no scripts until a change of a user or library begins its branch.
+        // Changes are numbered by the coordinator, or by a group that is alone (AcceptsChanges). If a group is alone
+        // and still needs its branch, the item is a script: for other kinds, OnItemChanged has begun the branch.
         if (!Coordination.AcceptsChanges || (!state.HasOthers && Coordination.NeedsBranch))
             return;
 
@@ -370,6 +378,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         return AclText.Bytes(Coordination.IsGossiping ? AclText.PortableRules(rights) : AclText.Rules(rights));
     }
 
+    /// <summary>Applies a received value or deletion to this group. Returns an error, or an empty string.</summary>
     private string Store(SharedItem item)
     {
         string error = "";
@@ -377,7 +386,8 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
         {
             case SharedItemKind.User when item is { Name: UserDirectory.DefaultName, Value: null }
                 && Coordination.IsOrdered:
-                // A restored backup may lack the default user, who cannot be deleted.
+                // A restored backup may lack the default user, who cannot be deleted. Forget records no deletion, so
+                // the locally configured user applies again.
                 ReplicatedUsers.Of(context).Forget(item.Name);
                 break;
             case SharedItemKind.User:
@@ -405,6 +415,7 @@ internal sealed class SharedItems(CommandContext context, ShardState state) : IS
     /// </summary>
     private string LoadLibrary(SharedItem item)
     {
+        // Load returns null if it fails. The rival is the library, if any, that already has one of the functions.
         while (Scripts.Libraries.Load(item.Value!, replaces: true, out string error, out string? rival) is null)
         {
             if (rival is null || context.Version < GroupVersion.ShardAgreement)

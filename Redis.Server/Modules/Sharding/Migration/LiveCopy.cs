@@ -2,7 +2,8 @@ namespace Redis.Server.Modules.Sharding;
 
 /// <summary>
 /// Copies a large value to another group while clients keep using it: first the value in chunks, then the commands that
-/// have changed it since. The key is locked only while the final batch of commands is sent. Apply thread only.
+/// have changed it since. The key is locked only while the final batch of commands is sent. The caller sends what Next
+/// returns until IsCaughtUp, locks the key, and sends Last. It abandons a copy that IsBroken. Apply thread only.
 /// </summary>
 internal sealed class LiveCopy : IDisposable
 {
@@ -14,16 +15,16 @@ internal sealed class LiveCopy : IDisposable
     private readonly byte[] _key;
     private readonly RespWriter _output = new();
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
-    private readonly List<KeyPosition> _found = [];
+    private readonly List<KeyPosition> _found = []; // the keys of the command being examined
     private readonly Queue<byte[]> _changes = [];
-    private RedisObject? _value;
+    private RedisObject? _value; // the original collection, to detect its replacement; null for a string
     private IEnumerator<bool>? _chunks;
     private long _backlogBytes;
 
     private LiveCopy(CommandContext context, byte[] key)
     {
         _context = context;
-        _keyspace = context.Databases[0];
+        _keyspace = context.Databases[0]; // a sharded cluster has no other database
         _key = key;
     }
 
@@ -72,7 +73,7 @@ internal sealed class LiveCopy : IDisposable
 
     /// <summary>
     /// The remaining commands, once the key is locked. The expiry time is sent only now, so that the incomplete copy
-    /// cannot expire.
+    /// cannot expire. The shift converts it to the target group's cluster time.
     /// </summary>
     public byte[] Last(TimeShift shift = default)
     {

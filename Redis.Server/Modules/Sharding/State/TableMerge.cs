@@ -11,7 +11,8 @@ namespace Redis.Server.Modules.Sharding;
 /// raises the slot's version (<see cref="VersionStamp"/>). Only operators' commands can make concurrent changes.
 /// The known table is this group's current one, a given table comes from a command, and a received one from a group.
 /// <para>
-/// A slot's owners are either one stable group, or the source and the target of its migration. For example, a slot of
+/// A slot's owners are either one stable group, or the source and the target of its migration. The stable group or the
+/// source "serves" the slot. A table's Serves and PlaceOf refer to its own group. For example, a slot of
 /// version v1 moves from A to B with four REPLACEIF commands:
 /// </para>
 /// <code>
@@ -27,8 +28,8 @@ internal static class TableMerge
     private static readonly SlotRole[] Roles = [SlotRole.Stable, SlotRole.Importing, SlotRole.Migrating];
 
     /// <summary>
-    /// RAFT.SHARDGROUP REPLACE: accepts all owners in the given table. A slot gets the new version if its owners change
-    /// and this group is an old or a new owner.
+    /// RAFT.SHARDGROUP REPLACE: accepts all owners in the given table. A slot gets <c>version</c>, which exceeds all
+    /// known versions, if its owners change and this group is an old or a new owner.
     /// </summary>
     public static ShardTable Force(ShardTable known, ShardTable given, long version) => Combine(given, given, slot =>
     {
@@ -62,6 +63,7 @@ internal static class TableMerge
         // A restored group has a new id, called its successor. First make both tables use the latest ids.
         foreach ((string id, string successor) in received.Successors)
         {
+            // Skip the pair if this group already knows a successor of either id.
             if (!known.Successors.ContainsKey(id) && !known.Successors.ContainsKey(successor))
                 known = AssignSuccessorId(known, id, successor, resetsNodes);
         }
@@ -85,7 +87,10 @@ internal static class TableMerge
         });
     }
 
-    /// <summary>Whether a table has a slot version, node list or new group id that another group lacks.</summary>
+    /// <summary>
+    /// Whether a table has a slot version, node list or new group id that another group lacks. That group's digest
+    /// lists the versions and the ids that it has.
+    /// </summary>
     public static bool IsAhead(ShardTable table, GroupDigest theirs) =>
         IsAhead(table, slot => theirs.Slots[slot], id => theirs.Nodes.GetValueOrDefault(id))
             || table.Successors.Keys.Any(id => !theirs.Successors.ContainsKey(id));
@@ -154,6 +159,7 @@ internal static class TableMerge
             }
         }
 
+        // Rebuild each group's slot ranges. A migrating slot keeps the id of its migration (its "session").
         if (ownersChanged)
         {
             for (int i = 0; i < groups.Count; i++)
@@ -188,11 +194,13 @@ internal static class TableMerge
     /// <summary>Whether this group has the authority to change a slot's owners, and so to raise its version.</summary>
     private static bool MayDecide(ShardTable known, ShardTable given, int slot)
     {
+        // SlotPlace.Here means that this group is the stable owner.
         bool completesImport = known.PlaceOf(slot) == SlotPlace.Importing && given.PlaceOf(slot) == SlotPlace.Here;
         bool claimsUnassignedSlot = known.Serving(slot) is null && IsInvolved(given, slot);
         return known.Serves(slot) || completesImport || claimsUnassignedSlot;
     }
 
+    /// <summary>Whether this group is to import the slot from the group that it knows to serve it.</summary>
     private static bool ImportsFromKnownOwner(ShardTable known, ShardTable given, int slot) =>
         given.PlaceOf(slot) == SlotPlace.Importing && known.Serving(slot)?.Id == given.Serving(slot)?.Id;
 
