@@ -9,7 +9,9 @@ namespace Raft.Core;
 /// </summary>
 /// <remarks>
 /// A member's IsVoter says whether it votes now, and its Role whether it is meant to. A non-voter catches up in rounds:
-/// each ends when the member has reached the index that was the leader's last when the round began (CatchUpTarget).
+/// each ends when the member has reached the index that was the leader's last when the round began (CatchUpTarget). In
+/// a joint configuration, Vote says in which majority a voter counts: the old (Outgoing), the new (Incoming) or both
+/// (Always). A "full" voter is one that is not a witness. The node id 0 stands for no vote, or no leader.
 /// </remarks>
 internal sealed class Membership(RaftState state)
 {

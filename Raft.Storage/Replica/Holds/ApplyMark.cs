@@ -61,7 +61,7 @@ internal sealed class ApplyMark
     private Page _saved;
     private volatile Task _backgroundSave = Task.CompletedTask;
 
-    // The last command that was in the log at the start.
+    // The position that ends the last entry that was in the log when this run started, or the suspect's if later.
     private long _lastAtStart;
 
     // The command that ran at the last tick, and the last one that has lasted from one tick to the next.
@@ -72,7 +72,10 @@ internal sealed class ApplyMark
     /// <summary>The command that is being applied, or 0.</summary>
     public long Running => Volatile.Read(ref _page.Running);
 
-    /// <summary>The last command that was applied, in this run or an earlier one.</summary>
+    /// <summary>
+    /// The highest command that counts as applied, in this run or an earlier one. An operator must force the skip of a
+    /// command up to here, because its client may have got a reply.
+    /// </summary>
     public long Passed => Volatile.Read(ref _page.Passed);
 
     /// <summary>The command in which the process has died last, or 0.</summary>
@@ -142,6 +145,7 @@ internal sealed class ApplyMark
         }
     }
 
+    /// <summary>Called before a command is applied. End follows, or NoteFailure if it throws.</summary>
     public void Begin(long position)
     {
         Volatile.Write(ref _page.Running, position);
@@ -154,6 +158,8 @@ internal sealed class ApplyMark
     public void End(bool isApplied)
     {
         long position = _page.Running;
+
+        // A command is not new if a restart merely replays it.
         bool isNew = position > _page.Passed;
         if (isNew && isApplied)
             Volatile.Write(ref _page.Passed, position);

@@ -19,6 +19,10 @@ namespace Redis.Server.Engine.Commands;
 /// such as MOVED or OOM and had no effect, its reply is not stored, so that a retry can succeed. A retry of a command
 /// that is still blocked takes the place of the earlier attempt.
 /// </para>
+/// <para>
+/// A request's Fingerprint is a hash that tells a retry from another request with the same token. The Version of a
+/// request or reply is its RESP version, whereas context.Version is the group version, which all members support.
+/// </para>
 /// </remarks>
 internal sealed class OnceExecutor(CommandContext context)
 {
@@ -100,6 +104,7 @@ internal sealed class OnceExecutor(CommandContext context)
             return true;
         }
 
+        // An earlier attempt also has no stored reply while it is blocked, or while its elements are just reserved.
         BlockedClients blocked = context.Databases.Blocked;
         BlockedClient? waiter = blocked.Find(request.Token) ?? blocked.Reservations.Find(request.Token)?.Waiter;
         if (waiter is null)
@@ -156,18 +161,21 @@ internal sealed class OnceExecutor(CommandContext context)
         context.Request = context.Request with { RepliesToScript = false };
         if (CapturedReply.IsDropped || CapturedReply.Length > _bufferLimit)
         {
+            // An empty reply records that the request has run, but that its reply was too long to store.
             Replies.Add(request, [], context.Now + context.Options.OnceRetention);
             reply.Error(TooLong);
         }
         else if (context.State.Waiting.IsWaiting)
         {
+            // The command has blocked, and has no reply yet. If Serve is running it again, it has its token already.
             bool hasBlockedBefore = context.State.Waiting.IsServing;
             if (!hasBlockedBefore)
                 context.Databases.Blocked.AttachToken(context.Step.Entry, new OnceWaiter(request));
         }
         else
         {
-            // Reserved elements may still be put back, so their reply is stored only in OnClaimed.
+            // A blocked pop "reserves" its elements until the client's node "claims" them with another entry. They are
+            // put back if the client has left, so the reply is stored only in OnClaimed.
             if (context.State.Waiting.Reserving is { Taken.Count: > 0 } reservation)
                 reservation.TokenReply = CapturedReply.Written.ToArray();
             else

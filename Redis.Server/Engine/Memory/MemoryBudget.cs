@@ -28,6 +28,16 @@ namespace Redis.Server.Engine.Memory;
 /// before it allocates or changes anything, because a refusal unwinds the handler. To "announce" is only to let this
 /// node free real memory ahead of an allocation, and refuses nothing.
 /// </para>
+/// <para>
+/// These constants come from MemoryRules:
+/// <code>
+/// BytesPerWrite      what any write may add beyond its arguments, as when a listpack becomes a table (32 KB)
+/// BytesPerArgument   the table entry that an argument may need
+/// ArgumentCopies     3, because an argument is in memory as input, in the log entry and in the value
+/// MaxChargePerByte   the most that the last two can come to for one byte of a request
+/// BufferCopies       4, for a buffer that doubles and is then copied twice
+/// </code>
+/// </para>
 /// </remarks>
 internal sealed class MemoryBudget(CommandContext context)
 {
@@ -52,6 +62,7 @@ internal sealed class MemoryBudget(CommandContext context)
     // Every command asks for the limits several times. Any thread may renew this cache, so it is immutable.
     private HeapLimits? _limits;
 
+    /// <summary>The heap sizes that the members have reported through the log.</summary>
     public GroupMemory Members { get; } = new(context);
 
     /// <summary>The rules of the group's version. Thread-safe.</summary>
@@ -186,7 +197,7 @@ internal sealed class MemoryBudget(CommandContext context)
             return true;
         }
 
-        // The worst case does not fit, so measure the actual arguments.
+        // The worst case does not fit, so measure the actual arguments. A transaction that adds no data is admitted.
         (admittedBytes, long largestCharge, long newTableBytes) = MeasureArguments(payload, commands);
         if (admittedBytes == 0)
             return true;
@@ -232,6 +243,7 @@ internal sealed class MemoryBudget(CommandContext context)
                 dataLeft = Math.Max(dataLeft, (long)BytesPerWrite + args.TotalLength);
         }
 
+        // A negative dataLeft means that not even BytesPerWrite fit below the limit.
         if (requestBytes > heapLeft || dataLeft < 0)
         {
             context.Reply.Error(Errors.OverHardLimit(context.Version));
@@ -344,6 +356,9 @@ internal sealed class MemoryBudget(CommandContext context)
 
         RedisValue resized =
             AllocateWithRetry((value, length, asRedis), static call => call.value.Resize(call.length, call.asRedis));
+
+        // The new part of a long string may stay unwritten, like the gap of SETRANGE. The node may touch those pages,
+        // so that they count towards its resident size at once.
         if (length > capacity && length > RecordHeader.MaxBytes)
             context.Observers.OnZerosAllocated(resized.Buffer[(value.IsNone ? 0 : value.Length)..]);
 
@@ -406,6 +421,7 @@ internal sealed class MemoryBudget(CommandContext context)
     [DoesNotReturn]
     private static void ThrowExceeded() => throw new BudgetExceededException();
 
+    // The source of a script is cached, and so is data. A short one is exempt, so that it can delete on a full node.
     private static bool AddsData(Command command, in CommandArgs args) => command.MayAddData
         || (command.Has(CommandTraits.TakesScriptSource) && args.Count > 1 && args[1].Length > MaxUnchargedScript);
 
@@ -450,6 +466,7 @@ internal sealed class MemoryBudget(CommandContext context)
         if (addsData)
             return (Heap: heap - BytesPerWrite, Data: data - BytesPerWrite);
 
+        // A command such as GET or DEL gets some working memory, however full the node is.
         return (Heap: Math.Max(heap, WorkingMemory(limit)), Data: Unlimited);
     }
 

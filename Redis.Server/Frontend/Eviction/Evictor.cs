@@ -63,6 +63,7 @@ internal sealed class Evictor
     public long? OwnLimit =>
         _group.State.Role == RaftRole.Leader && _context.Budget.EvictsForWrites ? _context.Budget.MaxMemory : null;
 
+    // TLS connections take memory outside the heap, and so may leave less of the container for data.
     private long TlsDataLimit => _tlsMemory?.DataLimit ?? MemoryBudget.Unlimited;
 
     // A size below maxmemory to which the data must shrink. A large waiting write, the leader's full heap or its TLS
@@ -104,7 +105,8 @@ internal sealed class Evictor
 
     private void Propose()
     {
-        // As in Redis, the data does not change during CLIENT PAUSE.
+        // As in Redis, the data does not change during CLIENT PAUSE. Nor are victims chosen from an incomplete state,
+        // such as one that a snapshot is replacing.
         bool mayPropose = IsDue && !_applyLoop.IsStateIncomplete && _pause.Kind == PauseKind.None;
         long target = Target;
         IReadOnlyList<Victim> victims = [];

@@ -122,6 +122,7 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         if (context.Version < GroupVersion.MemoryBudget)
             return true; // no later check would take its place
 
+        // Visit the requests that are parsed ("staged") but not answered yet.
         for (long number = client.LastStaged; number > client.LastAnswered; number--)
         {
             if (client[number].Kind == RequestKind.Write)
@@ -192,6 +193,8 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
 
         bool nodeEvicts = context.Budget.EvictsForWrites;
         bool snapshotPacesWrites = Snapshot.IsActive && canWait;
+
+        // While any write is recorded as waiting, go on: it may be this one, whose record must then be dropped.
         if (!nodeEvicts && !snapshotPacesWrites && !Deferred.IsDeferring)
             return false;
 
@@ -207,9 +210,13 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         }
 
         RequestSize size = RequestSize.Of(payload, length);
+
+        // Pipelined writes share an entry of up to MaxLength bytes, which is then longer than its first request.
         bool mayBeSeveralWrites = first.Length < length && length <= PipelinePayload.MaxLength;
         long maxUsed = mayNeedEviction ? MaxUsedBefore(size, mayBeSeveralWrites) : MemoryBudget.Unlimited;
         bool waitsForSnapshot = isPaced && Snapshot.MustDefer();
+
+        // TryAdmit compares maxUsed with the data plus the admitted writes that are not applied yet.
         if (!Deferred.TryAdmit(size, maxUsed, lastIndex + 1, queued, waitsForSnapshot))
             return true;
 

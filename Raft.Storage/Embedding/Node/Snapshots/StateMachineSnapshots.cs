@@ -7,7 +7,7 @@ namespace Raft.Storage.Node;
 /// the ids of the applied proposals (for deduplication), the results of entries with an idempotency token, and the
 /// state machine's state. <see cref="NodeSnapshot"/> adds the header and the checksum. <c>durable</c> is null unless
 /// the state machine keeps its state in a database of its own. The checkpoint index is the index of the last entry in
-/// that database.
+/// that database. The watchdog is told what the state machine is doing, so that it can report a hang.
 /// </summary>
 internal sealed class StateMachineSnapshots<TResult>(
     IStateMachine<TResult> machine, DurableState<TResult>? durable, VersionState version, TokenResults<TResult> results,
@@ -21,7 +21,10 @@ internal sealed class StateMachineSnapshots<TResult>(
 
     public long MaxLogBytes => options.MaxLogBytesAfter(replica().Snapshots.Latest.Size);
 
-    /// <summary>Why no snapshot may be taken now, or null.</summary>
+    /// <summary>
+    /// Why no snapshot may be taken now, or null. After a restart, the database may be ahead of the applied index, and
+    /// a snapshot would then hold entries beyond its own index.
+    /// </summary>
     public string? BlockedReason =>
         replica().Loop.AppliedIndex < durable?.CheckpointIndex ? "the log is being replayed up to the database" : null;
 
@@ -35,7 +38,8 @@ internal sealed class StateMachineSnapshots<TResult>(
         watchdog.Enter(StateMachineActivity.Saving);
         byte[] proposals = Proposals.Encode();
         Action<Stream> writeResults = results.Capture();
-        // writeFrozen writes a frozen copy of the state, on any thread. It is null if the machine cannot make one.
+        // writeFrozen writes a frozen copy of the state, on any thread. It is null if the machine cannot make one. A
+        // database may put its copy into a staging directory, which is disposed of after the write.
         (Action<Stream>? writeFrozen, StagingDirectory? staging) =
             durable is null ? (machine.Capture(), null) : durable.Capture();
 
@@ -45,6 +49,9 @@ internal sealed class StateMachineSnapshots<TResult>(
 
         // Without either writer, Save writes the live state, and no entry is applied meanwhile.
         Action<Stream> writeState = writeBackup ?? writeFrozen ?? machine.Save;
+
+        // Active is the application version after the last applied entry. InSnapshot later lets the node compact its
+        // log through the entry that raised the version.
         int active = version.Active;
         if (!isBackup)
             version.InSnapshot = active;
@@ -137,6 +144,8 @@ internal sealed class StateMachineSnapshots<TResult>(
         RaftSnapshot snapshot = NodeSnapshot.Read(
             file, store.Path, Files.Identity.ClusterId, out Stream state, out NodeSnapshotContent content);
         int active = NodeSnapshot.ReadVersion(state, content);
+
+        // Records that this application version is committed, and throws if this build does not support it.
         version.Require(active);
         if (!replica().IsStarted)
             Files.Restart(snapshot); // throws on a log mismatch, before the state machine is touched
@@ -146,6 +155,8 @@ internal sealed class StateMachineSnapshots<TResult>(
         Proposals.Restore(content >= NodeSnapshotContent.ProposalsResultsAndState ? ReadBlock(state) : []);
         results.Restore(content == NodeSnapshotContent.State ? null : state);
         StreamSlice machineState = new(state, state.Position, state.Length - state.Position);
+
+        // A witness votes but stores no data, so its snapshot cannot restore a full member.
         if (machine is not WitnessStateMachine<TResult> && WitnessStateMachine<TResult>.HasSaved(machineState))
             throw new SnapshotDamagedException(store.Path, "is that of a witness, and has no data");
 

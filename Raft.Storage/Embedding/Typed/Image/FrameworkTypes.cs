@@ -27,7 +27,9 @@ namespace Raft.Storage.Typed;
 /// </summary>
 /// <remarks>
 /// A listed type is stored in one of three ways: as its fields, as the name of a shared instance (Singletons), or as
-/// its parts, which are the arguments that create it again. CanChange says that such a value is mutable.
+/// its parts, which are the arguments that create it again. For example, the parts of a Regex are its pattern, options
+/// and timeout. A PartsShape has their types and the functions that split and join a value, and its CanChange says that
+/// the value is mutable. "The framework" is .NET, and "a state" is a snapshot, as opposed to a command or a result.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2067", Justification = Kept)]
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = Kept)]
@@ -40,6 +42,7 @@ internal static class FrameworkTypes
         | DynamicallyAccessedMemberTypes.PublicMethods | DynamicallyAccessedMemberTypes.PublicProperties
         | DynamicallyAccessedMemberTypes.PublicFields | DynamicallyAccessedMemberTypes.NonPublicFields;
 
+    // "Plain" classes are stored as their fields.
     private static readonly HashSet<Type> PlainClasses =
     [
         typeof(object), typeof(LinkedList<>), typeof(LinkedListNode<>), typeof(Collection<>),
@@ -69,6 +72,7 @@ internal static class FrameworkTypes
         typeof(TimeProvider),
     ];
 
+    // The framework's structs count as plain, except these.
     private static readonly HashSet<Type> ValidInOneProcess =
         [typeof(HashCode), typeof(GCHandle), typeof(Vector<>), typeof(RuntimeTypeHandle)];
 
@@ -82,7 +86,10 @@ internal static class FrameworkTypes
         typeof(Regex), typeof(JsonNode), typeof(ExpandoObject), typeof(NameValueCollection), typeof(ILookup<,>),
     }.Select(type => type.Assembly);
 
-    /// <summary>The public type that stands for a runtime type.</summary>
+    /// <summary>
+    /// The public type that stands for a runtime type: one of PublicBases, the ILookup or IGrouping of one of LINQ's
+    /// classes, or else the type itself.
+    /// </summary>
     public static Type Nominal(Type type) => !type.IsFramework() ? type
         : type.SelfAndBases().FirstOrDefault(level => PublicBases.Contains(level.Definition()))
             ?? Lookups.InterfaceOf(type) ?? type;
@@ -201,6 +208,9 @@ internal static class FrameworkTypes
             return value;
         });
 
+    /// <summary>
+    /// Describes each part as a Place: a holder of one value of a declared type, here without a name.
+    /// </summary>
     public static Place[] Places(ShapeCatalog catalog, params Type[] types) =>
         Array.ConvertAll(types, type => new Place(catalog, type, ""));
 
@@ -214,7 +224,8 @@ internal static class FrameworkTypes
         if (type.Is(typeof(ImmutableArray<>)))
         {
             // Two ImmutableArrays are equal only if they wrap the same array, so an empty one is restored as Empty.
-            // The only part is the wrapped array. For Empty, the shared empty array of that type stands in.
+            // The only part is the wrapped array. For Empty, the shared empty array of that type stands in. Zero
+            // creates a boxed default value, whose field is then set.
             FieldInfo array = type.AllFields().Single();
             object empty = type.GetField("Empty")!.GetValue(null)!;
             return new PartsShape(type, Places(catalog, array.FieldType),

@@ -25,7 +25,9 @@ internal enum ImagePurpose
 /// <summary>Decides the <see cref="Shape"/> of each type, from the type alone. Thread-safe.</summary>
 /// <remarks>
 /// A shape says how the values of a type are stored, or that they are refused. "The program" is the application that
-/// uses this library, and "the framework" is .NET. Classify has the rules, of which the first that fits applies.
+/// uses this library, and "the framework" is .NET. Classify has the rules, of which the first that fits applies. A
+/// catalog serves one root type, such as the state or a command. The message of a RefusedShape continues a sentence
+/// that begins with the type's name. <c>seesAllFields</c> is normally the value of ShowsAllFields.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2055", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2060", Justification = TypeFacts.Trimmed)]
@@ -58,7 +60,10 @@ internal sealed class ShapeCatalog(
     /// <summary>The release that the program was compiled for, if that is 0.4.0 or earlier.</summary>
     public Version? EarlierRelease => CompiledFor < Releases.Images ? CompiledFor : null;
 
-    /// <summary>Whether the program was compiled for 0.6.0 or later (<see cref="Releases.Inference"/>).</summary>
+    /// <summary>
+    /// Whether the program was compiled for 0.6.0 or later (<see cref="Releases.Inference"/>). Its constructors may
+    /// then be run to infer initial values, and its methods with attributes such as [OnDeserialized] are called.
+    /// </summary>
     public bool Infers => CompiledFor >= Releases.Inference;
 
     public TypeNames Names { get; } = new(json, root, owner);
@@ -138,9 +143,12 @@ internal sealed class ShapeCatalog(
 
         // The shapes of the framework's types never call this method, so calling Of below does not recurse.
         Type type = field.FieldType.Is(typeof(Lazy<>)) ? field.FieldType.GenericTypeArguments[0] : field.FieldType;
+
+        // Unstorable data is still refused if the earlier release may have restored it, as skipping would lose it.
         return IsRefusedInfrastructure(field, type)
             || (!LegacyJsonMaySet(field) && (IsUnstorable(type) || HoldsUnstorable(type)));
 
+        // An abstract type such as IList<T> is refused as such, but its values may be of a class that can be stored.
         bool IsUnstorable(Type one) =>
             one.IsFramework() && !one.IsArray && Of(one) is RefusedShape && (!one.IsAbstract || IsService(one));
 
@@ -167,6 +175,7 @@ internal sealed class ShapeCatalog(
         || type == typeof(IServiceProvider)
         || type.Assembly.FullName!.StartsWith("Microsoft.", StringComparison.Ordinal);
 
+    // Any converter from outside System.Text.Json counts as the program's. The built-in ones are ignored.
     private static bool IsProgramsOwn(Type? converter) => converter?.Assembly != typeof(JsonConverter).Assembly;
 
     /// <summary>Whether the program's comparer needs a delegate, which no initializer can give it.</summary>
@@ -219,6 +228,7 @@ internal sealed class ShapeCatalog(
         {
             TypeInfoResolver = json.TypeInfoResolver!.WithAddedModifier(contract =>
             {
+                // Make reading fail if the JSON has data for which the class has no member.
                 if (contract.Kind == JsonTypeInfoKind.Object && !contract.Properties.Any(one => one.IsExtensionData))
                     UnknownMembers.RefuseData(contract);
             }),
@@ -248,6 +258,7 @@ internal sealed class ShapeCatalog(
             shape = new RefusedShape(type, $"cannot be stored: {exception.GetBaseException().Message} {Remedy}");
         }
 
+        // An instance in a static readonly field, such as Status.Open, is stored by name, so that == still works.
         if (!type.IsValueType && shape is not (ScalarShape or ConvertedShape))
             shape.Statics = StaticInstances.Find(type, this);
 
@@ -268,6 +279,7 @@ internal sealed class ShapeCatalog(
         if (ScalarShape.For(type) is { } scalar)
             return scalar;
 
+        // Such a comparer is code rather than data, so the image just says where a reader gets one.
         if (type.Is(typeof(Comparer<>)) || type.Is(typeof(EqualityComparer<>)) || IsLambdaComparer(type))
             return new CodeShape(type);
 
@@ -278,12 +290,14 @@ internal sealed class ShapeCatalog(
                 + "IlcTrimMetadata to false and IlcGenerateCompleteTypeMetadata to true in the project.");
         }
 
+        // A known collection is stored as its elements, and a type such as Uri as the "parts" that create it again.
         if (((Shape?)CollectionShape.For(this, type) ?? FrameworkTypes.PartsOf(this, type)) is { } known)
             return known;
 
         if (type.IsAbstract)
             return new RefusedShape(type, "is abstract, and the data names no other type.");
 
+        // IsLeftOut matches locks, delegates, loggers, and collections of them.
         if (ObjectShape.IsLeftOut(type) || IsIterator(type))
             return new RefusedShape(type, $"is not data. {Remedy}");
 
@@ -294,7 +308,9 @@ internal sealed class ShapeCatalog(
         if (purpose == ImagePurpose.Copy && type.IsAssignableTo(typeof(Exception)))
             return new RefusedShape(type, "is not copied.");
 
-        // The rest is stored field by field, if the framework's part of it is a known collection or has plain fields.
+        // The rest is stored field by field. The loop checks the framework's classes among the type and its bases. One
+        // that has data must be a known collection, as in "class Cart : List<Item>", or be listed as having "plain"
+        // fields, which keep their meaning in another process.
         foreach (Type level in type.SelfAndBases().Where(level => level.IsFramework()))
         {
             if (CollectionShape.For(this, level) is MutableCollectionShape collection && !type.IsFramework())

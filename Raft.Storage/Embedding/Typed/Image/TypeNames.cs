@@ -16,7 +16,8 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// A name is the type's discriminator in a [JsonDerivedType], or else its full name, such as "Shop.Item[]" or
 /// "Shop.Box`1[Shop.Item]". Resolve needs an exact match. FindChanged also accepts a class that has moved to another
-/// namespace, or whose type arguments have changed.
+/// namespace, or whose type arguments have changed. "The program" is the application, and "the framework" is .NET. A
+/// type is "reached" if the root type leads to it through fields, bases, type arguments or [JsonDerivedType].
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A name is written only if it can be resolved.")]
 [UnconditionalSuppressMessage("Trimming", "IL2057", Justification = "A name is written only if it can be resolved.")]
@@ -24,7 +25,7 @@ namespace Raft.Storage.Typed;
 [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "If the code is missing, the data is refused.")]
 internal sealed class TypeNames
 {
-    // Bounds generic types that expand forever.
+    // Ends CollectReached for a generic type that expands forever, such as Node<T> with a field Node<List<T>>.
     private const int MaxInstantiations = 256;
 
     private const string CollectionExpressionPrefix = "<>z__";
@@ -94,7 +95,8 @@ internal sealed class TypeNames
             Type? found = Find(name, declared)
                 ?? (mayHaveMoved ? Find(WithCurrentNamespaces(name, declared), declared) : null);
 
-            // A generic class stays the same if its arguments have changed along with those of the declared type.
+            // A generic class stays the same if its arguments have changed along with those of the declared type. If a
+            // member was IBox<int> and is now IBox<long>, "Box`1[System.Int32]" is read as Box<long>.
             if (!declared.IsAssignableFrom(found) && name.Split('[') is [{ } definitionName, _, ..]
                 && !IsArrayName(name)
                 && Find(definitionName, declared) is { IsGenericTypeDefinition: true } definition
@@ -114,6 +116,7 @@ internal sealed class TypeNames
     public Type? FindElement(string? name, Type declared) => name is not [.., _, ']'] || declared.IsSealed ? null
         : FindChanged(ElementNameIn(name), declared, mayHaveMoved: true);
 
+    // The name ends in "[]", rather than in type arguments.
     private static bool IsArrayName(string name) => name[^2] == '[';
 
     private static string ElementNameIn(string name) =>
@@ -122,6 +125,7 @@ internal sealed class TypeNames
     private static IEnumerable<Type> TypeArgumentsOf(Type owner) =>
         owner.SelfAndBases().SelectMany(level => level.GenericTypeArguments);
 
+    // For List<Item[]>, these are the list itself and Item.
     private static IEnumerable<Type> NamedTypesIn(Type type) => type.HasElementType
         ? NamedTypesIn(type.GetElementType()!) : type.GenericTypeArguments.SelectMany(NamedTypesIn).Prepend(type);
 
@@ -168,6 +172,8 @@ internal sealed class TypeNames
 
         Assembly[] assemblies = [.. NamedTypesIn(declared).Concat(derived.Select(one => one.DerivedType))
             .Select(type => type.Assembly).Union(Assemblies).Union(FrameworkTypes.Assemblies)];
+
+        // Type.GetType parses the brackets, and asks FindIn for each class. The null resolver loads no assembly.
         return Type.GetType(
             name, assemblyResolver: _ => null, typeResolver: (_, fullName, _) => FindIn(assemblies, fullName));
     }

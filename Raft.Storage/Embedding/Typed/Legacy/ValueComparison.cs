@@ -14,10 +14,15 @@ namespace Raft.Storage.Typed;
 /// </summary>
 /// <remarks>
 /// This serves the JSON format of release 0.4.0, which does not store every field. A type's "shape" lists its members,
-/// and says which of them are stored.
+/// and says which of them are stored. It also has the type's System.Text.Json contract (Json), and the reason why the
+/// type cannot be read back, if there is one (Fault). A "scalar" is a number, string, date or the like, which Equals
+/// compares completely. The "declared" type is that of the member or element that holds a value.
 /// </remarks>
 /// <param name="shapes">The members of the types.</param>
-/// <param name="toleratesForms">Whether an object member may arrive as raw JSON, and a set in another order.</param>
+/// <param name="toleratesForms">
+/// Whether two changes that lose no data count as equal: a member declared as object comes back as raw JSON (a
+/// JsonElement or JsonNode), or a set that has lost its comparer comes back in another order.
+/// </param>
 /// <param name="contract">Reads raw JSON.</param>
 internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, JsonContract contract)
 {
@@ -50,17 +55,23 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
     private static string DescribeChangedType(object value, object copy, string remedy) =>
         $" is a {value.GetType().DisplayName()}, but is read back as a {copy.GetType().DisplayName()}. {remedy}";
 
+    // These interfaces offer no search by key, so the comparer of the collection behind them is ignored.
     private static bool HasNoLookups(Type declared) =>
         declared.Is(typeof(IEnumerable<>)) || declared.Is(typeof(IReadOnlyCollection<>));
 
     private static bool HaveSameKeys(IDictionary one, IDictionary other) =>
         one.Count == other.Count && one.Keys.Cast<object>().All(other.Contains);
 
+    /// <summary>
+    /// First settles the values that are compared as a whole. Converters and raw JSON come before the check of the
+    /// runtime types, because their copies may be of another type. What remains is compared by elements and members.
+    /// </summary>
     private string? Compare(object? value, object? copy, Type declared)
     {
         if (ReferenceEquals(value, copy))
             return null;
 
+        // Exactly one side is null. It equals a JsonElement that holds JSON's null.
         if (value is null || copy is null)
             return (value ?? copy) is JsonElement { ValueKind: JsonValueKind.Null } ? null : NotRestored;
 
@@ -69,7 +80,8 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
             return null;
 
         TypeShape shape = shapes.Of(declared);
-        // The kind None means that a converter writes the value as a whole. A Fault says why JSON cannot read a type.
+        // The kind None means that a converter writes the value as a whole. The type object has that kind too, but its
+        // values are judged by their runtime types below.
         if (shape is { Json.Kind: JsonTypeInfoKind.None, Fault: null } && declared != typeof(object))
             return CompareConverted(value, copy, shape.Json);
 
@@ -79,6 +91,7 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
             return CompareWithRawJson(value, parsed?.RootElement ?? (JsonElement)copy);
         }
 
+        // A collection declared as an interface may change its class, as when an array comes back as a List.
         bool isCollection = value is IEnumerable and not string && copy is IEnumerable;
         if (type != copy.GetType() && !(isCollection && declared.IsInterface))
         {
@@ -86,16 +99,18 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
                 : $"Add [JsonDerivedType(typeof({type.Name}), \"{type.Name}\")] to {declared.DisplayName()}.");
         }
 
+        // Equal scalars have returned above.
         if (type.IsScalar())
             return NotRestored;
 
         if (!isCollection && type != shape.Type)
             return Compare(value, copy, type); // again, with the members of the runtime type
 
-        // Native AOT shows no fields of a type that JSON cannot write, such as BigInteger.
+        // Native AOT shows no fields of a type that JSON cannot write, such as BigInteger, so Equals must decide.
         if (shape is { Fault: not null, Members: [], Json.Kind: JsonTypeInfoKind.Object } && type.IsIn("System"))
             return value.Equals(copy) ? null : $" is not restored, because {type.DisplayName()} {shape.Fault}";
 
+        // If this pair was met before, that first visit reports any difference.
         if (!type.IsValueType && _depth > CycleDepth)
         {
             _visitedPairs ??= new Dictionary<object, object>(ReferenceEqualityComparer.Instance);
@@ -120,7 +135,8 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
         if (value is JsonNode or JsonDocument or JsonElement || type == typeof(object))
             return null;
 
-        // Queries and read-only wrappers cannot be deserialized, but consist only of their elements.
+        // Queries and read-only wrappers cannot be deserialized, but consist only of their elements. A LINQ query is
+        // recognized by being its own IEnumerator.
         if (value is IEnumerable items && shapes.Of(type) is { IsCollection: true, Fault: not null })
         {
             TypeShape untyped = new(typeof(IEnumerable<object>), null);
@@ -157,7 +173,9 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
     {
         foreach (MemberShape member in shape.Members)
         {
-            // An index is a private field that is not stored, because it may refer to objects stored elsewhere.
+            // An Index is a private field such as _ordersById beside a public list Orders, and is not stored. It may
+            // differ if the class seems to rebuild it on demand: its copy is null and assignable, or is not null and
+            // the field is named like a cache.
             bool mayBeRebuilt = member.Kind == MemberKind.Index && TypeShapes.MayBeRebuilt(member, member.Get(copy));
             if (!mayBeRebuilt && CompareMember(value, copy, shape, member) is { } difference)
                 return $".{member.Name}{difference}";
@@ -170,7 +188,9 @@ internal sealed class ValueComparison(TypeShapes shapes, bool toleratesForms, Js
     {
         (object? value, object? copy) = (member.Get(owner), member.Get(restored));
 
-        // A private field that is not stored and starts as null may be a cache that is filled on demand.
+        // A private field that is not stored and comes back as null may be a cache that is filled on demand. That is
+        // not assumed for a string, or if shape.Create is set: System.Text.Json could then use no constructor of the
+        // owner, so the one that fills the field may not have run.
         if (member is { IsPrivate: true, Kind: MemberKind.Unstored, IsAssignable: true } && copy is null
             && shape.Create is null && value is not string)
         {

@@ -31,6 +31,7 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
     // Set if the preferred node limped when it last lost its leadership.
     private (int Node, long MayReturnAt)? _lastLimp;
 
+    /// <summary>Called periodically on each node. The time is in monotonic milliseconds.</summary>
     public void Check(RaftStatus status, long now)
     {
         if (!_transferring.IsCompleted)
@@ -90,6 +91,8 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
     /// <summary>Called when the preferred node has lost its leadership.</summary>
     private void TrackLimping(long now)
     {
+        // A node "is recovering" from when it is found slow until it has proved healthy. Read takes the consensus lock,
+        // and returns its second argument while Raft is not running.
         bool limps = context.Read(_ => context.Replica.Limping.IsRecovering(_preferredId), false);
         if (!limps || !context.Options.ReplacesSlowLeader)
         {
@@ -118,6 +121,7 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         if (!preferred.CanLead() || !status.IsConfigurationCommitted || status.IsTransferring)
             return false;
 
+        // The member must have lost neither its disk (IsWiped) nor entries that it had acknowledged (HasForgotten).
         PeerStatus? peer = status.Peers.FirstOrDefault(one => one.Id == preferred.Id);
         if (peer is null || peer.IsWiped || peer.HasForgotten)
             return false;
@@ -126,7 +130,7 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         if (!keepsUp || !context.Mesh.IsConnected(peer.Id))
             return false;
 
-        // A leader with a skewed clock would resign again.
+        // A leader with a skewed clock would resign again. An offset within the tolerance is reported as 0.
         if (context.Replica.Clocks.OffsetOf(peer.Id) != 0)
             return false;
 

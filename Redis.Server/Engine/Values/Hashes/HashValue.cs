@@ -96,13 +96,15 @@ internal sealed class HashValue : RedisObject
     private bool IsFlat => _shape.Buckets != 0;
 
     // Whether CountedBytes uses the formula for a flat hash. Unlike IsFlat, this depends only on the contents.
+    // MaxLongBytes is the flat form's limit of 8 KB.
     private bool CountsAsFlat =>
         _expiry == null && Count <= MaxFlatFields && PaddedTextBytes <= RecordHeader.MaxLongBytes;
 
     // _elementBytes without the arrays' headers: the lengths of the fields and values, each rounded up to 8 bytes.
     private long PaddedTextBytes => _elementBytes - (2 * Count * HeapSize.Array(0));
 
-    // What a flat hash stores before its listpack: _elementBytes in the high half, and _shape in the low half.
+    // A hash in a record has no object, so a flat one stores this number before its listpack: _elementBytes in the high
+    // half, and _shape in the low half.
     private long FlatPrefix => _elementBytes << 32 | Unsafe.BitCast<TableShape, uint>(_shape);
 
     /// <summary>Creates a hash from a validated listpack.</summary>
@@ -289,7 +291,10 @@ internal sealed class HashValue : RedisObject
         }
     }
 
-    /// <summary>Tells a copy from Freeze that its first fields have been read, and need not be preserved.</summary>
+    /// <summary>
+    /// Called on a copy from Freeze once a snapshot or digest has read its first fields. Writes to the live hash then
+    /// need not preserve those for it.
+    /// </summary>
     public void MarkRead(int count)
     {
         _table?.MarkRead(count);
@@ -492,7 +497,8 @@ internal sealed class HashValue : RedisObject
         Span<byte> field = stackalloc byte[Numbers.MaxIntegerLength];
         Span<byte> value = stackalloc byte[Numbers.MaxIntegerLength];
         HashCursor cursor = new(_pack, expiry: null, now: 0);
-        // The cursor keeps the old listpack, while this object becomes an empty flat hash and is filled again.
+        // The cursor keeps the old listpack, while this object becomes an empty flat hash and is filled again. Even an
+        // empty table has buckets, so TableShape.Empty makes IsFlat true.
         long size = (long)_pack.Size + addedBytes + spareBytes;
         _pack = ListPack.Create((int)Math.Min(size, RecordHeader.MaxLongBytes));
         _shape = TableShape.Empty;

@@ -10,14 +10,20 @@ namespace Redis.Server.Frontend.Commands;
 
 /// <summary>
 /// The CLUSTER command. Each Raft group is presented as a shard whose master is its leader, so that cluster clients
-/// find the leaders. Without sharding, the one group has all slots.
+/// find the leaders. Without sharding, the one group has all slots, and hooks.Topology is null. A shard's VisibleRanges
+/// are its slots except those that it is importing, which clients reach through ASK.
 /// </summary>
 internal sealed class ClusterCommands(ServerOptions options, Databases databases, IGroupView group,
     ServerApplyLoop applyLoop, NodeStatus nodeStatus, ModuleHooks hooks, ReportedRole role, SlotIndexer slotIndexer)
 {
+    // NoBarrier lets a command reply without waiting until this node has applied every acknowledged write.
     private const CommandFlags Flags = CommandFlags.Loading | CommandFlags.Stale | CommandFlags.NoBarrier;
     private const int LastSlot = KeySlot.Count - 1;
 
+    /// <summary>
+    /// The rows for the command table, with name, arity, flags and ACL categories. A Local command runs on this node
+    /// without a log entry. The rows are static, so each has a function that gets its handler from an instance.
+    /// </summary>
     public static IReadOnlyList<Command> Rows { get; } =
     [
         new("cluster", -2, CommandFlags.None, AclCategories.None,
@@ -99,6 +105,7 @@ internal sealed class ClusterCommands(ServerOptions options, Databases databases
             return;
         }
 
+        // From now on, a follower must not present itself to this client as a master.
         client.Session.KnowsTopology = true;
         handler(client, members, args, reply);
     };

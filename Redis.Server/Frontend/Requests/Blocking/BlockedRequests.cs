@@ -21,6 +21,11 @@ namespace Redis.Server.Frontend.Requests;
 /// </code>
 /// A wait can also end early: with a reply (Unblock), without one (Withdraw), or with an unknown outcome (Abandon).
 /// </para>
+/// <para>
+/// A RequestQueue stands for one client. Its requests are numbered, and a blocked one is its Head, with the number
+/// LastAnswered + 1. Blocking.Entry is that request's entry while it waits. A leader also notes the entry when it
+/// proposes the command, so that CLIENT UNBLOCK finds it before it is applied, and ForgetEntry drops that note.
+/// </para>
 /// </remarks>
 internal sealed class BlockedRequests : IWaiterReplies
 {
@@ -211,6 +216,7 @@ internal sealed class BlockedRequests : IWaiterReplies
         ForgetServedClient();
     }
 
+    /// <summary>Called on each node when a claim is applied, which makes the pop final.</summary>
     public void OnClaimed(Reservation reservation)
     {
         Affinity.Require(ThreadRole.Apply);
@@ -240,6 +246,9 @@ internal sealed class BlockedRequests : IWaiterReplies
         Affinity.Require(ThreadRole.Apply);
         RequestQueue? queue = _queues.GetValueOrDefault(waiter);
         _servedClient = queue;
+
+        // For CLIENT TRACKING, the following changes are the woken client's own. Its invalidations for them are
+        // deferred until FlushOwnChanges.
         _responder.Invalidations.WokenClient = queue?.Client.Subscriber;
         _reply.Clear();
         _reply.IsMuted = queue is null || queue.WantsNoReply;

@@ -106,6 +106,10 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
         }
     }
 
+    /// <summary>
+    /// Removes this node's waiters whose clients have left or were unblocked, and proposes a confirmation if there are
+    /// waiters to resume, or leftovers of an earlier session to remove.
+    /// </summary>
     private void Reconcile()
     {
         Volatile.Write(ref _isReconcilePosted, 0);
@@ -157,6 +161,8 @@ internal sealed class WaiterReconciler(ServerApplyLoop applyLoop, IGroupView gro
             EntryPosition id = reservation.Waiter.Id;
             if (reservation.Waiter.IncarnationId != proposer.Session || _claimsInFlight.Contains(id))
                 continue;
+
+            // Pending leaves the decision to a later call, as when a node that relays the client has yet to answer.
             ClientPresence presence = Requests.ProbeClient(id);
             if (presence != ClientPresence.Pending)
                 items.Add((id, presence == ClientPresence.Present));

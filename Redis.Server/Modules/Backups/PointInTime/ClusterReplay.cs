@@ -11,6 +11,9 @@ namespace Redis.Server.Modules.Backups;
 /// <para>File names show only when each group wrote, so ListGroups describes each group as a cluster of its own
 /// (ClusterFacts). Only a replay shows its fellow groups, its origins and whether it has keys. FindClusters adds these
 /// facts, Choose picks one group of one cluster, and ReplayMembers replays that cluster's other groups.</para>
+/// <para>A target is a time, a log index (IsIndex), or the end of all files (IsLatest). Each of history.Ranges is a
+/// file of one group's entries, which begins at the index First and spans the times From to To. The Ranges of a group
+/// are its hash slots instead, and its Topology lists its cluster's groups, or is null if it was alone.</para>
 /// </remarks>
 /// <param name="history">The snapshots and entries.</param>
 /// <param name="target">The moment to restore.</param>
@@ -32,7 +35,7 @@ internal sealed class ClusterReplay(
 
     /// <summary>Returns the states to restore, one for each group of the chosen cluster.</summary>
     /// <param name="cluster">
-    /// A prefix of a group's id, or empty. If the target is a log index, it refers to this group's log.
+    /// The option --cluster: a prefix of a group's id, or empty for any. A target index refers to this group's log.
     /// </param>
     /// <param name="replacedGroups">Returns the ids of the groups whose data will be replaced.</param>
     /// <exception cref="IOException">The moment cannot be restored; the message says why.</exception>
@@ -53,6 +56,9 @@ internal sealed class ClusterReplay(
                 throw new IOException("each group has its own indexes: name the group with --cluster, or use --until");
 
             List<ReplayedGroup> members = ReplayMembers(chosen);
+
+            // The groups stop at slightly different moments, which could lose a key that was migrating between them.
+            // Reconcile then finds earlier states that fit together, or throws.
             return new MigrationCut(history, replay, output).Reconcile(members, target);
         }
         catch (IOException exception) when (all.Count > groups.Count)
@@ -102,6 +108,7 @@ internal sealed class ClusterReplay(
             if (!backedUp.Groups.Any(group => BackupName.Matches(group, cluster)))
                 continue;
 
+            // The backup adds nothing if a log of its cluster is as recent, or if --cluster has selected such a log.
             bool isListedAlready = groups.Exists(group =>
                 backedUp.Groups.Contains(group.Id) && (group.Ended >= backedUp.Ended || isGroupNamed));
             if (!isListedAlready)
@@ -112,6 +119,7 @@ internal sealed class ClusterReplay(
         }
     }
 
+    /// <summary>Whether a group has entries up to the target, or retention may have deleted ("pruned") them.</summary>
     private bool MayHaveExisted(ClusterFacts group, List<ClusterFacts> all, HashSet<string> destinations)
     {
         if (target.IsLatest)
@@ -135,6 +143,8 @@ internal sealed class ClusterReplay(
     private string Choose(List<ClusterFacts> groups, HashSet<string> destinations)
     {
         List<ClusterFacts> destinationGroups = groups.FindAll(group => destinations.Contains(group.Id));
+
+        // An index means something in one log only, so exactly one of the groups must be a destination.
         if (target.IsIndex)
         {
             return destinationGroups is [var only] ? only.Id : throw new IOException(
@@ -167,6 +177,7 @@ internal sealed class ClusterReplay(
             }
             else if (!withSlots.Exists(known => known.Groups.Contains(group.Id)))
             {
+                // No cluster with slots has listed this group so far.
                 (ClusterFacts examined, bool hasSlots) = Examine(group, groups);
                 if (hasSlots)
                     withSlots.Add(examined);
@@ -254,6 +265,7 @@ internal sealed class ClusterReplay(
                 if (!seen.Add(id))
                     continue;
 
+                // A group with slots is required, so a failure of its replay ends the restore. Any other is optional.
                 if (other.Ranges.Count > 0)
                     groups.Add(replay(id, sameMoment));
                 else if (TryReplay(id, sameMoment) is { } idle && idle.Time > groups[0].Time - RetiredAfter)

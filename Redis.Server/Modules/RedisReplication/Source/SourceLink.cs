@@ -53,7 +53,9 @@ internal sealed class SourceLink : IDisposable
     private readonly RequestParser _parser = new() { MaxBulkLength = int.MaxValue };
     private readonly ITimer _timer;
 
-    // How much of the unread input has been parsed as commands, and the state of the command stream at that point.
+    // The input stays in _input.Unread until it is proposed. It consists of commands that are ready to be proposed,
+    // then those of an unfinished transaction, and then unparsed bytes. _parsedBytes covers the first two parts, and
+    // the other two fields are the state of the command stream at that point.
     private int _parsedBytes;
     private int _database;
     private bool _isInTransaction;
@@ -206,7 +208,8 @@ internal sealed class SourceLink : IDisposable
         }
 
         // A node may drop chunks that do not fit in its memory, but it cannot refuse FullSyncCompleted. So the leader
-        // loads and checks the whole file before it proposes that entry.
+        // loads and checks the whole file before it proposes that entry. SettledAsync waits until the proposed chunks
+        // are applied, and the copy is idle once it has parsed them.
         await _proposer.SettledAsync().ConfigureAwait(false);
         while (DataReplacement.Of(_context).Copy is { IsIdle: false })
             await Platform.Delay(RetryDelay).ConfigureAwait(false);
@@ -243,6 +246,7 @@ internal sealed class SourceLink : IDisposable
     {
         while (!_input.Unread.Span.EndsWith(marker.Span))
         {
+            // Keep back the last bytes, which may be the beginning of the marker.
             await ProposeChunkAsync(Math.Max(0, _input.Unread.Length - MarkerLength)).ConfigureAwait(false);
             await _input.ReceiveAsync().ConfigureAwait(false);
         }
@@ -295,6 +299,8 @@ internal sealed class SourceLink : IDisposable
             // The commands before a refused one are still proposed.
             if (readyBytes > 0)
             {
+                // Inspect has reported the parsed writes to _admission, which now checks that they fit. If some
+                // commands stay behind (hasParsedMore), it keeps its totals for the next entry.
                 bool hasParsedMore = _parsedBytes > readyBytes;
                 string? shortage =
                     await _admission.AdmitAsync(readyBytes, hasParsedMore, _proposer).ConfigureAwait(false);
@@ -347,6 +353,7 @@ internal sealed class SourceLink : IDisposable
         return (readyBytes, isAckRequested, refusal);
     }
 
+    // IsBatchFull ends an entry of short commands that allocate much, such as SETRANGE with a large offset.
     private bool FitsAnotherCommand(int entryLength) =>
         entryLength == 0 || (entryLength < MaxTransactionLength && !_admission.IsBatchFull);
 

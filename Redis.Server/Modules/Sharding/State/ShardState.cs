@@ -39,6 +39,18 @@ internal enum Fence : byte
 /// <remarks>
 /// Each slot and each node list in the table has a version, and the higher one wins when groups merge their tables.
 /// The table's revision is never compared between groups. The group version selects the rules of older releases.
+/// <para>
+/// A table's Own is this group, whose Ranges give its slots a role: Stable, Migrating (away) or Importing. PlaceOf
+/// says the same for one slot, with Here for Stable, and Elsewhere for no role. A group "serves" its stable and
+/// migrating slots. Keys migrate through these entries:
+/// <code>
+/// BeginCopy   source   notes that keys are being copied while they are still unlocked
+/// Lock        source   locks keys against writes; the id of this entry identifies the attempt
+/// Import      target   stores the keys
+/// Moved       source   deletes the keys of an attempt that has succeeded
+/// Release     source   unlocks the keys of an attempt that has failed, or whose outcome is "in doubt"
+/// </code>
+/// </para>
 /// </remarks>
 internal sealed class ShardState : ISnapshotPart
 {
@@ -105,6 +117,7 @@ internal sealed class ShardState : ISnapshotPart
 
     public SlotGuard Guard { get; }
 
+    /// <summary>The keys that are locked for migration, or of which the target group may have a copy.</summary>
     public MovingKeys Moving { get; } = new();
 
     /// <summary>
@@ -274,12 +287,15 @@ internal sealed class ShardState : ISnapshotPart
         if (!SupportsSlotVersions)
             return SetTable(given);
 
+        // Changed slots need a version above those known here and to the sender, so that they win later merges.
         ShardTable known = TableOrAllSlots(given.Own.Id);
         long highestSeenBySender = reader.IsAtEnd ? 0 : reader.Number();
         long highestVersion = Math.Max(known.HighestSlotVersion, highestSeenBySender);
         long newVersion = Coordination.IsGossiping // the protocol of release 0.2.0, whose versions are timestamps
             ? VersionStamp.FromClock(highestVersion, _context.Now, known.Own.Id)
             : VersionStamp.Next(highestVersion, known.Own.Id);
+
+        // Force accepts all given owners. Request may keep known ones, because its sender's table may be outdated.
         ShardTable next = isForced
             ? TableMerge.Force(known, given, newVersion)
             : TableMerge.Request(known, given, newVersion);
@@ -307,7 +323,7 @@ internal sealed class ShardState : ISnapshotPart
             return error;
 
         // If an operator forces this group to serve slots before it has caught up, record that the group may lack
-        // metadata changes that other groups have acknowledged.
+        // metadata changes that other groups have acknowledged. IsOrdered is true once there has been a coordinator.
         bool gainsStableSlots = Coordination.IsOrdered && !known.Own.HasStableSlots && next.Own.HasStableSlots;
         if (IsCatchingUp || gainsStableSlots)
             Coordination.OnForcedToServe();
@@ -362,6 +378,8 @@ internal sealed class ShardState : ISnapshotPart
         // Under the older group version, any table from another group ends the fence of a restored group.
         if (!SupportsAllFences)
             Fence = Fence.None;
+
+        // With resetsNodes, a restored group's node list loses its version, because that group's log starts again.
         ShardTable next = TableMerge.Merge(known, received, resetsNodes: SupportsAllFences);
         return next == known ? "" : SetTable(next, isRemote: true);
     }
@@ -437,7 +455,7 @@ internal sealed class ShardState : ISnapshotPart
             return $"ERR keys of slot {KeySlot.Of(moving)} are being moved: repeat MIGRATE for what RAFT.SCAN lists, then give the slot away";
 
         // The revision is normally the entry's index. A restored group's log indexes start again, so the revision must
-        // also exceed its previous value.
+        // also exceed its previous value. A remote change raises it only if this group's own slots have changed.
         if (!isRemote || !next.Own.Ranges.SequenceEqual(before!.Own.Ranges))
             Revision = Math.Max(_context.Step.Entry.Index, SupportsSlotVersions ? Revision + 1 : 0);
 
