@@ -47,6 +47,7 @@ internal sealed class RaftInvariants(RaftServer server)
 
     private void VerifyCursors()
     {
+        // The log's Base is its last compacted entry. An entry is "delivered" once it is passed to the state machine.
         IRaftLog log = _state.Log;
         long snapshot = _state.Snapshot?.Id.Last.Index ?? 0;
         Check.That(log.Base.Index <= snapshot, "a snapshot covers all compacted entries");
@@ -87,6 +88,9 @@ internal sealed class RaftInvariants(RaftServer server)
         Check.That(
             leadership.FirstIndex <= _state.Log.Base.Index || _state.Log.TermAt(leadership.FirstIndex) == _state.Term,
             "a leader's term begins with an entry of its own");
+
+        // A round of heartbeats is confirmed once a majority has answered it. Followers may commit "announced" entries
+        // before the leader does. "Waiting" bytes are those of the entries that are not delivered yet.
         Check.That(leadership.ConfirmedRound <= leadership.Round, "no round is confirmed before it began");
         Check.That(leadership.Announced <= _state.Synced, "only durable entries are announced");
         Check.That(leadership.WaitingBytes >= 0, "the count of waiting bytes is not negative");
@@ -110,10 +114,15 @@ internal sealed class RaftInvariants(RaftServer server)
             "a snapshot transfer exists only in state Snapshot");
         Check.That(peer.State == PeerState.Replicate || peer.InFlight == 0,
             "messages are in flight in state Replicate only");
+
+        // MaxAppendsInFlight may be exceeded in two cases: on a slow link, for which the host has set a pipeline depth,
+        // and for a peer with a slow disk, which is sent committed entries before it has synced the earlier ones.
         bool isWithinPipeline = peer.Depth > 0 && peer.InFlight <= Pipelining.Headroom * Pipelining.MaxDepth;
         bool wasSentAheadOfSync = peer.AheadOfSyncRound > 0;
         Check.That(peer.InFlight <= _state.Options.MaxAppendsInFlight || isWithinPipeline || wasSentAheadOfSync,
             "no more messages are in flight than allowed");
+
+        // The match index may fall if the peer's disk was wiped, or restored from an older copy (HasLostEntries).
         if (_matches.TryGetValue(peer.Id, out (long StoreId, long Match) before) && before.StoreId == peer.StoreId)
             Check.That(peer.Match >= before.Match || peer.HasLostEntries, "the match index never decreases");
 

@@ -7,6 +7,7 @@ namespace Raft.Core;
 /// <remarks>
 /// A follower doubts its leader in two degrees. While it probes the leader (IsProbingLeader), it still waits for an
 /// election timeout. Once it suspects the leader (LeaderSuspected), it votes and campaigns without that wait.
+/// The "host" is the program that drives this server, and supplies its log and its state machine.
 /// </remarks>
 internal sealed class RaftState
 {
@@ -64,7 +65,10 @@ internal sealed class RaftState
     /// <summary>The leader's volatile state; null unless this server is the leader.</summary>
     public Leadership? Leadership { get; private set; }
 
-    /// <summary>What voters acknowledged when this server last led, which reveals their lost entries later.</summary>
+    /// <summary>
+    /// What each voter had acknowledged when this server last led. A voter that later lacks such an entry has lost
+    /// data.
+    /// </summary>
     public AcknowledgedEntries AcknowledgedEntries { get; } = new();
 
     /// <summary>
@@ -96,7 +100,7 @@ internal sealed class RaftState
     /// <summary>The newest durable snapshot.</summary>
     public RaftSnapshot? Snapshot { get; set; }
 
-    /// <summary>The snapshot of which the host returned no bytes at the last attempt, if any.</summary>
+    /// <summary>The snapshot that the host failed to read at the last attempt to send it, if any.</summary>
     public SnapshotId? UnreadableSnapshot { get; set; }
 
     /// <summary>The received snapshot that the host is installing. No entries are applied meanwhile.</summary>
@@ -317,7 +321,7 @@ internal sealed class RaftState
     {
         LogEntry entry = new(new EntryId(Term, Log.Last.Index + 1), type, Math.Max(Time, LastEntryTime), payload);
         Append(entry);
-        Leadership?.AddWaiting(entry);
+        Leadership?.AddWaiting(entry); // counts its bytes for backpressure, until it is delivered
         return entry.Id;
     }
 
@@ -372,7 +376,7 @@ internal sealed class RaftState
         LostEntry = acknowledged;
         LastLostEntry = acknowledged;
         if (VotedFor == 0)
-            AdoptTerm(Term, Leader); // this term's vote may be lost too, so prevent a second one
+            AdoptTerm(Term, Leader); // this term's vote may be lost too; voting for the leader prevents a second one
     }
 
     /// <summary>
@@ -440,6 +444,7 @@ internal sealed class RaftState
         }
     }
 
+    // Entry ids are ordered by term and then by index, as in Raft's comparison of logs.
     private bool IsKnownToBeLost(EntryId id) => id <= LostEntry;
 
     private bool IsDurable(EntryId id) => id.Index <= Synced && Contains(id);

@@ -16,11 +16,12 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
     private static readonly TimeSpan MaxLinger = TimeSpan.FromMilliseconds(300);
 
     /// <summary>
-    /// Whether to stop without waiting for a script that makes the node BUSY. Pops that are queued after the script
-    /// then get no reply, so their elements are lost.
+    /// Whether to stop without waiting for a script that makes the node BUSY. Pops (such as LPOP) that are queued after
+    /// the script still remove their elements on the other nodes, but get no reply, so those elements are lost.
     /// </summary>
     public bool AbandonsBusyScript { get; set; }
 
+    // The host has ended if this node has failed, or was removed from its cluster.
     private bool IsStuck => host.Ended.IsCompleted || (AbandonsBusyScript && scripts.BusyError is not null);
 
     /// <summary>
@@ -41,6 +42,7 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
 
         // Phase 1: hold back new requests, and drain those in flight. They finish fastest under the present leader.
         // This phase is short, so that a slow client does not delay the transfer of leadership.
+        // StopAsync polls its callback, and waits while that returns true. Its result is whether all replies are sent.
         bool HasTime() => Elapsed() < limit / 2 && Elapsed() < options.ElectionTimeout;
 
         // A removed node (Ended) commits nothing. In a sharded cluster (Topology), it still waits for the requests that
@@ -58,7 +60,7 @@ internal sealed class CleanStop(RaftHost host, Listener listener, ClientEvents c
         if (limit == TimeSpan.Zero)
             return;
 
-        // Phase 3: drain the remaining requests. StopAsync polls the callback, and waits while it returns true.
+        // Phase 3: drain the remaining requests.
         isDrained = await clients.StopAsync(() =>
         {
             // If draining takes long, close the clients whose requests are held back, so that they try another node.

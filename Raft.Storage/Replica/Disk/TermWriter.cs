@@ -32,10 +32,10 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
 
     // If the log has no thread of its own, saves are synchronous too. A simulator schedules the thread's work itself.
     private readonly bool _hasThread = files.Log!.Syncer.HasThread || Platform.IsSimulated;
-    private Vote _requested = Vote.Of(files.Identity);
+    private Vote _requested = Vote.Of(files.Identity); // the latest that Raft has asked to save
     private Vote _saved = Vote.Of(files.Identity);
-    private int _receiver;
-    private bool _awaitsThread;
+    private int _receiver; // set by DelayFor, for the Append that follows
+    private bool _awaitsThread; // a background save has begun, and OnWritten has not run yet
     private long _runningSince; // a timestamp; 0 while the thread does not wait for the disk
     private (long From, TimeSpan Length) _preVotePause;
 
@@ -52,7 +52,10 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
         }
     }
 
-    /// <summary>Makes a term and a vote durable before it returns.</summary>
+    /// <summary>
+    /// Makes a term and a vote durable before it returns. That is needed if Raft appends an entry of the new term in
+    /// the same step, as the only voter does.
+    /// </summary>
     public void Save(long term, int votedFor)
     {
         _requested = new Vote(term, votedFor);
@@ -88,8 +91,9 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     }
 
     /// <summary>
-    /// False during a slow save. The answer would arrive together with this member's vote, and let a rival depose the
-    /// leader that the vote elects.
+    /// False during a slow save: one that has taken longer than a heartbeat interval. Suppose this member is saving its
+    /// vote for A, and grants B a pre-vote. Both replies would leave when the save ends, so B could depose A as soon as
+    /// A is elected.
     /// </summary>
     public bool MayAnswerPreVotes(RaftOptions options) => Running <= options.HeartbeatInterval;
 
@@ -143,6 +147,8 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
 
         TimeSpan took = Running;
         Volatile.Write(ref _runningSince, 0);
+
+        // Step takes the consensus lock. The ban keeps the apply loop from running on this disk thread afterwards.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         steps.Step(server =>
         {
@@ -166,6 +172,8 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
 
         _awaitsThread = false;
         OnDurable(vote);
+
+        // Raft may have moved on to another term or vote during the save.
         if (IsSaving)
             StartThread();
     }

@@ -6,6 +6,7 @@ namespace Raft.Storage.Driver;
 /// <summary>
 /// Measures the round trip to each peer, and has Raft pipeline its messages where the network causes most of the delay.
 /// Raft cannot measure that itself, because its clock advances only with each tick. Used under the consensus lock.
+/// A link's pipeline "depth" is the number of messages that are worth sending per round trip; 1 means no pipelining.
 /// </summary>
 internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
 {
@@ -47,6 +48,8 @@ internal sealed class PeerRoundTrips(TimeProvider time, RaftTracing tracing)
 /// </remarks>
 internal sealed class RoundTripEstimator(TimeProvider time)
 {
+    // A period ends once it has MinSamples and has lasted for MinPeriod. The minima of PeriodsWithJitter periods are
+    // compared at a time.
     private const int MinSamples = 5;
     private const int PeriodsWithJitter = 10;
 
@@ -55,12 +58,13 @@ internal sealed class RoundTripEstimator(TimeProvider time)
     // A shorter round trip consists mostly of system calls and wake-ups.
     private static readonly TimeSpan MinNetworkDelay = TimeSpan.FromMicroseconds(600);
 
-    // The pipeline depth allows one message per this interval, a rate that costs little processor time.
+    // The pipeline depth allows one message per this interval, a rate that costs little processor time. For example, a
+    // round trip of 2 ms gives a depth of 10.
     private static readonly TimeSpan MessageSpacing = TimeSpan.FromMicroseconds(200);
 
     private TimeSpan? _estimate;
     private (long Term, long Number) _lastSent;
-    private (long Number, TimeSpan SentAt)? _timed;
+    private (long Number, TimeSpan SentAt)? _timed; // the message whose round trip is being measured
     private TimeSpan _periodStart;
     private Samples _period;
     private Samples _periodMinima;
@@ -68,7 +72,10 @@ internal sealed class RoundTripEstimator(TimeProvider time)
     /// <summary>The argument for <see cref="RaftServer.SetPipelineDepth"/>.</summary>
     public int Depth { get; private set; } = 1;
 
-    /// <summary>Records a message with its round number or request id, which never decreases within a term.</summary>
+    /// <summary>
+    /// Records a message with the number that its reply will echo: a leader's heartbeat round, or the id of a
+    /// follower's request for a read index. The number never decreases within a term.
+    /// </summary>
     public void OnSent(long term, long number)
     {
         // Only the first message with a number is timed, because a reply does not say which copy it answers.
@@ -87,6 +94,7 @@ internal sealed class RoundTripEstimator(TimeProvider time)
         if (_timed is not { } timed || term != _lastSent.Term)
             return null;
 
+        // Ignore replies to earlier messages, and numbers not yet sent. A reply to a later message ends the timing too.
         if (number < timed.Number || number > _lastSent.Number)
             return null;
 

@@ -23,6 +23,12 @@ namespace Redis.Server.Engine.Scripting;
 /// switches these features on or off before each script. From that version on, a new, "metered" instance takes over. It
 /// charges each operation by the data that it processes, and has all three features on from the start.
 /// </para>
+/// <para>
+/// The machine has two Lua threads: Main for compiling scripts, and Script for running code. To run code, push a
+/// function and its arguments on Script, call Run(argument count, instruction limit, memory limit), read the results,
+/// and call Reset. The outcome Failed is a Lua error. Stopped means that a limit has ended the script, or the monitor's
+/// "verdict", as after SCRIPT KILL. A method that Lua calls returns the number of its results.
+/// </para>
 /// </remarks>
 internal sealed class ScriptEngine : IDisposable
 {
@@ -89,9 +95,9 @@ internal sealed class ScriptEngine : IDisposable
     private readonly int[] _globals;
     private readonly int[] _serverAliases; // "redis" as scripts see it, which is also the global "server"
 
-    private readonly int _os;
+    private readonly int _os; // a reference to the table "os"
     private string _redisVersion = "";
-    private readonly List<RegisteredFunction> _registered = [];
+    private readonly List<RegisteredFunction> _registered = []; // filled by Register while a library's code runs
 
     // Maps compiled code to its variant with the portable '^' operator. Code that uses '^' is compiled both ways,
     // because it may run before and after the group version is raised.
@@ -254,6 +260,8 @@ internal sealed class ScriptEngine : IDisposable
         _registered.Clear();
         PushEntryPoint(_startLibrary, library, version);
         Begin(new ScriptRun(IsReadOnly: true, IsOverMaxMemory: false));
+
+        // A library that is being restored must load however little memory is free now.
         if (!isRequested)
             _machine.MeasureBufferLimit = null;
         if (!isRequested && !IsMetered)
@@ -305,6 +313,8 @@ internal sealed class ScriptEngine : IDisposable
             _math.IsPortable = Switch(_switchPortableMath, isPortable);
 
         bool hasDetails = version >= GroupVersion.Redis88Details;
+
+        // This option of cjson is one of the details, and also records whether they are on.
         if (_json.Options.SupportsArrayMetatable != hasDetails)
             _json.Options.SupportsArrayMetatable = Switch(_switchRedis88Details, hasDetails);
 
@@ -335,13 +345,14 @@ internal sealed class ScriptEngine : IDisposable
         if (!IsMetered)
             SetRedisVersion(RedisVersion.ForScripts(_context.Version));
         _machine.Begin();
-        // Release 0.1.0 has no limit on result size, so a script in a log entry is limited only from a later group
-        // version on.
+        // Release 0.1.0 has no limit on result size, so a script in a log entry (IsApplying) is limited only from a
+        // later group version on. A read runs on one node, and is limited in any version.
         _machine.LimitsResultLength = !_context.Step.IsApplying || _context.Version >= GroupVersion.ScriptResultLimit;
         _machine.MeasureBufferLimit = _measureBufferLimit;
 
-        // Stopping a script by raising errors is safe only with the xpcall of Shortcuts.lua. The prelude's xpcall would
-        // run the script's error handler where it cannot be stopped.
+        // The machine stops a script by yielding, or by raising errors where it cannot yield. Errors are safe only with
+        // the xpcall of Shortcuts.lua. The prelude's xpcall would run the script's error handler, which cannot be
+        // stopped.
         _machine.StopsByErrors = _hasShortcuts;
         _machine.ChargesActualWork = IsMetered && _context.Version >= GroupVersion.ActualWork;
         _redis.Begin(run);
@@ -404,6 +415,8 @@ internal sealed class ScriptEngine : IDisposable
         bool wasInTransaction = _context.Request.IsInTransaction;
         _context.Request.IsInTransaction = true; // as in MULTI, no command may block
         int database = _context.Keyspace.Number;
+
+        // The limits come with the request. That on memory is lowered to what the group's heap can spare.
         ScriptLimits limits = _context.Request.ScriptLimits.In(_context.Version);
         limits = limits with { Memory = _context.Budget.LowerScriptMemory(limits.Memory) };
         _monitor.Begin(this, name, isFunction);
@@ -440,7 +453,7 @@ internal sealed class ScriptEngine : IDisposable
     {
         if (_context.Reply.IsMuted)
             return;
-        lua.Top = Math.Min(lua.Top, 1);
+        lua.Top = Math.Min(lua.Top, 1); // keep the first result
         if (lua.Top == 0)
             lua.PushNil();
         new LuaToReply(lua, _context.Reply, _redis.Version, IsMetered).Write();
@@ -450,6 +463,8 @@ internal sealed class ScriptEngine : IDisposable
     {
         string location = LuaMachine.FindLocation(_machine.Script) is { } found
             ? $" script: {name}, on {found.Source}:{found.Line}." : $" script: {name}";
+
+        // The error of a command that the script called is counted already. RepeatError does not count it again.
         if (isInErrorStatistics)
             _context.Reply.RepeatError(Encoding.Latin1.GetBytes(error + location));
         else
@@ -491,6 +506,7 @@ internal sealed class ScriptEngine : IDisposable
             return null;
         }
 
+        // Running the loaded chunk does not run the script yet, but returns it as a function (see _instantiate).
         int loaded = lua.CreateReference();
         LuaThread script = _machine.Script;
         script.PushReference(isPortable ? _instantiatePortable : _instantiate);
@@ -503,7 +519,10 @@ internal sealed class ScriptEngine : IDisposable
         return instantiated;
     }
 
-    /// <summary>Translates Lua 5.1 source and compiles it. Pushes the chunk on success, nothing on failure.</summary>
+    /// <summary>
+    /// Translates Lua 5.1 source and compiles it. Pushes the chunk on success, nothing on failure. The translator's
+    /// errors call the source "chunk", and Lua gets "name", in which a leading '@' marks a file name.
+    /// </summary>
     private bool TryLoad(LuaThread lua, string code, string chunk, string name, int environment,
         bool isPortable, out string error)
     {
@@ -534,14 +553,14 @@ internal sealed class ScriptEngine : IDisposable
     {
         if (IsMetered)
         {
-            _machine.CheckResult((long)lua.Bytes(1).Length * MemoryPerSourceByte);
+            _machine.CheckResult((long)lua.Bytes(1).Length * MemoryPerSourceByte); // throws if that is too much
             _machine.Spend(ChunkCost + (long)lua.Bytes(1).Length * SourceByteCost + lua.Bytes(2).Length);
         }
 
         string code = Encoding.Latin1.GetString(LuaArguments.Text(lua, 1, "loadstring"));
         string name = Encoding.Latin1.GetString(LuaArguments.Text(lua, 2, "loadstring"));
         _machine.Charge(lua, code.Length); // unlike Spend, this also counts in a machine that is not metered
-        _machine.IsCompiling = true;
+        _machine.IsCompiling = true; // the compiler's allocations are not metered
         string error;
         try
         {
@@ -669,7 +688,7 @@ internal sealed class ScriptEngine : IDisposable
         lua.NewTable();
         AddFunctions(lua, new StringLibrary(_machine).Functions.Where(row => row.Name is "match_at"), isDirect: true);
         RunSetup(lua, arguments: 4);
-        _machine.TakeOperators(lua);
+        _machine.TakeOperators(lua); // pops the functions for '%' and '^', whose instructions are charged less
 
         // This comes last, because objects that are created after a switch have no fixed addresses.
         SwitchTo(GroupVersion.ScriptCosts);

@@ -45,7 +45,8 @@ internal sealed class TlsMemory(
     // While a limit applies, the memory is measured again after this many checks.
     private const int MaxChecks = 300;
 
-    // If the remaining clients were exempt from closing, the next attempt waits for this many checks.
+    // Replicas and clients with CLIENT NO-EVICT are exempt from closing. If no others were left, the next attempt waits
+    // for this many checks.
     private const int ExemptChecks = 100;
 
     // Memory is worth measuring again when the number of clients has changed by 1/8 of the guaranteed ones.
@@ -53,8 +54,8 @@ internal sealed class TlsMemory(
 
     private readonly int _guaranteedClients = (int)(resident.Container / GuaranteeDivisor / ConnectionBytes);
 
-    // Thresholds of free bytes. The second leaves space for the young generation above the size at which the
-    // ResidentLimit collects.
+    // Thresholds of free bytes. The ResidentLimit forces a full collection when less than 12 MB are free, so eviction
+    // aims to keep those 12 MB free, plus space for the garbage collector's young generation.
     private readonly long _refuseBelow = (8 << 20) + (resident.Container / 64);
     private readonly long _evictBelow = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
 
@@ -73,16 +74,19 @@ internal sealed class TlsMemory(
     /// <summary>Whether new TLS clients are refused.</summary>
     public bool IsExhausted => HasLessFreeThan(_refuseBelow) && countClients() >= _guaranteedClients;
 
-    // Garbage takes memory until the next release, so less may be free now than a release would leave.
+    // A "release" collects all garbage and returns the memory to the kernel. FreeNow counts garbage as used, whereas
+    // FreeAfterRelease is based on the smallest size of the process since the last release.
     private long FreeNow => resident.UnusedBytes;
 
     private long FreeAfterRelease => resident.FreeBytes;
 
-    // A process that has survived above its assumed limit must have a higher one, so nothing is enforced.
+    // The container's size is inferred from the heap limit. If the process has survived above that size, the real limit
+    // must be higher, so nothing is enforced.
     private bool IsLimitUnknown => resident.IsOutgrown;
 
     /// <summary>
-    /// Makes space for a handshake that is about to begin, and returns whether this many fit at a time.
+    /// Called before a handshake. Releases garbage if memory is short (MakeSpaceFor), and returns whether this many
+    /// handshakes fit at a time.
     /// </summary>
     public bool MayShakeHands(int pending)
     {
@@ -133,6 +137,7 @@ internal sealed class TlsMemory(
                 CloseExcessClients(excess, free);
         }
 
+        // A DataLimit below maxmemory counts as a limit, but it evicts keys only while the data exceeds it.
         Volatile.Write(ref _dataLimit, Math.Max(_fittingData, leastData));
         bool refusesOrEvicts = IsExhausted || DataLimit < Math.Min(data, maxData ?? 0);
         WarnOnce(clients, refusesOrEvicts, wasLimited);
@@ -179,6 +184,10 @@ internal sealed class TlsMemory(
 
     private bool HasLessFreeThan(long bytes) => FreeAfterRelease < bytes && !IsLimitUnknown;
 
+    /// <summary>
+    /// There are three reasons to measure: more clients have arrived while memory is short, eviction has reached its
+    /// goal without freeing enough, or a limit applies that may no longer be needed.
+    /// </summary>
     private bool IsWorthMeasuring(int clients, bool isLimited, long data, long leastData)
     {
         if (_checksSinceMeasuring < MinChecks)

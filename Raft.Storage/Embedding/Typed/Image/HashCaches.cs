@@ -25,13 +25,15 @@ internal static class HashCaches
     public static FieldInfo[] Find(Type type, IEnumerable<FieldInfo> fields)
     {
         FieldInfo[] candidates = [.. fields.Where(field => !field.DeclaringType!.IsFramework() && HasCacheType(field))];
+
+        // A cache needs a hand-written GetHashCode, and not that of .NET or the one generated for a record.
         if (candidates.Length == 0 || type.GetMethod(nameof(GetHashCode), []) is not { } hashing
             || hashing.DeclaringType!.IsFramework() || hashing.IsDefined(typeof(CompilerGeneratedAttribute)))
         {
             return [];
         }
 
-        // A Native AOT program has no IL to inspect, so the fields are chosen by their declarations.
+        // A Native AOT program has no IL to inspect, so take the private int fields with "hash" in their names.
         if (MethodBodies.FieldsUsedBy(hashing) is not { } used)
             return Array.FindAll(candidates, field => field.IsHashCode() && field.IsPrivate && !field.IsGenerated());
 
@@ -57,6 +59,7 @@ internal static class HashCaches
         return caches.Count == 0 ? [] : [.. caches.Union(
             MethodBodies.Trace(hashing).Select(step => Assigned(step.Code, step.Operand)).OfType<FieldInfo>())];
 
+        // The candidate that this IL instruction assigns, if any.
         FieldInfo? Assigned(ILOpCode code, MemberInfo operand) =>
             code == ILOpCode.Stfld ? Array.Find(candidates, operand.HasSameMetadataDefinitionAs) : null;
     }
@@ -64,6 +67,8 @@ internal static class HashCaches
     /// <summary>Whether only hashing and equality read a field that <see cref="Find"/> has returned.</summary>
     public static bool IsHidden(Type type, FieldInfo field)
     {
+        // The private methods that GetHashCode calls count as hashing. Just the type and its bases are searched for
+        // other readers, so the field must be private or protected (IsFamily).
         HashSet<MemberInfo> helpers = [.. MethodBodies.Trace(type.GetMethod(nameof(GetHashCode), [])!)
             .Select(step => step.Operand).Where(callee => callee is MethodInfo { IsPrivate: true })];
         return (field.IsPrivate || field.IsFamily) && MethodsOf(type).All(method =>
@@ -119,6 +124,8 @@ internal static class HashCaches
         // Imitate a restore: run a constructor, and then set the stored fields, which do not include the caches.
         object rebuilt = shape.Initializers.Prototype([.. shape.Initializers.ValuesOf(value).Select(argumentFor)]);
         Initializers.MoveContent(shape, value, rebuilt);
+
+        // These calls also fill lazy caches, so they come first. A Lazy is skipped, because it compares by reference.
         return original.GetHashCode() == rebuilt.GetHashCode()
             && Array.TrueForAll(shape.HashCaches, field => field.FieldType == typeof(Lazy<int>)
                 || Equals(field.GetValue(original), field.GetValue(rebuilt)));
@@ -129,7 +136,8 @@ internal static class HashCaches
         || Type.GetTypeCode(Nullable.GetUnderlyingType(field.FieldType) ?? field.FieldType)
             is >= TypeCode.Int32 and <= TypeCode.UInt64;
 
-    // A base class may leave the computation to an override or a delegate, which cannot be traced.
+    // Whether GetHashCode gets an int from an overridable method of the class, or from a delegate (Invoke). Such a call
+    // cannot be traced, so it is assumed to compute a hash code.
     private static bool DelegatesHashing(Type type, MethodBase method, MemberInfo operand) =>
         method.Name == nameof(GetHashCode)
         && operand is MethodInfo { IsVirtual: true, IsFinal: false, DeclaringType: { } owner } callee

@@ -36,6 +36,8 @@ internal enum ImageDetail
 /// A "shape" says how a type is stored. A "place" is a field, an element or the root, and a "slot" is a place that is a
 /// field. In a collection's shape, Key is the place of an element, and Value is set only for a map. "Parts" are the
 /// arguments from which a .NET type is created again. "Code" is a value that is not data, such as a lambda comparer.
+/// A ConvertedShape is written by the application's JsonConverter, and a RefusedShape cannot be stored. A "layout" is
+/// an array's bounds or a hash table's free slots. A "wrapper" is the JSON object that carries $type, $id and the like.
 /// </remarks>
 internal sealed class ImageWriter(ImageFormat format)
 {
@@ -74,7 +76,8 @@ internal sealed class ImageWriter(ImageFormat format)
     private bool _hasOlderReaders; // whether release 0.5.0 may have to read the image
     private int _depth;
 
-    // Counts references to objects that a reader may not have completed when it meets them.
+    // Counts references to objects that a reader may not have completed when it meets them. If the count rises while a
+    // key or comparer is written, that key or comparer is "incomplete".
     private int _incompleteReferences;
 
     public ImageDetail Detail { get; init; }
@@ -105,7 +108,7 @@ internal sealed class ImageWriter(ImageFormat format)
 
     public bool HasMutableObjects { get; private set; }
 
-    /// <summary>Whether reading runs code of the program, which may fail.</summary>
+    /// <summary>Whether reading runs code of the application, such as a converter, which may fail.</summary>
     public bool NeedsReadBack { get; private set; }
 
     /// <summary>Whether reading runs the constructor of a class that this process has never restored.</summary>
@@ -199,6 +202,8 @@ internal sealed class ImageWriter(ImageFormat format)
     private void WriteEnum(object value, ScalarShape shape)
     {
         _json.WriteStringValue(_notes.AddEnum(shape.EnumText!(value), value));
+
+        // Also note the enum's other names for the same number.
         foreach (EnumMember alias in shape.Aliases)
         {
             if (alias.Value.Equals(value))
@@ -222,20 +227,22 @@ internal sealed class ImageWriter(ImageFormat format)
         if (TryWriteAsUsualCollection(value, shape, place) || (IsCopy && TryShareWithCopy(value, shape)))
             return;
 
+        // A null name means that $type is left out, because the declared type implies it.
         string? typeName = shape == place.Shape && !IsAmbiguous(value, shape) ? null : TypeNameOf(shape, place);
         if (typeName is not null && _takesNotes && HasNamesake(shape, place, typeName))
             _notes.AddClassWithNamesake(typeName);
 
-        // Note a collection that the program has put in place of its initializer's kind, so that a reader does not take
-        // the difference for a change of the member.
+        // Suppose a field's initializer creates a set with a comparer, but the application has assigned one without.
+        // Note that as the field's "own kind", so that a reader does not conclude that the initializer has changed.
         if (_takesNotes && place is Slot slot && (shape is CollectionShape || value is IEnumerable))
         {
+            // In a snapshot of a program compiled for 0.6.0 or later (Infers), even an empty list of them is written.
             _notes.AlwaysListsKinds = _catalog is { Purpose: ImagePurpose.State, Infers: true };
             if (slot.DiffersFromInitializer(shape) && (shape as CollectionShape)?.ComparerOf(value) is null)
                 _notes.AddOwnKind(slot);
         }
 
-        int id = 0;
+        int id = 0; // stays 0 for a value that needs no $id
         if (place.IsReference && HasIdentity(value, shape) && TryWriteReference(value, shape, typeName, out id))
             return;
 
@@ -251,6 +258,7 @@ internal sealed class ImageWriter(ImageFormat format)
         _depth--;
     }
 
+    // Whether a member of type object is written as the raw JSON that System.Text.Json makes of it (format.Untyped).
     private bool LosesRuntimeType(object value, Place place) =>
         (Detail == ImageDetail.Content || format.HasUntypedObjects) && place.Type == typeof(object)
         && value.GetType() != typeof(object);
@@ -280,8 +288,9 @@ internal sealed class ImageWriter(ImageFormat format)
         value is IList and [null or (not ValueType and ICollection { Count: 0 })];
 
     /// <summary>
-    /// Whether another class has the same name. A build that lacks this class would assume that it has moved, and use
-    /// the other one.
+    /// Whether another class has the same name without its namespace. A build that lacks this class would assume that
+    /// it has moved, and use the other one. That does not apply if the stored name is a custom discriminator, or if the
+    /// class is not generic and none of its namesakes fits the place.
     /// </summary>
     private bool HasNamesake(Shape shape, Place place, string name) =>
         (shape.HasNamesake ??= _catalog.Names.Classes[shape.Type.Name].Count() > 1) && name == shape.Type.ToString()
@@ -295,6 +304,7 @@ internal sealed class ImageWriter(ImageFormat format)
     {
         switch (shape)
         {
+            // A third-party class is stored as System.Text.Json writes it, provided that this restores every field.
             case ObjectShape { Package: { } package } when Detail == ImageDetail.Exact && !_hasOlderReaders
                 && package.TryWriteJson(value) is { } foreign:
                 BeginWrapper(typeName, id);
@@ -355,7 +365,10 @@ internal sealed class ImageWriter(ImageFormat format)
     private bool DetailIncludesIdentity(Shape shape) =>
         Detail == ImageDetail.Exact || (Detail == ImageDetail.State && shape.IsMutable);
 
-    /// <summary>Refers to an object that is written elsewhere, or else gives it an id if it needs one.</summary>
+    /// <summary>
+    /// Writes a $ref and returns true if the object was met before, or is so deep that it is deferred until after the
+    /// root. Otherwise the caller must write the content, with the id that a shared object gets in the second pass.
+    /// </summary>
     private bool TryWriteReference(object value, Shape shape, string? typeName, out int id)
     {
         id = 0;
@@ -414,11 +427,14 @@ internal sealed class ImageWriter(ImageFormat format)
         if (shape.Warning is { } warning)
             format.Warn(warning);
 
+        // Fields that cache a hash code are not stored, so check that a restore would compute them again.
         if (shape.HashCaches.Length > 0)
             HashCaches.Check(value, shape, format, _shared);
 
         (object?, Slot?) outer = _member;
         BeginWrapper(typeName, id);
+
+        // The notes tell which fields still have their initial values, so that a build without them may drop them.
         InitialValue?[]? initial = _takesNotes ? shape.InitialValues : null;
         if (initial is not null)
             _notes.AddHolder(shape);
@@ -438,6 +454,8 @@ internal sealed class ImageWriter(ImageFormat format)
         }
 
         (_member, _isInPackage) = (outer, wasInPackage);
+
+        // A class that derives from a collection has elements as well as fields.
         if (shape.Collection is { } collection)
         {
             WriteHeaderAndEntries(
@@ -454,7 +472,7 @@ internal sealed class ImageWriter(ImageFormat format)
     {
         object?[] parts = shape.Split(value);
 
-        // Join throws now if a reader could not parse the text.
+        // Recreate the value as a test, because a class may fail to parse the text that it has printed.
         if (shape.IsParsed && _isFirstPass && !IsCopy)
             shape.Join(parts);
 
@@ -547,6 +565,8 @@ internal sealed class ImageWriter(ImageFormat format)
         }
 
         _json.WriteEndArray();
+
+        // This throws if a key has changed since it was added, because a restore could not put it in the same position.
         if (orderCanChange)
             shape.EnsureKeysAreInPlace(value);
 
@@ -558,6 +578,7 @@ internal sealed class ImageWriter(ImageFormat format)
         }
     }
 
+    // Whether the collection hashes or sorts by this key, and the key may have changed since it was added.
     private bool IsMutableComparedKey(object? key, CollectionShape shape) =>
         shape.Comparer is not null && key is not null
         && shape.Key.Shape is not ScalarShape && !_catalog.Of(key.GetType()).IsDeeplyImmutable;
@@ -571,6 +592,7 @@ internal sealed class ImageWriter(ImageFormat format)
         if (shape == place.Shape || !place.Type.IsInterface || place.Shape is not CollectionShape usual)
             return false;
 
+        // Outside a snapshot, a sequence that cannot be stored is taken for a query, unless the place is a set or map.
         bool isQuery = shape is RefusedShape && _catalog.Purpose != ImagePurpose.State && usual.Value is null
             && usual.Comparer is null;
         bool ignoresClass =
@@ -593,6 +615,7 @@ internal sealed class ImageWriter(ImageFormat format)
         (shape.Type.IsFramework() || shape.Type.IsArray || shape.Type.IsGenerated())
         && (usual.Value is null || value is IDictionary);
 
+    // The name of the static field that holds this very object; null if the object is written as ordinary data.
     private string? StaticNameOf(object value, Shape shape) =>
         shape.Statics is null || value == DescribedStatic || Detail == ImageDetail.Content || IsLiveState(value, shape)
             ? null : shape.Statics.NameOf(value);
@@ -613,6 +636,7 @@ internal sealed class ImageWriter(ImageFormat format)
         if (shape is ObjectShape { Package: not null } && !_isInPackage && !DescribesStatic)
             WarnOfPackage(shape.Type);
 
+        // A singleton, such as one of .NET's own comparers, is identified by its name alone.
         bool needsContent = !_isDryRun && !shape.Statics!.IsSingleton(name)
             && shape is not (CodeShape or RefusedShape) && MayNestContent(shape);
         if (needsContent && format.Statics.TryDescribe(value, shape, _hasOlderReaders, Nesting) is { } content)
@@ -643,6 +667,7 @@ internal sealed class ImageWriter(ImageFormat format)
             return CodeValues.FromConstructor;
         }
 
+        // While the initial state itself is written, the lambda is first recorded under its member's name.
         InitialCode?.TryAdd(_member.Slot is { } at ? $"{at.Field.DeclaringType!.Name}.{at.StoredName}" : "root", code);
         return format.FindInitialCode(code) ?? throw new SerializationException(
             "A lambda cannot be stored. Create this value in the member's initializer, or use a comparer that is a "

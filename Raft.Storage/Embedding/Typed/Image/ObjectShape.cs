@@ -24,12 +24,13 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
 
     public JsonEncodedText JsonName { get; } = JsonEncodedText.Encode(storedName, ImageWriter.Encoder);
 
-    // The holder computes the values of all its slots once.
+    // What the field's initializer creates. Its Kind is the shape of that value, if the value is a collection.
     private InitialValue? Initial => holder.InitialValues[index];
 
     /// <summary>
     /// Whether a collection of the given shape, stored without a comparer, would behave differently from the one that
-    /// the field's initializer creates: it would compare in another way, or could not grow.
+    /// the field's initializer creates. For a class that takes a comparer, that is so if the initializer creates the
+    /// same class with a custom one. For other classes, see LosesGrowth.
     /// </summary>
     public bool DiffersFromInitializer(Shape shape) => shape is CollectionShape { Comparer: not null }
         ? Initial is { HasComparer: true } initial && initial.Kind == shape
@@ -52,6 +53,7 @@ internal sealed class Slot(ShapeCatalog catalog, ObjectShape holder, int index, 
 /// <item>unstorable fields that release 0.4.0 or earlier skipped, in a program compiled for it (StaysLeftOut);</item>
 /// <item>cached hash codes, which are valid in only one process.</item>
 /// </list>
+/// A field's SourceName is its name in the source code: "Total" for the backing field of an automatic property Total.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 [UnconditionalSuppressMessage("Trimming", "IL2072", Justification = TypeFacts.Trimmed)]
@@ -80,7 +82,7 @@ internal sealed class ObjectShape : Shape
     ];
 
     private readonly ShapeCatalog _catalog;
-    private readonly Dictionary<string, int> _indexes = [];
+    private readonly Dictionary<string, int> _indexes = []; // by name: an index into Slots, or Dropped
     private readonly Lazy<PackageClass?> _package;
     private bool? _needsConstructor;
 
@@ -91,6 +93,8 @@ internal sealed class ObjectShape : Shape
         : base(type)
     {
         (_catalog, Collection) = (catalog, collection);
+
+        // The "levels" are the type and its base classes, up to but without the collection that it derives from.
         Type[] levels = [.. type.SelfAndBases().TakeWhile(level => level != collection?.Type).Reverse()];
         FieldInfo[] all = [.. levels.SelectMany(TypeFacts.OwnFields).Where(IsRelevant)];
 
@@ -102,7 +106,8 @@ internal sealed class ObjectShape : Shape
         FieldInfo[] hashes = isCopy ? [] : Typed.HashCaches.Find(type, all.Except(ignored));
         FieldInfo? storedHash = Array.Find(hashes, one => !Typed.HashCaches.IsHidden(type, one));
 
-        // Cached hash codes are omitted only if all are "hidden", that is, read only for hashing and equality.
+        // Cached hash codes are omitted only if all are "hidden", that is, read only for hashing and equality. If other
+        // code reads one of them (storedHash), they are all stored, with a warning.
         HashCaches = storedHash is null ? hashes : [];
         omitted = [.. omitted, .. unstorable, .. HashCaches];
         Warning = unstorable.Length > 0 ? UnstorableWarning(type, unstorable) : HashWarning(type, storedHash);
@@ -139,8 +144,10 @@ internal sealed class ObjectShape : Shape
     /// </summary>
     public string? Warning { get; }
 
+    /// <summary>Whether an omitted field is an event or another delegate.</summary>
     public bool HasEvents { get; }
 
+    /// <summary>The type's serialization callbacks, such as OnDeserialized, if any.</summary>
     public Callbacks? Callbacks { get; }
 
     /// <summary>A field that seems to hold a hash code, but is stored because other code reads it.</summary>
@@ -152,6 +159,9 @@ internal sealed class ObjectShape : Shape
     /// <summary>Null unless a third-party package declares private fields of the type.</summary>
     public PackageClass? Package => _package.Value;
 
+    /// <summary>
+    /// For each slot, its value in a new object. An element may be null if that value is zero or unknown.
+    /// </summary>
     public InitialValue?[] InitialValues => field ??= InitialValue.Of(this, _catalog);
 
     public override bool IsMutable { get; }
@@ -161,8 +171,11 @@ internal sealed class ObjectShape : Shape
 
     public override IEnumerable<Place> Places => Slots.Concat(Collection?.Places ?? []);
 
+    /// <summary>Runs the type's constructors, which give the omitted fields their initial values.</summary>
     public Initializers Initializers => field ??= new Initializers(_catalog, this);
 
+    // If a readonly field holds an object with events, the constructor may subscribe to them, as in "_cart.Changed +=
+    // OnChanged". Such a subscription is not stored.
     private bool MaySubscribeToMember => !Type.IsFramework()
         && Array.Exists(Slots, slot => slot is { Field.IsInitOnly: true, Shape: ObjectShape { HasEvents: true } });
 
@@ -175,6 +188,7 @@ internal sealed class ObjectShape : Shape
         || type.IsAssignableTo(typeof(ILogger)) || type.IsAssignableTo(typeof(ILoggerFactory))
         || HasLeftOutElements(type);
 
+    // The last type argument is a list's element, or a dictionary's value.
     private static bool HasLeftOutElements(Type type) =>
         type.IsArray ? IsLeftOut(type.GetElementType()!)
         : type.IsFramework() && type.IsAssignableTo(typeof(System.Collections.IEnumerable))
@@ -191,10 +205,14 @@ internal sealed class ObjectShape : Shape
     /// <summary>Finds the slot of a stored name, or <see cref="Dropped"/>.</summary>
     public bool TryFind(string name, out int index) => _indexes.TryGetValue(name, out index);
 
-    /// <summary>The only slot with this name in another convention, as when Total gets the field _total.</summary>
+    /// <summary>
+    /// For a stored name that TryFind does not know: finds the slot that spells it in another convention, as when the
+    /// property Total has become the field _total. Null unless the match is unique.
+    /// </summary>
     public Slot? FindRespelled(string name) =>
         Array.FindAll(Slots, one => AreAlike(one.StoredName, name)) is [{ } only] ? only : FindByDeclaredName(name);
 
+    // Compares with the names of the field and of its hand-written property, which may differ from the stored name.
     private Slot? FindByDeclaredName(string name) =>
         Slots.Where((one, i) => IsDeclaredAs(one, i, name)).ToArray() is [{ } only] ? only : null;
 
@@ -258,13 +276,15 @@ internal sealed class ObjectShape : Shape
         !(field.Name == "version" && field.DeclaringType!.Is(typeof(LinkedList<>)))
         && !(field.FieldType == typeof(SerializationInfo) && field.DeclaringType!.IsFramework());
 
-    // Release 0.4.0 stored a private field as "#name", which programs have declared in order to rename one.
+    // Release 0.4.0 stored a private field as "#name", so a program that has renamed such a field may declare
+    // [JsonPropertyName("#oldName")]. This format has no such prefix.
     private static string NameOf(FieldInfo field) =>
         field.Attribute<JsonPropertyNameAttribute>()?.Name.TrimStart('#') ?? field.SourceName();
 
     private static string QualifiedName(FieldInfo field) => $"{field.DeclaringType!.Name}.{NameOf(field)}";
 
-    // The shortest of three names that no other field shares. A leading '$' is reserved for metadata.
+    // The first of "name", "Class.name" and "Namespace.Class.field" that no other field shares. A leading '$' is
+    // reserved for metadata.
     private static string UniqueName(FieldInfo field, FieldInfo[] fields) =>
         NameOf(field) is var name && !name.StartsWith('$') && fields.Count(other => NameOf(other) == name) == 1 ? name
         : UniqueQualifiedName(field, fields);
@@ -291,7 +311,8 @@ internal sealed class ObjectShape : Shape
                 continue;
             }
 
-            // A native program has no IL. There, a stored field of the property's type counts as its source.
+            // The sources are the fields that the getter's IL uses. A Native AOT program has no IL, so all ignored
+            // fields and the hand-written fields of the property's type are assumed to be sources.
             FieldInfo[] sources = MethodBodies.FieldsUsedBy(getter) is { } used
                 ? [.. all.Where(one => used.Any(one.HasSameMetadataDefinitionAs))]
                 : [.. ignored.Union(all.Where(one => one.FieldType == property.PropertyType && !one.IsGenerated()))];
@@ -313,6 +334,7 @@ internal sealed class ObjectShape : Shape
                 _indexes.TryAdd(slot.Field.SourceName(), index);
         }
 
+        // An earlier build may have stored these fields. Their data is dropped, instead of being refused as unknown.
         foreach (FieldInfo removed in levels
             .SelectMany(level => level.GetFields(TypeFacts.Declared | BindingFlags.Static)).Where(IsIgnored)
             .Concat(HashCaches))

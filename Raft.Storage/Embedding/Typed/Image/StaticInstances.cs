@@ -30,6 +30,8 @@ internal sealed class StaticInstances
     public static StaticInstances? Find(Type type, ShapeCatalog catalog)
     {
         StaticInstances found = new();
+
+        // The classes of .NET ("the framework") are not searched. Their well-known instances come from a fixed list.
         foreach ((string name, object instance) in type.IsFramework() ? FrameworkTypes.Singletons(type) : [])
         {
             found.Add(name, instance);
@@ -50,6 +52,7 @@ internal sealed class StaticInstances
             : ofRelatedClasses.Union(ofAnyClass).Where(one => type.IsAssignableTo(one.FieldType));
         foreach (FieldInfo field in candidates)
         {
+            // Nominal maps an internal class of .NET to the public type that stands for it, such as StringComparer.
             if (TryRead(field) is { } instance && FrameworkTypes.Nominal(instance.GetType()) == type
                 && instance is not Array { Length: 0 })
             {
@@ -71,8 +74,8 @@ internal sealed class StaticInstances
     public object? InstanceOf(string name) => _instances.GetValueOrDefault(name) ?? FindMoved(name);
 
     /// <summary>
-    /// Whether only the name is stored, without the content: the instance is the framework's, or a case of an F# union
-    /// without data, whose number may shift like that of an enum member.
+    /// Whether only the name is stored, without the content. That applies to .NET's own instances, and to a case of an
+    /// F# union without data. The content of such a case is its number, which may change when cases are added.
     /// </summary>
     public bool IsSingleton(string name) => _singletons.Contains(name);
 

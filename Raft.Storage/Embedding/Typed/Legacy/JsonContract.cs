@@ -21,7 +21,7 @@ namespace Raft.Storage.Typed;
 /// Restored          this class: a get-only property, a private setter or a public field
 /// Added             this class: a private field, which it adds to the JSON as "#name"
 /// View              this class, through a getter, unless the JSON has the field behind that getter
-/// Index, Unstored   nobody
+/// Index, Unstored   nobody; an Index is a private lookup table for objects that public members also hold
 /// </code>
 /// While an object is read, the values for this class wait in "slots". Complete assigns them last, and only if they
 /// differ. So a lookup table that the type's constructor or callback has rebuilt is not replaced by one that refers to
@@ -36,10 +36,11 @@ internal sealed class JsonContract
     private readonly TypeShapes _shapes;
     private readonly bool _isStrict; // whether data that this build has no member for is refused
 
-    // The sets and dictionaries of the initial state, by the member that holds them.
+    // The JSON has no comparers, so they are learned from the state machine's initial state. These are the kinds of its
+    // sets and dictionaries, by the member that holds them.
     private readonly Dictionary<(Type Owner, string Member), CollectionKind?> _initialKinds = [];
     private readonly CollectionKind? _rootKind;
-    private readonly ConcurrentDictionary<Type, object?> _prototypes = new();
+    private readonly ConcurrentDictionary<Type, object?> _prototypes = new(); // new objects, for IsSharedDefault
 
     public JsonContract(TypeShapes shapes, object? initial, bool isStrict)
     {
@@ -79,11 +80,13 @@ internal sealed class JsonContract
     private static object? ConvertIfKindIsKnown(object value, IEnumerable items, CollectionKind? kind) =>
         kind is null ? value : CollectionAccess.Convert(items, kind);
 
+    // Whether AdjustCollection may have to replace the member's value. An interface may hide any class of collection.
     private static bool MayNeedAdjusting(MemberShape member) => member.Set is not null
         && member.Type.IsAssignableTo(typeof(IEnumerable))
         && (CollectionAccess.Of(member.Type).HasComparer || member.Type.Is(typeof(ImmutableStack<>))
             || member.Type.IsInterface);
 
+    // Whether Complete has work to do for the member, which then gets a slot.
     private static bool NeedsCompletion(MemberShape member) => member.Kind == MemberKind.Stored
         ? MayNeedAdjusting(member) : member.Kind is not (MemberKind.Unstored or MemberKind.Index);
 
@@ -152,6 +155,7 @@ internal sealed class JsonContract
         }
     }
 
+    // System.Text.Json calls this for each type's contract, before it first uses that contract.
     private void Modify(JsonTypeInfo json)
     {
         if (json.Kind == JsonTypeInfoKind.Object && Nullable.GetUnderlyingType(json.Type) is null)
@@ -166,7 +170,8 @@ internal sealed class JsonContract
         if (access.IsStack)
             json.OnDeserialized = (stack => CollectionAccess.Reverse(stack)) + json.OnDeserialized;
 
-        // Keys without an order of their own need the comparer while they are read.
+        // Keys without an order of their own need the comparer while they are read. The member is unknown here, so the
+        // comparer is taken from the initial state, if exactly one member or the root has this class there.
         if (access.IsSorted && !HasComparableKeys(json) && InitialKindsOf(json.Type) is [{ } only])
         {
             Func<object> create = json.CreateObject!;
@@ -179,10 +184,12 @@ internal sealed class JsonContract
 
     private void ModifyObject(JsonTypeInfo json, TypeShape shape)
     {
+        // Create is set for a type without a constructor that System.Text.Json can use.
         if (shape.Create is not null)
             json.CreateObject = shape.Create;
 
-        // Public fields that only the extended options include are removed again unless they can be stored.
+        // A "new" field is a public one that the application's own options leave out. Remove it again if it cannot be
+        // stored, unless it has a converter, belongs to a constructor parameter, or is required.
         foreach (JsonPropertyInfo field in json.Properties.Where(_shapes.IsNewField).ToArray())
         {
             if (field is { CustomConverter: null, AssociatedParameter: null, IsRequired: false }
@@ -193,6 +200,9 @@ internal sealed class JsonContract
         }
 
         MemberShape[] members = [.. shape.Members.Where(NeedsCompletion)];
+
+        // Refuse unknown properties that hold data, but accept a field's former names. A class with [JsonExtensionData]
+        // keeps unknown properties itself.
         if (_isStrict && !json.Type.IsFramework() && !json.Properties.Any(property => property.IsExtensionData))
         {
             members = [.. FormerMembers(json, shape, members), .. members];
@@ -210,6 +220,7 @@ internal sealed class JsonContract
             property.Set = (_, value) => _reading!.Peek()[index].Receive(value);
         }
 
+        // Record the kinds that the initializers have chosen, before the deserializer overwrites those collections.
         bool[] adjusts = Array.ConvertAll(members, MayNeedAdjusting);
         Action<object>? callback = json.OnDeserialized;
         json.OnDeserializing += owner =>
@@ -224,8 +235,9 @@ internal sealed class JsonContract
     }
 
     /// <summary>
-    /// The other names under which an earlier build may have stored a field: it was renamed, or the inferences for that
-    /// build were different. The names of fields with [JsonIgnore] become properties that are skipped.
+    /// Returns a member for each other name under which an earlier build may have stored a field: the field was
+    /// renamed, or had another Kind there. For the names of ignored fields, it instead adds properties without a setter
+    /// to the contract, so that their data is skipped.
     /// </summary>
     [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
     private static List<MemberShape> FormerMembers(JsonTypeInfo json, TypeShape shape, MemberShape[] members)
@@ -261,7 +273,10 @@ internal sealed class JsonContract
         return former;
     }
 
-    /// <summary>The kind that the member's initializer has chosen, or else its kind in the initial state.</summary>
+    /// <summary>
+    /// The kind that a member's collection must get. A custom comparer from the member's initializer comes first, then
+    /// the member's kind in the initial state, and last the initializer's kind with the default comparer.
+    /// </summary>
     private CollectionKind? CollectionKindFor(MemberShape member, object owner)
     {
         CollectionKind? own = CollectionAccess.KindOf(Peek(member, owner));
@@ -325,7 +340,8 @@ internal sealed class JsonContract
     {
         object? current = Peek(member, owner);
 
-        // The existing collection can stay, unless the value has another custom comparer and can be assigned.
+        // The existing collection must be replaced if the value has a custom comparer and is of another kind. Without
+        // Set, it is kept even then.
         bool canKeepComparer = member.Set is null || CollectionAccess.KindOf(value) is not { } kind
             || CollectionAccess.HasDefaultComparer(kind) || kind == CollectionAccess.KindOf(current);
         if (canKeepComparer && AlreadyEquals(member, current, value))
@@ -335,7 +351,8 @@ internal sealed class JsonContract
         if (member is { IsComputed: true, Field: null } && IsAnythingButEmptyCollection(current))
             return false;
 
-        // Fill a read-only collection in place, because wrappers and event handlers may refer to it.
+        // If the application cannot assign the member (IsAssignable), wrappers and event handlers may refer to its
+        // collection. So fill that in place, although Set could replace it by reflection.
         current = member.Field is { } holder ? holder.GetValue(owner) : current;
         if (canKeepComparer && !member.IsAssignable && value is IEnumerable items and not string
             && !IsSharedDefault(owner.GetType(), member, current)
@@ -365,11 +382,13 @@ internal sealed class JsonContract
         if (member.Type.IsScalar() || current is null || value is null)
             return Equals(current, value);
 
+        // Compare in depth. Without toleratesForms, raw JSON in place of an object counts as a difference.
         return !IsDefaultImmutableArray(member.Type, current)
             && new ValueComparison(_shapes, toleratesForms: false, this)
                 .FindDifference(value, current, member.Type) is null;
     }
 
+    // For an object that cannot be replaced: restores its members one by one, and returns whether any has changed.
     private bool CopyInto(object? target, object? source)
     {
         if (target is null or ValueType || target.GetType() != source?.GetType())

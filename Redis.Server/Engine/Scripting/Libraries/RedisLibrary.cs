@@ -29,11 +29,13 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
     private readonly RespWriter _request = new();
     private readonly RespWriter _reply = new();
+
+    // Prices a command by the data that it processes. Null before GroupVersion.ScriptCosts.
     private readonly CommandCost? _cost = machine.IsMetered ? new CommandCost(context) : null;
 
     // The longest request or reply of the current call.
     private long _maxLength;
-    private ArgRange[] _ranges = new ArgRange[16];
+    private ArgRange[] _ranges = new ArgRange[16]; // where each argument lies in _request
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
     [
@@ -68,7 +70,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         _reply.Dispose();
     }
 
-    /// <summary>Implements redis.call and redis.pcall.</summary>
+    /// <summary>Implements redis.call, which raises a command's error, and redis.pcall, which returns it.</summary>
     private int Call(LuaThread lua, bool raises)
     {
         if (!TryReadArguments(lua, out string problem))
@@ -110,7 +112,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return Fail(lua, $"the reply to '{command.Name}' is longer than the {_maxLength} bytes that the script may hold", raises);
         }
 
-        machine.Reserve(_reply.Length);
+        machine.Reserve(_reply.Length); // stops the script if the reply does not fit into its memory
         bool isError = _reply.Written[0] == '-';
         if (raises && isError)
             lua.PushPointer(machine.ErrorSentinel);
@@ -122,6 +124,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     /// <summary>The reply to a script that this node abandons, because it installs a snapshot or stops.</summary>
     private static ReadOnlySpan<byte> Abandoned => "ERR this node gets a snapshot instead"u8;
 
+    /// <summary>Runs a command, with its reply redirected from the client to _reply.</summary>
     private void Execute(Command command, CommandArgs args)
     {
         RespWriter outer = context.Reply;
@@ -134,13 +137,13 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         try
         {
             if (context.Step.IsAbandoned)
-                _reply.Error(Abandoned); // with pcall, the script goes on until its next poll
+                _reply.Error(Abandoned); // a script can catch this, and go on until the machine stops it
             else if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= command.LeaderReplySince)
                 RunWithLeaderReply(command, args);
             else if (command.Handler is not null)
-                context.Budget.Run(command, args);
+                context.Budget.Run(command, args); // the usual case: checks the memory, and runs the handler
             else if (KeylessCommands.Has(command))
-                KeylessCommands.Run(command, args, context);
+                KeylessCommands.Run(command, args, context); // TIME, PING and the like, with deterministic replies
             else
                 RunNodeLocal(Scripts.Of(context).NodeLocalHandlers(command)!, args);
         }
@@ -177,10 +180,13 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         WriteLeaderReply(localReply);
     }
 
-    /// <summary>Writes the leader's reply in place of the local one, so that all replicas see the same value.</summary>
+    /// <summary>
+    /// In a log entry, waits for the leader's reply and writes it in place of the local one, so that all replicas see
+    /// the same value. A script that runs on this node alone gets the local reply.
+    /// </summary>
     private void WriteLeaderReply(RespWriter localReply)
     {
-        context.Request.Work += LeaderReplyCost;
+        context.Request.Work += LeaderReplyCost; // read by _cost when the call ends
         if (Scripts.Of(context).Monitor.GetAgreedReply(localReply.Written.ToArray()) is { } agreed)
             _reply.Raw(agreed);
         else
@@ -203,19 +209,22 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         if (!command.Accepts(args.Count))
             return "ERR Wrong number of args calling Redis command from script";
 
-        // Only blocking commands set InScriptsSince, and the option of DEBUG allows those at any version.
+        // Scripts may call blocking commands from the version InScriptsSince on, or in any version after DEBUG
+        // SET-DISABLE-DENY-SCRIPTS (ScriptsMayBlock).
         bool isForScripts = !command.Has(CommandFlags.NoScript)
             && (context.Version >= command.InScriptsSince || context.Options.ScriptsMayBlock);
         if (!isForScripts || !HasImplementation(command))
             return "ERR This Redis command is not allowed from script";
-        if (context.Request.Caller?.CheckScriptCall(command, args) is { } forbidden)
+        if (context.Request.Caller?.CheckScriptCall(command, args) is { } forbidden) // the user's ACL
             return $"ERR {forbidden}";
         if (context.State.Slots?.RefusalInScript(command, args) is { } slotError)
             return slotError;
         if (Run.IsReadOnly && command.MayWrite)
             return "ERR Write commands are not allowed from read-only scripts.";
-        if (context.State.Forbids(command))
+        if (context.State.Forbids(command)) // the data are read-only, as under REPLICAOF
             return System.Text.Encoding.ASCII.GetString(Errors.ReadOnly);
+
+        // As in Redis, a script that has begun to write may go on, so that it is not left half done.
         if (Run.IsOverMaxMemory && command.DeniesOom(context.Version) && !Run.HasWritten)
             return "OOM command not allowed when used memory > 'maxmemory'.";
         return null;
@@ -223,6 +232,8 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
     private void NoteIfWrite(Command command)
     {
+        // MayWrite also covers commands such as PUBLISH. RAFT.ONCE must learn of any such effect, so that it does not
+        // let a retry run the script again after a transient error.
         if (command.MayWrite)
             context.State.Once.OnScriptWrite();
         if (command.IsWrite)

@@ -7,6 +7,7 @@ namespace Redis.Server.Modules.Backups;
 /// directories). A source offers snapshots, and "ranges" of consecutive entries: archived log segments, or a node's own
 /// log. Groups are identified by their short id, the first characters of the full id. A range's First and Last are log
 /// indexes, and its From and To are their timestamps.
+/// A "target" is the last index or time that the restore includes.
 /// </summary>
 /// <remarks>
 /// Ranges may overlap or leave gaps. With 1-50, 1-80, 81-90 and 120-130, Read uses the second and third, and stops at
@@ -126,7 +127,10 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         return ReadUntilGap(group, index, expected, files, problems);
     }
 
-    /// <summary>The archived ranges with entries after an index, in order, without those that others contain.</summary>
+    /// <summary>
+    /// The archived ranges with entries after an index, in order, up to the target. A range that lies within another is
+    /// left out.
+    /// </summary>
     public IEnumerable<LogRange> RangesToFetch(string group, long index, RecoveryTarget target)
     {
         // A range is returned only once the next one begins later, because a longer one with the same start may follow.
@@ -229,6 +233,8 @@ internal sealed class History(IReadOnlyList<IHistorySource> sources)
         // The loop ends when Open returns null: no remaining range has the next entry.
         while (Open(group, index + 1, tried, files, problems) is var (range, excerpt))
         {
+            // The excerpt is the range's content, and may begin with entries that were returned already. "previous"
+            // follows this file's entries, whereas "expected" is the last entry returned from any file.
             EntryId previous = excerpt.Previous;
             long? previousTime = excerpt.PreviousTime;
             foreach (LogEntry entry in excerpt.Entries)

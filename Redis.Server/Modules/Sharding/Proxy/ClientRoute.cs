@@ -47,13 +47,14 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
         if (command is null or LocalCommand || (client.Transaction.IsOpen && !isExec))
             return true;
 
-        // An earlier request is still being redirected, and this request must not overtake it.
+        // Requests are numbered in order. If the last one that was redirected is unanswered, do not overtake it.
         if (!isIdle && client.Requests.Routing.Redirect is { } redirect
             && redirect.Number > client.Requests.LastAnswered)
         {
             return false;
         }
 
+        // Without a table, this group is alone and has all slots.
         if (shards.Table is not { } table)
         {
             Link = null;
@@ -62,9 +63,12 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
 
         int? slot = SlotOf(command, args, isExec);
         ShardGroup group = GroupOf(slot, table);
+
+        // A slot has no stable owner while it migrates, or if it is unassigned.
         bool isMoving = slot is { } moving && table.Owner(moving, SlotRole.Stable) is null;
         ProxyLink? link = group == table.Own ? null : groups.LinkTo(group);
 
+        // WatchedAt is null unless the transaction's WATCH was redirected to another link.
         bool hasEarlierWatch = TrackWatches(command, isExec, slot, table);
         bool needsAsking = false;
         if (isExec && hasEarlierWatch && client.Requests.Routing.WatchedAt is { } watchedAt)
@@ -73,7 +77,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
             needsAsking = isMoving; // an importing group serves the slot only after ASKING
         }
 
-        // A request for a migrating slot may be redirected, so it must be the only request in flight.
+        // A request for a migrating slot may be redirected, so it must be the only request in flight. Any other may
+        // join those in flight if it takes the same link, by the same table.
         if (!isIdle && (isMoving || link != Link || table != _table))
             return false;
 
@@ -87,6 +92,7 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     /// <summary>Sends the requests that were routed to another group. Call it only while IsRemote is true.</summary>
     public void Submit() => groups.Submit(client.Requests, Link!);
 
+    // The slot's owner, or the source of its migration. Without a slot or an owner, it is this node's group.
     private static ShardGroup GroupOf(int? slot, ShardTable table) =>
         (slot is { } known ? table.Serving(known) : null) ?? table.Own;
 
@@ -96,7 +102,8 @@ internal sealed class ClientRoute(CommandTable commands, ShardState shards, Grou
     /// </summary>
     private bool TrackWatches(Command command, bool isExec, int? slot, ShardTable table)
     {
-        // Only the first WATCH may follow a redirect later. Another one would split the keys between two groups.
+        // Watches is null while the client watches no keys. The proxy may redirect just the first WATCH, because
+        // redirecting a later one would split the watched keys between two groups.
         bool isWatch = command.Has(CommandTraits.Watches);
         client.Requests.Routing.IsFirstWatch = isWatch && client.Requests.Watches is null;
 
