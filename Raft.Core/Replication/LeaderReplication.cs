@@ -5,12 +5,20 @@ namespace Raft.Core;
 /// steps down when it loses contact with the majority (Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2).
 /// </summary>
 /// <remarks>
+/// A peer is in the state Probe, Replicate or Snapshot. In Replicate, it is sent more entries in three cases:
+/// <code>
+/// CanSendBatch      fewer than MaxAppendsInFlight requests are unacknowledged, and enough entries have accumulated
+/// CanPipeline       the link is slow, so that waiting for the replies would cost a long round trip
+/// SendAheadOfSync   the peer's disk is slow, and the peer waits for entries that are already committed
+/// </code>
 /// This file uses these terms:
 /// <code>
 /// round         a number in each request, which the reply echoes, so the leader knows what was answered
 /// MarkRound     advances that number without sending anything, to recognize the reply to the next request
+/// MayMarkRound  false while many rounds are unconfirmed; more could overwrite the start time of the lease
 /// probe         the single request in flight while the leader searches for where a peer's log matches
 /// Depth         how many requests are worth sending to a peer per round trip; above 1 on a slow link
+/// Window        caps the bytes of a request; it shrinks when data queues on the link, which would delay heartbeats
 /// witness       a voter that stores no payloads; it gets only what the up-to-date voters have synced (Limit)
 /// quiescence    a longer heartbeat interval, which an idle leader requests (QuietFor) and a peer accepts (IsQuiet)
 /// announce      to send the leader's synced index, so that a follower can commit without another round trip
@@ -26,7 +34,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     /// </summary>
     public void Begin()
     {
-        // Entries of earlier terms that are not applied yet count toward the backlog.
+        // Entries of earlier terms that are not applied yet count toward the backlog of the state machine.
         foreach (ReadOnlyMemory<LogEntry> entries in EntriesFrom(state.Delivered + 1))
         {
             foreach (ref readonly LogEntry entry in entries.Span)
@@ -97,6 +105,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         TimeSpan due = IsIdle ? TimeSpan.MaxValue : usual;
         foreach (Peer peer in Leadership.Peers)
         {
+            // NeedsNoTimer means that the peer is quiescent, and that a tick has recorded its last reply.
             TimeSpan next = peer.NeedsNoTimer ? peer.LastSent + HeartbeatIntervalOf(peer) - state.Now : usual;
             if (next < due)
                 due = next;
@@ -110,6 +119,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         if (Leadership.Find(from) is not { } peer || !AcceptReply(peer, reply.Term, reply.Round, reply.StoreId))
             return;
 
+        // Reads need two facts from the reply: for how long the peer promises to vote for no other leader (the lease),
+        // and whether it has restarted (its run id has changed).
         peer.RecordLeaseAndRun(reply);
         if (reply.Success)
             OnAcknowledged(peer, reply.Match, reply.Round);
@@ -120,7 +131,7 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
             peer.AcceptQuiescence(reply.Round);
 
         SendTo(peer);
-        if (peer.AwaitsCommitIndex)
+        if (peer.AwaitsCommitIndex) // an earlier SendCommitIndex could not finish
             SendCommitIndex(peer);
     }
 
@@ -190,14 +201,20 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         return true;
     }
 
-    /// <summary>Sends a member the commit index, unless it already has the latest.</summary>
+    /// <summary>
+    /// Sends a member the commit index ahead of the next heartbeat, for example because it waits for a forwarded
+    /// proposal. A member with a slow disk may also be sent committed entries that it lacks.
+    /// </summary>
     public void SendCommitIndex(int id)
     {
         if (Leadership.Find(id) is { } peer)
             SendCommitIndex(peer);
     }
 
-    /// <summary>Sends the commit index to followers whose reads wait for it, ahead of the next heartbeat.</summary>
+    /// <summary>
+    /// Sends the commit index to followers whose reads wait for it, ahead of the next heartbeat. Also retries each
+    /// SendCommitIndex that could not finish.
+    /// </summary>
     public void SendCommitIndexToReaders()
     {
         foreach (Peer peer in Leadership.Peers)
@@ -283,15 +300,18 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     }
 
     /// <summary>
-    /// Sends the commit index, capped at the last entry that the peer was sent. Sets AwaitsCommitIndex, so that the
-    /// call is repeated later, if the peer is not in the state Replicate or if SendAheadOfSync has more to send.
+    /// Lets a peer apply what is committed, without waiting for the next heartbeat. A request cannot commit beyond the
+    /// entries that the peer was sent, so a peer with a slow disk is first sent more of them. If the call cannot finish
+    /// now, it sets AwaitsCommitIndex, and is repeated after later inputs.
     /// </summary>
     private void SendCommitIndex(Peer peer)
     {
+        // A probe or a snapshot transfer must end first.
         peer.AwaitsCommitIndex = peer.State != PeerState.Replicate;
         if (peer.AwaitsCommitIndex)
             return;
 
+        // The host sets MaxUnsyncedBytes while it finds the peer's disk slow. A wiped peer has lost its disk.
         if (peer.MaxUnsyncedBytes > 0 && peer is { IsWitness: false, IsWiped: false })
         {
             SendAheadOfSync(peer);
@@ -355,7 +375,10 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
 
     private long UnsentEntries(Peer peer) => state.Log.Last.Index + 1 - peer.Next;
 
-    /// <summary>Whether a slow link justifies a further message, although CanSendBatch would wait.</summary>
+    /// <summary>
+    /// Whether a slow link justifies a further message, although CanSendBatch would wait. Pipelining allows Depth
+    /// messages in flight, and a bounded number of further ones if they carry enough entries.
+    /// </summary>
     private bool CanPipeline(Peer peer) =>
         Pipelining.Allows(peer.Depth, peer.InFlight, EntriesInFlight(peer), UnsentEntries(peer))
         && (peer.InFlight < state.Options.MaxAppendsInFlight || FitsFullMessage(peer));
@@ -374,8 +397,9 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
     private long FullAppendBytes(Peer peer) => Math.Min(peer.Window.Bytes, state.Options.MaxAppendBytes);
 
     /// <summary>
-    /// The last index that may be sent to the peer now. For a witness, this also records the due entries in DueThrough,
-    /// so that they stay due if one message cannot carry them all.
+    /// The last index that may be sent to the peer now. For a witness, it has a side effect: it saves that index in
+    /// DueThrough. Otherwise the first message would reset LastSent, and the entries that did not fit into it would
+    /// wait for another heartbeat.
     /// </summary>
     private long LastSendableIndex(Peer peer)
     {
@@ -439,7 +463,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         foreach (ref readonly LogEntry entry in entries.Span)
             bytes += entry.Payload.Length;
 
-        // The window limits the bytes in flight. Its size follows the round-trip time of requests that it has limited.
+        // The window is resized by timing a request, which gets a round of its own for that. Time one that may have
+        // filled the window, such as one that leaves entries unsent. One measurement runs at a time (CanMeasure).
         bool isLimitedByWindow = last < lastSendable
             || (peer.Depth > 1 && peer.BytesInFlight + bytes >= peer.Window.Bytes); // pipelined requests have filled it
         if (entries.Length > 0 && isLimitedByWindow && peer.Window.CanMeasure && Leadership.MayMarkRound)
@@ -511,9 +536,9 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         bool rejectsLatestRequest = previous == peer.Next - 1;
         if (previous <= peer.Match)
         {
-            // Either the rejection is stale, or the follower lost entries that it had acknowledged. Only a reply to a
-            // round that began after the acknowledgement proves the loss. If there has been no such round yet, begin
-            // one.
+            // Either the rejection is stale, or the follower lost entries that it had acknowledged. MatchRound is the
+            // round of that acknowledgement, and only a rejection in a later round proves the loss. If there has been
+            // no later round yet, begin one.
             if (reply.Round > peer.MatchRound)
                 peer.ResetProgress(next);
             else if (rejectsLatestRequest && Leadership.Round <= peer.MatchRound)

@@ -196,6 +196,9 @@ public sealed class TransportReader
         return true;
     }
 
+    /// <summary>
+    /// Chooses the memory for the next read, and starts it. isAhead means that the caller may go on parsing meanwhile.
+    /// </summary>
     private ValueTask<int> StartRead(int needed, bool isAhead)
     {
         _messageLength = needed;
@@ -204,6 +207,7 @@ public sealed class TransportReader
         ReturnPipeSegment();
         if (_start == _end)
         {
+            // All input is consumed, so the connection may now be idle for long.
             int capacity = CapacityForNextMessage();
             ResetBuffer(capacity);
             if (_epoll is not null && !MayHoldBetweenMessages(capacity))
@@ -241,6 +245,7 @@ public sealed class TransportReader
             ReplaceBuffer([]);
     }
 
+    // A read that has filled the buffer suggests that more bytes were waiting in the socket.
     private void GrowNextBufferIfFilled()
     {
         if (_epoll is not null && _end == _buffer.Length && _minCapacity < MaxAdaptiveCapacity)
@@ -258,6 +263,7 @@ public sealed class TransportReader
         _transport.Input.AdvanceTo(segmentEnd);
     }
 
+    /// <summary>Waits without a buffer, and rents one only when the socket is readable.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<int> RentAndReceiveAsync(EpollTransport epoll, int capacity)
     {

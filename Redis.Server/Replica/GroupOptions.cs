@@ -12,9 +12,16 @@ namespace Redis.Server.Replica;
 /// alone proposes nothing: like Redis, it returns to its configuration at a restart. Apply thread only.
 /// </summary>
 /// <remarks>
-/// The group's value is the option's last change (override), or else its value in the group's initial configuration.
-/// A change is a CONFIG SET or an edit: a value that differs, after a restart, from the node's previous announcement.
+/// The group's value of an option is its override, or else its value in the initial configuration.
+/// <code>
+/// announcement            a log entry with a node's configured values, and its uncommitted ones from CONFIG SET
+/// initial configuration   the values that a leader, normally the founder, has announced as the group's baseline
+/// edit                    a value that differs, after a restart, from the node's previous announcement
+/// override                an option's last change, by CONFIG SET or by an edit
+/// group version           the feature level that all members support (_context.Version)
+/// </code>
 /// Options that affect data take effect through a further entry, which DataOptionsProposer builds from the table.
+/// The option "databases" (GroupDatabases) is special: it cannot be set in the table, so ChooseDatabases supplies it.
 /// </remarks>
 internal sealed class GroupOptions
 {
@@ -56,7 +63,8 @@ internal sealed class GroupOptions
         _own = new OwnOptions(started, started, GroupOptionState.NoValues);
         _nextAnnouncement = BuildAnnouncement();
 
-        // AwaitsDefaults: this node has joined a group that runs on defaults, but its table still has its own values.
+        // AwaitsDefaults means that this node has joined a group that runs on defaults, but its table still has its own
+        // values. DataOptionsProposer must not impose those on the group.
         dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;
@@ -73,6 +81,8 @@ internal sealed class GroupOptions
         {
             OptionAnnouncement next = _nextAnnouncement;
             bool isDueInRole = Leads ? next.IsDueAsLeader : next.IsDueAsFollower;
+
+            // An announcement that was computed for another group version is stale, so let ProposeIfDue refresh it.
             return (isDueInRole || next.Version != _context.Version) && CanPropose;
         }
     }
@@ -92,7 +102,8 @@ internal sealed class GroupOptions
     /// <summary>Called for each applied change of Raft's membership, which is not a configuration of options.</summary>
     public void OnConfigurationApplied(ClusterConfiguration configuration)
     {
-        // Record the group version at which this node became a member. AwaitsDefaults depends on it.
+        // Record the group version at which this node became a member. AwaitsDefaults applies only to a node that has
+        // joined at GroupVersion.StableOptions or later.
         if (_own.FirstVersion == 0 && configuration.Find(_self.NodeId) is not null)
             Update(_own with { FirstVersion = _context.Version });
 
@@ -102,8 +113,8 @@ internal sealed class GroupOptions
     }
 
     /// <summary>
-    /// Replicates what CONFIG SET or CONFIG REWRITE has changed. Returns whether a proposal is in flight, whose end
-    /// calls the callback.
+    /// Replicates what CONFIG SET has changed, or what CONFIG REWRITE has saved; the latter passes no options. Returns
+    /// true if a proposal is in flight, and then calls done when it has ended.
     /// </summary>
     public bool Share(IEnumerable<Option> changed, Action done)
     {
@@ -122,6 +133,8 @@ internal sealed class GroupOptions
         }
 
         _setBeforeMember.ExceptWith(values.Keys);
+
+        // A leader that cannot announce, such as a single node, still needs an entry for the options that affect data.
         return CanPropose ? Propose(OnResolved) : _dataOptions.ProposeAsLeader(done);
 
         void OnResolved(bool isCommitted)
@@ -182,7 +195,8 @@ internal sealed class GroupOptions
     private void OnVersionRaised(int former)
     {
         // Earlier group versions do not announce the option databases. If the group leaves such a version during this
-        // run, omit the option from the first announcement, where it would look like an edit.
+        // run, omit the option from the first announcement, where it would look like an edit. Entries up to
+        // RecoveredIndex do not count, because they were in the log before this run.
         bool isFirstWithDatabases = !GroupDatabases.IsAnnouncedIn(former) && Origin == MemberOrigin.Restarted
             && _own.Start == StartAnnouncement.Pending && _context.Step.Entry.Index > _consensus.Group.RecoveredIndex;
         Update(isFirstWithDatabases ? _own with { Start = StartAnnouncement.PendingWithoutDatabases } : _own);
@@ -198,6 +212,9 @@ internal sealed class GroupOptions
             return edited;
         if (own == present || Origin == MemberOrigin.Founded || !IsShared)
             return own;
+
+        // This node's file differs from the group, without a recorded edit. Choose keeps the group's number, or takes
+        // the higher one if the group version is too old to record such edits.
         return GroupDatabases.Choose(own, present, _context.Version);
     }
 
@@ -256,6 +273,7 @@ internal sealed class GroupOptions
                 next.Configuration, fromConfigSet, next.IsRestart);
         }
 
+        // In older group versions, each leader's announcement replaces the initial configuration.
         return GroupOptionState.BuildLegacyEntry(_self.NodeId, isInitial: Leads, next.Configuration, fromConfigSet,
             GroupOptionState.NoValues.SetItems(Options.Select(o => KeyValuePair.Create(o.Name, o.DefaultText))));
     }
@@ -335,6 +353,8 @@ internal sealed class GroupOptions
 
         string? value = _state.Overrides.GetValueOrDefault(name)
             ?? (_state.ConfigurationOf(GroupOptionState.InitialId) ?? _own.Started).GetValueOrDefault(name);
+
+        // OwnDefault is the override of an edit that has removed the option from a file.
         return value == GroupOptionState.OwnDefault ? null : value;
     }
 }

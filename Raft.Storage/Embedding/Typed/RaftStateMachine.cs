@@ -40,11 +40,13 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     // Why the latest digest was not taken, once that has been logged.
     private string? _digestObstacle;
 
-    // The highest protocol version of any applied entry or restored snapshot. It can show an upgrade before the node
-    // learns of it.
+    // The protocol version decides the format of entries and snapshots, and rises when the library is upgraded on all
+    // members. This is the highest one of any applied entry or restored snapshot. It can show an upgrade before the
+    // node learns of it.
     private int _newestSeenProtocol;
 
-    // The latest failure to read a committed command. It is never a refusal, since another build has read the command.
+    // The latest failure to read a committed command. It must stop this node and not just fail the proposal, because
+    // another build has read the command.
     private Exception? _unreadable;
 
     // A refusal is an exception from Apply that fails only the current proposal, instead of stopping the node. This
@@ -74,8 +76,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger, HasOlderReaders);
         _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger, HasOlderReaders);
 
-        // Whether a member may run release 0.5.0, which reads only the first form of images (the JSON
-        // format of ImageFormat).
+        // Values are stored as "images", the field-by-field JSON of ImageFormat. While the cluster's protocol is
+        // exactly ImagesVersion, a member may run release 0.5.0, which cannot read later additions to that format.
         bool HasOlderReaders() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
     }
 
@@ -129,6 +131,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     bool IStateMachine<TResult>.KeepsPayloads => false;
 
+    // A "loss" describes the part of the state that a snapshot would fail to restore; null if there is none.
     string? INodeBound<TResult>.SnapshotLoss => _states.Loss;
 
     Type INodeBound<TResult>.StateType => typeof(TState);
@@ -274,6 +277,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         return _timers.Cancel(name);
     }
 
+    // INodeBound has the node's hooks into this class. A new node calls Reset and then Bind, before it applies entries.
     void INodeBound<TResult>.Bind(RaftNode<TResult> node)
     {
         _node = node;
@@ -304,6 +308,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
             throw new SerializationException($"The state cannot be stored: {loss}");
     }
 
+    // Rejects bytes that are proposed directly to the node, if they cannot be decoded and so would stop it.
     void INodeBound<TResult>.CheckPayload(ReadOnlyMemory<byte> payload)
     {
         // A tick is an entry that fires a timer. It holds no command.
@@ -318,6 +323,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     void INodeBound<TResult>.OnSkipped(in LogEntry entry)
     {
+        // The operator has chosen to skip this entry. If it is a tick, Fire removes its timer without running the
+        // command. The third kind of tick, PlainTick, leaves the timer set, as release 0.3.0 does.
         if (entry.Payload.Span is not [TypedEntry.Tick or TypedEntry.ImageTick])
             return;
 
@@ -325,6 +332,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
             Logger.LogWarning("The timer '{Timer}' is dropped with entry {Entry}", timer.Name, entry.Id);
     }
 
+    // The result leaves the apply loop, so it must share nothing mutable with the state.
     TResult INodeBound<TResult>.Detach(TResult result) => IsStateImmutable ? result : _results.Detach(result);
 
     string? INodeBound<TResult>.FindSnapshotLoss() => _hasLeftInitialState ? _states.FindLoss(State) : null;
@@ -338,7 +346,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         try
         {
             TResult result = Apply(command);
-            _states.OnApplied(State);
+            _states.OnApplied(State); // occasionally tries out a snapshot, to report a loss early
             return result;
         }
         catch (Exception exception) when (timer is not null)
@@ -356,6 +364,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     bool IStateMachine<TResult>.IsRefusal(Exception exception) =>
         exception == _ownRefusal || (exception != _unreadable && IsRefusal(exception));
 
+    // Null makes the node call Save on the apply loop, instead of writing the snapshot in the background.
     Action<Stream>? IStateMachine<TResult>.Capture() => IsStateImmutable ? CaptureSnapshot() : null;
 
     // Here and below, + combines two functions into one, which writes the timers and then the state.

@@ -19,6 +19,7 @@ namespace Redis.Server.Engine.Changes;
 /// <para>
 /// An event arises in the middle of a command, which may hold positions in the key table, or be working on the stream
 /// itself. So events are collected, and appended at the end of the request, or between two commands if there are many.
+/// Changes to the stream are also reported to Step.Effects, which passes them on to Redis replicas.
 /// </para>
 /// </remarks>
 internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, ISnapshotPart
@@ -83,6 +84,7 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         if (options is null && former is null)
             return;
 
+        // The stream stays on, in the same key.
         if (options?.Key == former?.Key)
         {
             UseOptions(options);
@@ -164,6 +166,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
             context.Budget.Announce(_pending.Length); // lets the node free memory first
 
         Keyspace keyspace = context.Databases[0];
+
+        // Clients can delete or overwrite the key like any other. If they may have, Reopen checks it first. A stalled
+        // stream is checked at every call, so that recording resumes once the key is usable.
         StreamValue? stream = null;
         if (!_needsReopen && !IsStalled)
             stream = keyspace.FindForWrite(_key).Object as StreamValue;
@@ -188,9 +193,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     }
 
     /// <summary>
-    /// Called before a command of an upstream Redis, which must not fail because that server has another value under
-    /// the stream's name. Returns false for a stream command on that key, which is left out: the ids of two writers
-    /// would collide. Before a command that would create another value there, the stream is deleted.
+    /// Under REPLICAOF, called before each command of the upstream Redis, which may have a key with the stream's name.
+    /// Returns false if the command must be skipped: it is a stream command on that key, and the ids of two writers
+    /// would collide. If the command would create another value there, the stream is deleted so that it succeeds.
     /// </summary>
     public bool AdmitUpstream(Command command, CommandArgs args)
     {

@@ -9,6 +9,11 @@ namespace Redis.Server.Engine.Generic;
 /// time. TTL uses the leader's current time (<see cref="EngineStep.LeaderClockNow"/>), so that the result keeps
 /// falling while no entries are written.
 /// </summary>
+/// <remarks>
+/// An element that is popped for a blocked client, as in BLPOP, is "reserved" until that client's node confirms that
+/// the client still waits. Otherwise it is put back, which may create its key again. So it must follow changes of the
+/// key's expiry meanwhile. ReservedKeys does that, and its method Of returns null if nothing is reserved.
+/// </remarks>
 internal static class ExpireCommands
 {
     private const long NoExpiry = -1;
@@ -96,7 +101,7 @@ internal static class ExpireCommands
         ReadOnlySpan<byte> key = args[1];
         Keyspace keyspace = context.Keyspace;
         if (ReservedKeys.Of(context) is { } reserved)
-            SetExpiryOfReserved(reserved, keyspace, key, condition, Math.Max(at, 0)); // never NoExpiry
+            SetExpiryOfReserved(reserved, keyspace, key, condition, Math.Max(at, 0)); // -1 would mean NoExpiry
 
         if (keyspace.FindForWrite(key).IsNone || !IsConditionMet(condition, keyspace.ExpiryOf(key), at))
         {

@@ -14,7 +14,7 @@ internal static class SortCommands
     private const AclCategories Categories =
         AclCategories.Set | AclCategories.SortedSet | AclCategories.List | AclCategories.Dangerous;
 
-    // Work is what a calling script is charged, in Lua instructions.
+    // Request.Work is what a calling script is charged, in Lua instructions. Memory is charged to context.Budget.
     private const long WorkPerComparison = 3;
 
     private const KeyFlags Reads = KeyFlags.ReadOnly | KeyFlags.Access;
@@ -62,7 +62,8 @@ internal static class SortCommands
     }
 
     /// <summary>
-    /// Used before <see cref="GroupVersion.ParsedKeys"/>, so that old and new members agree, and always by SORT_RO.
+    /// Finds the STORE key as older releases do. SORT uses this until all members support
+    /// <see cref="GroupVersion.ParsedKeys"/>, so that they agree on its keys. SORT_RO always uses it.
     /// Unlike <see cref="ParseKeys"/>, this misreads a destination key named like an option, such as "get".
     /// </summary>
     private static bool FindStoreAsOlderReleases(CommandArgs args, List<KeyPosition> keys)
@@ -299,7 +300,7 @@ internal static class SortCommands
     private static void Store(CommandContext context, ReadOnlySpan<byte> key, SortOptions options,
         ReadOnlySpan<SortItem> items)
     {
-        context.Budget.OnReplacing(context.Keyspace, key);
+        context.Budget.OnReplacing(context.Keyspace, key); // the old value's memory is credited against the result
         QuickList list = new(context.Options.ListMaxListpackSize);
         foreach (ref readonly SortItem item in items)
         {
@@ -312,7 +313,7 @@ internal static class SortCommands
         int count = list.Count;
         if (count > 0)
         {
-            context.Budget.ChargeEffect(list.CountedBytes);
+            context.Budget.ChargeEffect(list.CountedBytes); // Redis replicas are sent a copy of the result
             context.Keyspace.Set(key, new RedisValue(list));
             context.Keyspace.SignalModified(key, EventClass.List, "sortstore"u8);
         }

@@ -44,6 +44,8 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     {
         users.Deleted += user => applyLoop.Post(() => DisconnectClientsOf(user));
         users.Changed += (user, _) => applyLoop.Post(() => DisconnectSubscribersOf(user));
+
+        // A long script holds up the apply loop until the leader tells it to continue or to end, which may be overdue.
         applyLoop.ScriptAnswers.Overdue += what =>
         {
             foreach (ClientConnection client in clients.All)
@@ -101,7 +103,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     public Task<bool> PauseAsync(TimeSpan duration)
     {
         long until = Platform.TickCount + (long)duration.TotalMilliseconds;
-        clients.DrainsUntil = until;
+        clients.DrainsUntil = until; // the node counts as draining until then
         PauseClients(PauseKind.Write, (long)duration.TotalMilliseconds);
         return PollAsync(() => Platform.TickCount < until, () =>
         {
@@ -137,7 +139,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
             if (isPausedOrPeer || client.Requests.IsSubmitting)
                 continue;
 
-            bool hasBeenUsed = client.Requests.LastPublished > 0;
+            bool hasBeenUsed = client.Requests.LastPublished > 0; // the number of its last submitted request
             if (hasBeenUsed)
                 client.End(ConnectionState.Stopping);
         }
@@ -148,15 +150,18 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
         foreach (RequestQueue queue in LocalAndRelayedQueues.Where(static queue => queue.InFlight > 0))
         {
             applyLoop.Blocked.Withdraw(queue);
+
+            // A command that blocks in another shard group must be ended there.
             if (queue.Head is { State: RequestState.Relayed, MayBlock: true })
                 hooks.Router?.Unblock(queue, UnblockReason.TimedOut);
         }
     }
 
+    // An ordinary client is neither a Redis replica, nor a subscriber, nor a monitor.
     private static bool IsOrdinary(ClientConnection client) => !client.IsReplica && !client.ApplySide.ReceivesPushes;
 
-    // A dismissal is a disconnect by the node. The rules make it wait only for pops and scripts that may take effect,
-    // so asking them finds exactly those requests.
+    // OutageRules decides which requests the node waits for before it disconnects a client (a Dismissal). Those are the
+    // pops and scripts that may still take effect, which are also the requests that matter here.
     private static bool MayHavePopInFlight(RequestQueue queue) => OutageRules.AnyWaits(OutageEvent.Dismissal, queue);
 
     /// <summary>Whether a stop would cut off none of the queue's requests.</summary>

@@ -13,6 +13,7 @@ namespace Redis.Server.Frontend.Clients;
 /// Requests.Head is the oldest unanswered request. An outage, in which the node cannot commit, expires after twice
 /// raft.proxy-response-timeout. It ends a connection in one of two ways. After Lifecycle.GiveUp, nothing more is
 /// proposed, but the client still gets replies. After Lifecycle.Abandon it gets no further reply either.
+/// OutageRules is the table that decides whether a request then keeps waiting, gets an error, or ends its connection.
 /// </remarks>
 internal sealed class LocalClient(ConnectionContext node, ClientConnection connection) : IRequester, ISubscriber
 {
@@ -104,7 +105,7 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
 
     private void RecordStatistics(Command command, CommandArgs args, RespWriter reply, long started)
     {
-        // An error that was written as raw bytes has not been counted yet.
+        // reply.Head is the reply's first bytes. An error that was written as raw bytes has not been counted yet.
         if (reply.ErrorCount == 0 && reply.Head is [(byte)'-', .. ReadOnlySpan<byte> error])
             node.Meter.Statistics.CountError(error);
 
@@ -177,9 +178,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     private bool HasPopThatMayCommit() => OutageRules.AnyWaits(OutageEvent.Expiry, Requests);
 
     /// <summary>
-    /// Called for each client when a script has paused for the leader's answer, and that answer is overdue. The event
-    /// is Timeout at first, and later Expiry. The script holds up the apply loop, so ScriptHost refuses the requests
-    /// that have had no effect yet, with BUSY. This method handles what that leaves out.
+    /// A long script pauses until the leader's next entry tells it to continue or to end, and holds up the apply loop
+    /// meanwhile. This is called for each client when that entry is overdue: with Timeout at first, and later with
+    /// Expiry. ScriptHost refuses the requests that have had no effect yet, with BUSY. This method handles the rest.
     /// </summary>
     public void OnScriptOverdue(OutageEvent what)
     {
@@ -196,13 +197,15 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     }
 
     /// <summary>
-    /// Closes the connection in two cases, unless the outage rules keep one of its requests waiting. Either its oldest
-    /// request is past refusing, and could only be answered after the script; it first gets TIMEOUT (InDoubt) if its
-    /// client expects errors. Or the client depends on messages or invalidations, and the wait has expired.
+    /// Closes the connection in two cases, unless the outage rules keep one of its requests waiting:
+    /// <para>Its oldest request may still take effect, so BUSY would be untrue. A client that expects errors first gets
+    /// TIMEOUT (InDoubt), which says that the outcome is unknown.</para>
+    /// <para>The client depends on messages or invalidations, and the event is Expiry.</para>
     /// </summary>
     private void AbandonIfStuckBehindScript(OutageEvent what)
     {
-        // A request that has been proposed or relayed may still take effect.
+        // A request has had no effect if it waits for its read index (Confirming) or has yet to run (Ready), and a
+        // Resolved one has its reply. Any other may still take effect, as may one relayed to another shard group.
         bool isTooLateForBusy = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
         if (!Requests.Lifecycle.SendsReplies || OutageRules.AnyWaits(what, Requests))
@@ -233,6 +236,9 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
             return; // a paused script may still finish its reply after OnScriptOverdue has abandoned the connection
 
         bool isError = reply.Head is [(byte)'-', ..];
+
+        // The request has a Refusal if the node has refused it or does not know its outcome. An ordinary error of the
+        // command, such as WRONGTYPE, leaves the action null.
         OutageAction? action = null;
         if (isError && Requests.Head?.Refusal is { } refusal)
         {

@@ -62,7 +62,7 @@ internal sealed class RequestPipeline
     private long _holdsPlaceThrough;
     private Lookahead? _lookahead;
 
-    private bool _awaitsSlowReply; // the reply to the latest request may take long
+    private bool _awaitsSlowReply; // the latest request is one like BLPOP or WAIT, whose reply may take long
     private bool _hasUsedData; // the connection has staged a read or a write
 
     // The number of the latest request that changes subscriptions (see HoldBackAllButSubscriptions).
@@ -136,7 +136,10 @@ internal sealed class RequestPipeline
         return needsInput;
     }
 
-    /// <summary>Records input that has arrived during a wait in the order of arrival, if it needs a place.</summary>
+    /// <summary>
+    /// Called when more input arrives while the connection waits. A queued connection adds that input to the
+    /// ArrivalOrder. Any other may now need a place, for example if the input has a SUBSCRIBE.
+    /// </summary>
     public void OnReadAhead()
     {
         if (_client.Place.IsQueued)
@@ -249,14 +252,15 @@ internal sealed class RequestPipeline
         ArrivalOrder.Place place = _client.Place;
 
         // A connection that waits for a pause or for its turn stays queued, unless its full window must drain first.
+        // The queue has a "ticket" for each stretch of its input, and those before the waiting request are used up.
         if (_waitingRequestEnd > 0 && !IsWindowFull)
         {
             order.DropTicketsBefore(place, _waitingRequestEnd);
             return;
         }
 
-        // A place is held only for the requests that TryHoldPlace found when it first looked ahead in the input.
-        // Otherwise a long pipeline could hold up other clients indefinitely.
+        // Try to keep the place until the requests that TryHoldPlace first found are parsed, but no longer. Otherwise a
+        // long pipeline could hold up other clients indefinitely.
         bool hasParsedHeldInput = _holdsPlaceThrough > 0 && _bytesParsed >= _holdsPlaceThrough;
         if (place.IsQueued && !hasParsedHeldInput && TryHoldPlace())
             return;
@@ -281,6 +285,9 @@ internal sealed class RequestPipeline
     {
         if (_client.WaitsFor is not (WaitReason.Replies or WaitReason.Barrier) || _socket.Length == 0)
             return false;
+
+        // Other clients wait for a held place, so the wait must be short. IsBackedUp means that the client is not
+        // reading its replies. ModulePort is set for a client of an extra port, such as Sentinel's.
         bool waitsBriefly = !_awaitsSlowReply && !IsWindowFull && !_requests.IsBackedUp;
         if (!waitsBriefly || _client.Session.ModulePort is not null || IsRoutedToOtherGroup)
             return false;
@@ -288,6 +295,7 @@ internal sealed class RequestPipeline
         _lookahead ??= new Lookahead(_client);
         if (_holdsPlaceThrough == 0)
         {
+            // Measure scans ahead in the unread input, and returns where the last request that needs a place ends.
             int lengthToHold = _lookahead.Measure(includesWrites: !_hasUsedData);
             if (lengthToHold == 0)
                 return false;
@@ -304,6 +312,7 @@ internal sealed class RequestPipeline
         if (_node.Meter.ReplyLatency.IsDue)
             _client.BeginTiming(_requests[_requests.LastStaged]);
 
+        // Reads and writes get this error if the leader would not accept the client's credentials; normally null.
         _requests.LoginRefusal = _node.Logins.RefusalOf(_client.Session);
         if (_route is { IsRemote: true })
             _route.Submit();
@@ -425,6 +434,7 @@ internal sealed class RequestPipeline
         if ((ordering & Ordering.Observer) != 0)
             _node.Clients.Order.BeginChange(_client.Place, _requests.LastStaged);
 
+        // A request for a migrating slot may be redirected, and later requests must not overtake it.
         if (_route is { MustDrainAfter: true })
             DrainAfterThis();
 
@@ -436,8 +446,11 @@ internal sealed class RequestPipeline
     /// </summary>
     private WaitReason Admit(Command? command, CommandArgs args, Ordering ordering, long endInInput)
     {
+        // While a change of subscriptions is unanswered, only more such changes may follow it.
         if (_lastSubscription > _requests.LastAnswered && command is not LocalCommand { Subscription: not null })
             return WaitReason.Replies;
+
+        // TryEnter chooses the shard group. It fails if the earlier requests must be answered first.
         if (_route?.TryEnter(args, _requests.IsEmpty) == false)
             return WaitReason.Replies;
 
@@ -445,7 +458,7 @@ internal sealed class RequestPipeline
         ArrivalOrder.Place place = _client.Place;
         if (IsAnyPauseActive && _gate.MustWaitForPause(args))
         {
-            order.Park(place, Received);
+            order.Park(place, Received); // queues it, but requests that the pause allows may overtake it
             return WaitReason.Pause;
         }
 
@@ -453,6 +466,9 @@ internal sealed class RequestPipeline
         if (holdsBackWrites && !RequestClassifier.IsRead(_client, Scripts.Of(_node.Engine), command, args))
             return WaitReason.Replies;
 
+        // The order is busy while a connection is queued, or a request such as SUBSCRIBE is pending. Reads and most
+        // local commands (Ordering.None) ignore that, unless their own connection is queued. If TryPass fails, it has
+        // queued the connection.
         bool mayBeOvertaking = order.IsBusy && (ordering != Ordering.None || place.IsQueued);
         if (mayBeOvertaking && !order.TryPass(place, ordering, endInInput, Received))
             return WaitReason.Turn;
@@ -466,7 +482,7 @@ internal sealed class RequestPipeline
     private void SetUserHeader()
     {
         ClientSession session = _client.Session;
-        if (session.PeerUser is not null)
+        if (session.PeerUser is not null) // another node has logged in on this connection
         {
             _requests.UserHeader = null;
             return;

@@ -32,6 +32,9 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 /// typed      a RaftStateMachine or RaftDictionary, whose commands and state the library serializes
 /// Gate       knows the entries that the operator has chosen to skip
 /// Lose       answers a request with "outcome unknown"
+/// Schedule   completes an answered request's task on the thread pool; the request's Execute does so on this thread
+/// refusal    an exception from Apply that fails one proposal, and does not stop the node
+/// diverged   this node's state has been found to differ from the majority's
 /// </code>
 /// </remarks>
 internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, IThreadPoolWorkItem
@@ -87,6 +90,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// <summary>Whether the state machine's own database has kept the state from before the restart.</summary>
     public bool HasKeptState { get; private set; }
 
+    /// <summary>Tracks what the state machine is doing, so that a call that hangs can be reported.</summary>
     public StateMachineWatchdog Watchdog { get; }
 
     /// <summary>The cluster's application version, which selects the rules by which entries are applied.</summary>
@@ -162,7 +166,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     void IThreadPoolWorkItem.Execute()
     {
         Interlocked.Exchange(ref _areReadsScheduled, false);
-        SignalInline();
+        SignalInline(); // runs the queued reads on this thread, if the loop is still idle
 
         // Continue the last read's caller on this thread. The loop is free again, so the caller may block.
         Interlocked.Exchange(ref _lastInlineRead, null)?.Execute();
@@ -226,7 +230,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         Replica.Snapshots.JoinWriter();
         _durable?.Dispose();
 
-        // PrepareReplay warns if a later node gets this instance. A typed one is reset, and a database replays nothing.
+        // A later node would apply the log to this instance a second time, so let PrepareReplay warn of that. A typed
+        // state machine is safe because it is reset, and a durable one because it skips what it already has.
         if (AppliedIndex > 0 && _durable is null && _typed is null && _machine is not NoState)
             UsedMachines.AddOrUpdate(_machine, null);
 
@@ -239,7 +244,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// </summary>
     private protected override bool TryDeferSignal()
     {
-        // The reads of a database may wait for its disk.
+        // The reads of a database may wait for its disk, so they stay off the thread pool.
         if (_durable is not null || !CanRunInline(static work => work.IsRead))
             return false;
 
@@ -277,6 +282,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     {
         _durable?.Commit(LastApplied); // the read must see every applied entry in the database
         Watchdog.Enter(StateMachineActivity.Reading);
+
+        // TryRead runs the caller's function. It returns false if no result is left to deliver, as after an exception.
         bool isAnswered = read.TryRead();
         if (!isAnswered)
             return;
@@ -309,7 +316,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         bool isInDatabase = _durable?.Holds(entry.Id) == true;
         if (entry.Type == EntryType.Application && TokenEntry.VersionOf(entry.Payload.Span) is { } version)
         {
-            // The node's own entry, which raises the application version. If the database holds it, Raise does nothing.
+            // This entry is the library's, not a command. It raises the application version, unless the database
+            // already has that version.
             Version.Raise(version, entry.Id);
             SetApplied(entry.Id, entry.Time);
         }
@@ -392,9 +400,10 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
         catch (Exception exception) when (_machine.IsRefusal(exception))
         {
+            // This throws if an earlier run has accepted the entry. mayWrite lets it save the refusal to its file.
             _refusals?.OnRefused(entry.Index, exception, mayWrite: !_isStopped && !IsDiverged);
             if (hasToken)
-                _durable?.AddResult(entry.Index, result: null);
+                _durable?.AddResult(entry.Index, result: null); // null records a refusal
 
             SetApplied(entry.Id, entry.Time);
             waiter?.Fail(exception);
@@ -410,7 +419,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
 
         SetApplied(entry.Id, entry.Time);
         if (_watchers.Count > 0)
-            _watchers.Publish(unwrapped, Detach(result), _typed?.Fired);
+            _watchers.Publish(unwrapped, Detach(result), _typed?.Fired); // the timer that the entry has fired, if any
 
         waiter?.Complete(Detach(result));
     }

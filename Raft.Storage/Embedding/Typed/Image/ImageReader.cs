@@ -13,6 +13,7 @@ namespace Raft.Storage.Typed;
 /// described in <see cref="ImageFormat"/>.
 /// </summary>
 /// <remarks>
+/// For example, a root whose fields A and B refer to one object is [{"A":{"$id":1,"X":7},"B":{"$ref":1}}].
 /// Objects are created uninitialized, and their fields are set directly. A constructor runs afterwards if it must
 /// supply what the image lacks. Work that needs the whole graph, such as OnDeserialized, waits in Completion.
 /// <code>
@@ -50,17 +51,22 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     // Counts references to objects that may be incomplete. If it rises while a key is read, the collection is open.
     private int _incompleteReferences;
 
+    /// <summary>The member at which reading has failed, for the error message.</summary>
     public MemberPath Path { get; } = new();
 
     /// <summary>Whether the image comes from the <see cref="ImageAdapter"/>.</summary>
     public bool IsAdapted { get; init; }
 
+    // True for a stored or an adapted image, and false for a copy.
     private bool MayBeFromOtherBuild => passed is null || IsAdapted;
 
     private GraphCompletion Completion => _completion ??= new GraphCompletion(format.Catalog);
 
     private ChangeCheck Changes => _changes ??= new ChangeCheck(format);
 
+    /// <summary>
+    /// Reads an image: a JSON array of the root, any objects too deep to write in place, and the notes.
+    /// </summary>
     public object? ReadAll(ref JsonCursor json, Place place)
     {
         json.Expect(JsonTokenType.StartArray);
@@ -78,7 +84,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             ReadNotesOrDeferred(ref dropped);
         }
 
-        Path.Start = null;
+        Path.Start = null; // the path of an error begins at the root again
         _changes?.Verify(_notes, IsAdapted);
         _completion?.Run();
         return root;
@@ -127,6 +133,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             json.Next(); // the reference has named the type
 
         int id = ReadId(ref json, ImageFormat.Id);
+
+        // Resolve has created the object empty, when it met a reference to it. Now fill it.
         if (_awaited?.Remove(id) == true)
         {
             Path.Start = _objectsById![id].GetType();
@@ -147,6 +155,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         KeepSharedObjectsOf([.. body, (byte)'}']);
     }
 
+    /// <summary>Reads one value. If mayBeCode is set, the result may be the placeholder FromConstructor.</summary>
     private object? Read(ref JsonCursor json, Place place, bool mayBeCode = false)
     {
         try
@@ -154,10 +163,12 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             if (json.Token == JsonTokenType.Null && place.AllowsNull)
                 return null;
 
+            // Record values that fit this build's types, but may have meant something else to the writer. A bare JSON
+            // array has no comparer, and an enum's alias, such as Latest = V3, may have stood for V2.
             if (json.Token == JsonTokenType.StartArray)
                 RecordIfOtherKind(place, place.Shape);
             else if (place.Shape is ScalarShape { Aliases: not [] } aliased && !IsAdapted)
-                Changes.AddAliased(aliased); // an enum with several names for one value
+                Changes.AddAliased(aliased);
 
             object? value = json.Token == JsonTokenType.StartObject && MayHaveMetadata(place)
                 ? ReadWrapped(ref json, place) : ReadBare(ref json, place.Shape);
@@ -188,6 +199,18 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     };
 
     /// <summary>Reads a JSON object, which may begin with metadata such as "$type" and "$id".</summary>
+    /// <remarks>
+    /// After those two, the next property says where the value comes from:
+    /// <code>
+    /// $ref                         the shared object with that id
+    /// $static                      a static field
+    /// $code                        the holder's constructor, or the initial state
+    /// $passed                      the list of passed objects
+    /// $json                        System.Text.Json, for a third-party class
+    /// $comparer, $layout, $value   the content of a collection; $value alone may also wrap a scalar or the like
+    /// a name without $             the object's fields
+    /// </code>
+    /// </remarks>
     private object? ReadWrapped(ref JsonCursor json, Place place)
     {
         Shape shape = place.Shape;
@@ -266,6 +289,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             Changes.AddOtherKind(slot, shape);
     }
 
+    // Reads an F# collection as release 0.5.0 stored it: one null field (EarlierField) instead of its elements.
     private object ReadEmptied(ref JsonCursor json, FSharpShape shape)
     {
         json.Expect(JsonTokenType.Null);
@@ -303,6 +327,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         {
             if (_inRemovedFields?.GetValueOrDefault(id) is { } bytes && CannotBeFilledLater(shape, bytes))
             {
+                // The object was stored inside a field that this build has removed. Read it from there now.
                 JsonCursor dropped = new(bytes);
                 dropped.Next();
                 value = ReadWrapped(ref dropped, new Place(format.Catalog, shape.Type, ""))!;
@@ -320,6 +345,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             : throw new FormatException($"The data is shared with a member of type {value.GetType().DisplayName()}.");
     }
 
+    // Filling later suits a mutable object that is stored as fields. A third-party class (Package) may be stored as
+    // $json instead, and a static instance is looked up rather than created.
     private static bool CannotBeFilledLater(Shape shape, byte[] bytes) =>
         shape is not ObjectShape { Package: null } || IsStatic(bytes) || shape.IsDeeplyImmutable;
 
@@ -339,6 +366,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
             (_inRemovedFields ??= [])[id] = JsonMarshal.GetRawUtf8Value(json).ToArray();
     }
 
+    /// <summary>
+    /// Returns the object in the named static field. If the image also has its content, and this process's object
+    /// differs from that, Reconcile returns a new object with the stored content.
+    /// </summary>
     private object ReadStatic(ref JsonCursor json, Shape shape)
     {
         string name = json.GetString();
@@ -363,7 +394,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         bool[]? isStored = null; // for each slot; null while the fields arrive in the order of the slots
         List<(int Slot, PendingCollection Collection)>? needComparers = null;
         PendingCollection? items = null;
-        int slotsInOrder = 0, codeSlots = 0; // the latter are left to the constructor
+
+        // slotsInOrder counts the leading fields that arrive in this build's order, and so need no lookup by name.
+        // codeSlots counts the fields that hold code, which is left to the constructor.
+        int slotsInOrder = 0, codeSlots = 0;
         for (; json.Token != JsonTokenType.EndObject; json.Next())
         {
             int index = slotsInOrder;
@@ -402,7 +436,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         int missing = isStored?.AsSpan().Count(false) ?? slots.Length - slotsInOrder;
-        bool lacksMembers = missing > codeSlots;
+        bool lacksMembers = missing > codeSlots; // this build has fields that the image does not mention
         if (shape.NeedsConstructor || needComparers is not null || missing > 0
             || shape.Callbacks?.OnDeserializing is not null)
         {
@@ -431,7 +465,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
     }
 
-    /// <summary>Moves to the value of a field, or past it if it is dropped.</summary>
+    /// <summary>
+    /// Moves to a field's value, and returns the index of its slot. If this build ignores or lacks the field, skips the
+    /// value and returns Dropped.
+    /// </summary>
     private int EnterOrSkipField(ref JsonCursor json, ObjectShape shape, bool[] isStored)
     {
         string name = json.GetString();
@@ -450,6 +487,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
 
         ReadOnlySpan<byte> value = json.Capture();
+
+        // An unknown field that held data makes the read fail at the end, unless the application lets the type skip
+        // such fields. That permission does not count for a third-party class (IsForeign).
         if (!isKnown && (!shape.SkipsUnknownMembers || shape.Package is { IsForeign: true }))
             Changes.AddUnknown(shape, name, hasData: !ImageNotes.IsZero(value));
 
@@ -457,6 +497,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return ObjectShape.Dropped;
     }
 
+    // Unexpected metadata, or an unknown field of a .NET type, suggests that the member had another type. A respelled
+    // name is a slot's name in another convention, such as Total for _total.
     private bool NeedsAdapter(ObjectShape shape, string name) =>
         name.StartsWith('$')
         || (shape.Type.IsFramework() && !shape.Type.IsAssignableTo(typeof(ITuple)))
@@ -470,6 +512,8 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
     private void Initialize(
         ObjectShape shape, object target, bool[] isStored, List<(int Slot, PendingCollection Collection)> needComparers)
     {
+        // The predicate selects the stored values that the constructor may get. The result is what the constructor has
+        // put into each slot.
         object?[] made = shape.Initializers.Run(target, isStored,
             value => _sharedOrIncomplete?.Contains(value) != true
                 || format.Catalog.Of(value.GetType()).IsDeeplyImmutable);
@@ -480,6 +524,7 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         }
     }
 
+    /// <summary>Reads a .NET type, such as Uri, that is stored as the arguments (parts) that create it again.</summary>
     private object ReadParts(ref JsonCursor json, PartsShape shape)
     {
         if (shape.IsText)
@@ -497,7 +542,9 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return shape.Join(parts);
     }
 
-    /// <summary>Reads what precedes the elements of a collection, and moves to them.</summary>
+    /// <summary>
+    /// Reads a collection's comparer and layout (such as an array's bounds), if any, and moves to its elements.
+    /// </summary>
     private CollectionContent ReadHeader(ref JsonCursor json, CollectionShape shape)
     {
         CollectionContent header = default;
@@ -546,6 +593,10 @@ internal sealed class ImageReader(ImageFormat format, List<object>? passed = nul
         return shell;
     }
 
+    /// <summary>
+    /// Reads a collection's elements, which shape.Key describes. If shape.Value is set, they are pairs, and keys and
+    /// values alternate in the result. isOpen means that the collection would compare something incomplete.
+    /// </summary>
     private IList ReadEntries(ref JsonCursor json, CollectionShape shape, out bool isOpen)
     {
         json.Require(JsonTokenType.StartArray);

@@ -17,10 +17,12 @@ namespace Raft.Storage.Typed;
 [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = TypeFacts.Trimmed)]
 internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
 {
+    // The names of the program's own projects, which are not packages.
     private static readonly Lazy<HashSet<string>> Projects = new(ReadProjects);
 
-    // Plain JSON does not preserve object identity, so the value must contain nothing mutable that the rest of the
-    // state may refer to.
+    // Whether TryWriteJson may succeed. The class itself must come from a package, and have neither a collection as its
+    // base class nor serialization callbacks. Plain JSON does not preserve object identity, so the value must also
+    // contain nothing mutable that the rest of the state may refer to.
     private bool _triesJson = IsPackage(shape.Type.Assembly, catalog) && shape is { Collection: null, Callbacks: null }
         && Array.TrueForAll(shape.Slots, slot => IsConstant(slot) || IsUnexposedPlainCollection(slot, shape));
 
@@ -32,13 +34,14 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         StoredAndIgnoredFields(shape).Any(field => IsPackage(field.DeclaringType!.Assembly, catalog) && IsHidden(field))
             ? new PackageClass(shape, catalog) : null;
 
+    // Of the fields that are not stored (Omitted), this includes those marked [JsonIgnore] or [NonSerialized].
     private static IEnumerable<FieldInfo> StoredAndIgnoredFields(ObjectShape shape) =>
         shape.Slots.Select(slot => slot.Field).Concat(shape.Omitted.Where(ObjectShape.IsIgnored));
 
     /// <summary>
-    /// Whether an assembly is a third-party package. One that declares a type argument of the state machine, such as
-    /// its state, belongs to the program even without a .deps.json. RaftDictionary is the exception: the type of its
-    /// values may come from a package.
+    /// Whether an assembly is a third-party package, and so belongs neither to .NET nor to the program. The program
+    /// consists of the entry assembly, its Projects, and the assemblies of the state machine and of its type arguments,
+    /// such as TState. The type argument of a RaftDictionary does not count, because it may come from a package.
     /// </summary>
     private static bool IsPackage(Assembly assembly, ShapeCatalog catalog) =>
         assembly != catalog.Owner.Assembly && assembly != Assembly.GetEntryAssembly() && !assembly.IsFramework()
@@ -99,11 +102,15 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         CodeValues.ComparerOf(slot.Field.GetValue(value), catalog)
         == CodeValues.ComparerOf(slot.Field.GetValue(copy), catalog));
 
+    // The backing field of a public automatic property counts as public.
     private static bool IsHidden(FieldInfo field) =>
         !field.IsPublic && field.Declaration() is not PropertyInfo { GetMethod.IsPublic: true };
 
+    // Whether any value in the place is immutable. An unsealed type could have a mutable subclass.
     private static bool IsConstant(Place place) => place.Type.IsSealed && place.Shape.IsDeeplyImmutable;
 
+    // Whether the field is a collection of immutable values that no public field or property could hand out. The rest
+    // of the state is then assumed not to refer to it.
     private static bool IsUnexposedPlainCollection(Slot slot, ObjectShape holder) =>
         slot.Shape is CollectionShape && slot.Shape.Places.All(IsPlain) && !slot.Field.IsPublic
         && !holder.Type.GetProperties().Any(property => property.PropertyType.IsAssignableFrom(slot.Type));

@@ -5,7 +5,10 @@ using System.Runtime.CompilerServices;
 
 namespace Raft.Storage.Typed;
 
-/// <summary>How release 0.4.0 classified types and fields. See <see cref="LegacyFormat"/>.</summary>
+/// <summary>
+/// The heuristics by which the serializer of release 0.4.0 (<see cref="LegacyFormat"/>) decided which fields of an
+/// application's state are data. They must not change, because its snapshots and logs must be read by the same rules.
+/// </summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = TypeFacts.Trimmed)]
 internal static class LegacyFacts
 {
@@ -14,6 +17,7 @@ internal static class LegacyFacts
         || type == typeof(decimal) || type == typeof(Guid) || type == typeof(DateTime) || type == typeof(TimeSpan)
         || type == typeof(DateTimeOffset) || type == typeof(DateOnly) || type == typeof(TimeOnly);
 
+    /// <summary>Whether a type is in the given namespace, or in one nested in it.</summary>
     public static bool IsIn(this Type type, string space) => type.Namespace is { } own
         && own.StartsWith(space, StringComparison.Ordinal) && (own.Length == space.Length || own[space.Length] == '.');
 
@@ -35,6 +39,7 @@ internal static class LegacyFacts
         && field.Name.Contains("hash", StringComparison.OrdinalIgnoreCase)
         && HasOwnHashCode(field.DeclaringType!);
 
+    /// <summary>Whether a member can be set after construction. IsExternalInit marks an init-only setter.</summary>
     public static bool IsAssignable(this MemberInfo member) => member is FieldInfo { IsInitOnly: false }
         || (member is PropertyInfo { SetMethod: { } setter }
             && !setter.ReturnParameter.GetRequiredCustomModifiers().Contains(typeof(IsExternalInit)));

@@ -5,6 +5,15 @@ namespace Redis.Server.Modules.Sharding;
 /// support. Even without that option, this class forwards changes of users and functions to the coordinator (the group
 /// whose log orders them). A request is retried only when all earlier requests are answered. Apply thread only.
 /// </summary>
+/// <remarks>
+/// A "refusal" is such an error reply. TryFollow handles a retryable one by the first row that applies:
+/// <code>
+/// one of the first three redirects in a row          resend at once
+/// the first refusal of a change for the coordinator  resend at once, to the coordinator
+/// any refusal before the request's deadline          resend after a delay, which doubles each time
+/// any refusal after the deadline                     the client gets an error
+/// </code>
+/// </remarks>
 internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandTable table, RaftSection options,
     ServerApplyLoop applyLoop, Func<string?> ownLeader)
 {
@@ -24,6 +33,9 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     public bool TryFollow(RequestQueue queue, ReadOnlySpan<byte> reply, ReadOnlyMemory<byte> payload)
     {
         Affinity.Require(ThreadRole.Apply);
+
+        // A proxied client is connected to another node, which gets the refusal. Nothing is retried either for a client
+        // that gets no more replies, or whose writes must no longer take effect.
         if (queue.Client.IsProxied || queue.Lifecycle is not { SendsReplies: true, MayPropose: true })
             return false;
         if (Refusal.Parse(reply) is not { } refusal || !refusal.Has(RefusalTraits.Retryable))
@@ -45,7 +57,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
             return false;
 
         bool isLaterWatch = IsWatch(head) && !routing.IsFirstWatch;
-        if (!isForCoordinator && (!proxy.IsEnabled || isLaterWatch))
+        if (!isForCoordinator && (!proxy.IsEnabled || isLaterWatch)) // IsEnabled requires raft.follower-proxy
             return false;
 
         RedirectState state = earlier ?? Begin(head, routing, isForCoordinator);
@@ -56,14 +68,16 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         state.Hops = address is null ? 0 : state.Hops + 1;
         // The first few redirects need no delay, and neither does the first attempt at the coordinator.
         bool isImmediate = state.Hops is > 0 and <= ImmediateHops || (isForCoordinator && earlier is null);
+
         // After the deadline, returning false gives the client this refusal. A request for the coordinator must end
-        // with NoCoordinator, so any other refusal of it is replaced below.
+        // with NoCoordinator instead. Refuse, below, substitutes that error, which then comes here and is passed on.
         bool hasExpired = !isImmediate
             && Platform.TickCount >= (queue.Lifecycle.IsGone ? state.DeadlineIfGone : state.Deadline);
         if (hasExpired && (!isForCoordinator || refusal == Refusal.NoCoordinator))
             return false;
 
-        // Rebuild the payload without the last attempt's headers. It carries ASKING only if this refusal is an ASK.
+        // Rebuild the payload without the last attempt's headers and ASKING mark (Take removes it). It gets that mark
+        // again if this refusal is an ASK. The state Relayed makes the request wait for the next attempt's reply.
         bool isAsk = refusal.Is(Refusal.Ask);
         ReadOnlySpan<byte> plain = Envelope.WithoutLogHeaders(payload.Span);
         AskingPayload.Take(ref plain);
@@ -78,6 +92,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         }
         else
         {
+            // After a delay, only the address of an ASK is used. Otherwise Send chooses the group anew.
             state.Delay = Math.Clamp(2 * state.Delay, MinDelayMilliseconds, MaxDelayMilliseconds);
             Platform.Delay(TimeSpan.FromMilliseconds(state.Delay)).ConfigureAwait(false).GetAwaiter()
                 .OnCompleted(() => applyLoop.Post(() => Send(queue, state, isAsk ? address : null)));
@@ -95,7 +110,8 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         long timeout = (long)(isForCoordinator
             ? options.ConnectionTimeout + options.ResponseTimeout : options.ProxyResponseTimeout).TotalMilliseconds;
 
-        // A request that would wait beyond its timeout in an outage is also retried for longer.
+        // In an outage, some requests keep waiting after their timeout instead of failing; their Policy decides that.
+        // Those are also retried for longer.
         bool waits = !isForCoordinator && OutageRules.Waits(OutageEvent.Timeout, request.Policy, mayCommit: false);
 
         // A client that seems to have left may only have closed its sending side. So its writes are still retried, for
@@ -113,6 +129,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
     /// </summary>
     private void Send(RequestQueue queue, RedirectState state, string? address)
     {
+        // Do nothing if the request has got a reply during the delay.
         if (queue.Head is not { State: RequestState.Relayed } head || head.Number != state.Number)
             return;
 
@@ -137,6 +154,7 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         bool isWatch = IsWatch(head);
         if (isWatch)
         {
+            // Record where the keys are now watched, so that EXEC can follow them.
             queue.Routing.WatchedAt = link;
             queue.Watches = new WatchSet(); // the first attempt has marked the old set dirty
             queue.Watches.OnWatchSent();
@@ -148,12 +166,15 @@ internal sealed class Redirections(GroupProxy proxy, ShardState shards, CommandT
         link.Send(queue, [new ProxyCandidate(traits, head.Payload, head.Number, head.MayBlock,
             isWatch ? queue.Watches : null, head.Watches)]);
         link.Flush();
+
+        // If the client has disconnected already, the new target has missed that notice, which ends a blocking command.
         if (queue.Lifecycle.HasInputEnded)
-            link.Notify(queue, ProxyNote.End); // the disconnection was reported before this session existed
+            link.Notify(queue, ProxyNote.End);
     }
 
     private ShardGroup? TargetOf(ClientRequest request, RedirectState state, string? address, ShardTable groups)
     {
+        // AcceptsChanges means that this group can now run the change itself, for example as the new coordinator.
         if (state.IsForCoordinator)
             return shards.Coordination.AcceptsChanges ? groups.Own : shards.Coordination.Coordinator;
         if (address is not null)
