@@ -153,7 +153,7 @@ public sealed class EntryHolds
         ApplyMark mark = ApplyMark.Read(files);
         EntryPart part = EntryPart.IndexOf(mark.Suspect) == index
             ? EntryPart.At(mark.Suspect)! : new EntryPart(index, EntryPart.Whole);
-        bool wasApplied = mark.Passed >= part.Start; // Passed is the last command applied in any run
+        bool wasApplied = mark.Passed >= part.Start; // Passed is the last command that counts as applied, in any run
         if (wasApplied && !isForced)
             return null;
 

@@ -21,7 +21,7 @@ namespace Raft.Storage.Holds;
 /// <code>
 /// report.Current   the command at which the member is held, or which it is applying; otherwise 0
 /// report.Reached   the last command that its present state includes
-/// report.Passed    the last command that it is known to have applied, even before a restart
+/// report.Passed    the last command that counts as applied there, even before a restart
 /// part.Start       the first command of an EntryPart, which is what gets skipped: one command, or a whole entry
 /// </code>
 /// </para>

@@ -8,7 +8,7 @@ namespace Raft.Storage.Limping;
 /// If all links lose packets, the busiest member is late most often, although it is no worse than the others. Such a
 /// shared loss shows as latency spikes on the links to the other voters. Two checks keep it from being blamed on the
 /// peer. IsWorseThan rules out a heavy loss, both for OftenLate and for Slow. IsLightLossRuledOut is stricter, and is
-/// added only for Slow.
+/// added only for Slow. The more spikes the other links have, the more evidence is needed against the peer.
 /// </remarks>
 internal static class PeerFindings
 {

@@ -35,7 +35,8 @@ namespace Raft.Storage.Links;
 internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : IDisposable
 {
     // The lane's unacknowledged frames that end with a large entry, oldest first: the index before each frame's first
-    // entry, and its last entry. After a rejection, obsolete items remain until Route sends the next large append.
+    // entry, and its last entry. They do not decide IsInFlight: after a rejection, obsolete items remain until Route
+    // sends the next large append.
     private readonly Queue<(long IndexBefore, EntryId Last)> _unanswered = new(0);
     private IFrameLane? _lane;
     private bool _wasLastLaneRefused;

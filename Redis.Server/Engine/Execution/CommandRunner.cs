@@ -396,7 +396,7 @@ internal sealed class CommandRunner
         if (!isTransaction && request.Command is null)
             return; // Decode has written the error
 
-        // Permissions were checked on arrival. User is set if the ACL users have changed since.
+        // Permissions were checked on arrival. User is set if a change of the ACL users requires a second check.
         if (request.User is { } user && !_rights.Allows(payload, user))
             return;
 

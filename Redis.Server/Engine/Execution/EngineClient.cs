@@ -31,8 +31,8 @@ internal abstract class EngineClient
     public abstract IDenialObserver DenialObserver { get; }
 
     /// <summary>
-    /// Returns a request of the running transaction that was kept out of the Raft log because it may contain a
-    /// password. The log holds a placeholder instead. Returns null if the request at this position was logged normally.
+    /// Returns the original bytes of the request at a position in the running transaction, if it is a node-local
+    /// command; otherwise null. If such a command may contain a password, the Raft log holds only a placeholder for it.
     /// </summary>
     public abstract byte[]? UnloggedRequestAt(int position);
 

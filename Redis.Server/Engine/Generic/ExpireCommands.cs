@@ -12,7 +12,8 @@ namespace Redis.Server.Engine.Generic;
 /// <remarks>
 /// An element that is popped for a blocked client, as in BLPOP, is "reserved" until that client's node confirms that
 /// the client still waits. Otherwise it is put back, which may create its key again. So it must follow changes of the
-/// key's expiry meanwhile. ReservedKeys does that, and its method Of returns null if nothing is reserved.
+/// key's expiry meanwhile. ReservedKeys does that. Its method Of returns null if nothing is reserved, and before
+/// GroupVersion.ReservedKeys.
 /// </remarks>
 internal static class ExpireCommands
 {

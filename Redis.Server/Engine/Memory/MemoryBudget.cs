@@ -34,7 +34,7 @@ namespace Redis.Server.Engine.Memory;
 /// BytesPerWrite      what any write may add beyond its arguments, as when a listpack becomes a table (32 KB)
 /// BytesPerArgument   the table entry that an argument may need
 /// ArgumentCopies     3, because an argument is in memory as input, in the log entry and in the value
-/// MaxChargePerByte   the most that the last two can come to for one byte of a request
+/// MaxChargePerByte   the most that the two above can come to for one byte of a request
 /// BufferCopies       4, for a buffer that doubles and is then copied twice
 /// </code>
 /// </para>

@@ -351,8 +351,8 @@ internal sealed class ScriptEngine : IDisposable
         _machine.MeasureBufferLimit = _measureBufferLimit;
 
         // The machine stops a script by yielding, or by raising errors where it cannot yield. Errors are safe only with
-        // the xpcall of Shortcuts.lua. The prelude's xpcall would run the script's error handler, which cannot be
-        // stopped.
+        // the xpcall of Shortcuts.lua. The prelude's xpcall would run the script's error handler without the count
+        // hook, where it cannot be stopped.
         _machine.StopsByErrors = _hasShortcuts;
         _machine.ChargesActualWork = IsMetered && _context.Version >= GroupVersion.ActualWork;
         _redis.Begin(run);
@@ -520,8 +520,8 @@ internal sealed class ScriptEngine : IDisposable
     }
 
     /// <summary>
-    /// Translates Lua 5.1 source and compiles it. Pushes the chunk on success, nothing on failure. The translator's
-    /// errors call the source "chunk", and Lua gets "name", in which a leading '@' marks a file name.
+    /// Translates Lua 5.1 source and compiles it. Pushes the chunk on success, nothing on failure. The source is named
+    /// by <c>chunk</c> in the translator's errors, and by <c>name</c> in Lua, where a leading '@' marks a file name.
     /// </summary>
     private bool TryLoad(LuaThread lua, string code, string chunk, string name, int environment,
         bool isPortable, out string error)

@@ -47,7 +47,7 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     private const int GarbagePerModifiedSlot = 1024;
 
     // A record is identified by its address, a uint. Its header has the value's encoding (Kind, with details in Tag),
-    // and its size in Units of 8 bytes. A key that has no value yet has the kind None.
+    // and the lengths that give its size in Units of 8 bytes. A key that has no value yet has the kind None.
     private readonly RecordArena _records;
     private readonly OutOfLineValues _outOfLine = new();
 
@@ -82,7 +82,6 @@ internal sealed class KeyTable : HashTable<KeyEntry>
     /// <summary>An estimate of the memory that <see cref="EndEntry"/> would free.</summary>
     public long GarbageBytes => _records.FreedBytes + ((long)_modifiedSlots.Count * GarbagePerModifiedSlot);
 
-    // The index that the next added key will get.
     private int NextIndex => Count;
 
     /// <summary>Returns the key's index, or -1. Indexes change when a key is removed.</summary>

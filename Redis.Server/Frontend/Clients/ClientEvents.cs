@@ -103,7 +103,7 @@ internal sealed class ClientEvents(ServerOptions options, Databases databases, C
     public Task<bool> PauseAsync(TimeSpan duration)
     {
         long until = Platform.TickCount + (long)duration.TotalMilliseconds;
-        clients.DrainsUntil = until; // the node counts as draining until then
+        clients.DrainsUntil = until;
         PauseClients(PauseKind.Write, (long)duration.TotalMilliseconds);
         return PollAsync(() => Platform.TickCount < until, () =>
         {

@@ -205,7 +205,8 @@ internal sealed class LocalClient(ConnectionContext node, ClientConnection conne
     private void AbandonIfStuckBehindScript(OutageEvent what)
     {
         // A request has had no effect if it waits for its read index (Confirming) or has yet to run (Ready), and a
-        // Resolved one has its reply. Any other may still take effect, as may one relayed to another shard group.
+        // Resolved one has its reply. Any other is treated as if it may still take effect, and so is one that was
+        // relayed to another shard group.
         bool isTooLateForBusy = Requests.Head is { WasRelayed: true }
             or { State: not (RequestState.Confirming or RequestState.Ready or RequestState.Resolved) };
         if (!Requests.Lifecycle.SendsReplies || OutageRules.AnyWaits(what, Requests))

@@ -114,7 +114,7 @@ internal sealed class SubscriberReporter(IGroupView group, IProposer proposer, N
 
         int node = group.Self.NodeId;
 
-        // LastOf is the node's last report that the replicated state has accepted; null if its counts were dropped.
+        // LastOf is the node's last accepted report; null if it has none, or its counts were dropped.
         bool isLastReportMissing = _inFlight <= 0 && replicated.LastOf(node) != _lastReport;
         if (isLastReportMissing)
             _mayReportOnlyChanges = false;

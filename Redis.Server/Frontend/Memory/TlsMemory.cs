@@ -54,8 +54,8 @@ internal sealed class TlsMemory(
 
     private readonly int _guaranteedClients = (int)(resident.Container / GuaranteeDivisor / ConnectionBytes);
 
-    // Thresholds of free bytes. The ResidentLimit forces a full collection when less than 12 MB are free, so eviction
-    // aims to keep those 12 MB free, plus space for the garbage collector's young generation.
+    // Thresholds of free bytes. The ResidentLimit may force a full collection when less than 12 MB are free, so
+    // eviction aims to keep those 12 MB free, plus space for the garbage collector's young generation.
     private readonly long _refuseBelow = (8 << 20) + (resident.Container / 64);
     private readonly long _evictBelow = (12 << 20) + Math.Max(8 << 20, resident.Container / 32);
 

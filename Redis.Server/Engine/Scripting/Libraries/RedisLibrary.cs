@@ -112,7 +112,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return Fail(lua, $"the reply to '{command.Name}' is longer than the {_maxLength} bytes that the script may hold", raises);
         }
 
-        machine.Reserve(_reply.Length); // stops the script if the reply does not fit into its memory
+        machine.Reserve(_reply.Length); // a metered machine stops the script if the reply does not fit
         bool isError = _reply.Written[0] == '-';
         if (raises && isError)
             lua.PushPointer(machine.ErrorSentinel);
