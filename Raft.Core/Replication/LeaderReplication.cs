@@ -537,8 +537,8 @@ internal sealed class LeaderReplication(RaftState state, SnapshotSender snapshot
         if (previous <= peer.Match)
         {
             // Either the rejection is stale, or the follower lost entries that it had acknowledged. MatchRound is the
-            // round of that acknowledgement, and only a rejection in a later round proves the loss. If there has been
-            // no later round yet, begin one.
+            // latest round in which it acknowledged Match, and only a rejection in a later round proves the loss. If
+            // there has been no later round yet, begin one.
             if (reply.Round > peer.MatchRound)
                 peer.ResetProgress(next);
             else if (rejectsLatestRequest && Leadership.Round <= peer.MatchRound)

@@ -66,8 +66,8 @@ internal sealed class RaftState
     public Leadership? Leadership { get; private set; }
 
     /// <summary>
-    /// What each voter had acknowledged when this server last led. A voter that later lacks such an entry has lost
-    /// data.
+    /// The last committed entry that each voter acknowledged while this server led. A voter that later lacks such an
+    /// entry has lost data.
     /// </summary>
     public AcknowledgedEntries AcknowledgedEntries { get; } = new();
 
@@ -100,7 +100,7 @@ internal sealed class RaftState
     /// <summary>The newest durable snapshot.</summary>
     public RaftSnapshot? Snapshot { get; set; }
 
-    /// <summary>The snapshot that the host failed to read at the last attempt to send it, if any.</summary>
+    /// <summary>The snapshot of which the host returned no bytes at the last attempt to send it, if any.</summary>
     public SnapshotId? UnreadableSnapshot { get; set; }
 
     /// <summary>The received snapshot that the host is installing. No entries are applied meanwhile.</summary>

@@ -526,7 +526,8 @@ internal sealed class NodeMember
     /// <summary>The admission check for every proposal.</summary>
     private ProposalRefusal CheckAdmission(int length)
     {
-        // The backlog consists of the committed entries that wait in memory for this node's disk.
+        // The backlog consists of the entries that wait in memory for this node's disk; on a leader, only the committed
+        // ones.
         if (IsBootstrapping || Replica.Steps.Backlog.IsFull)
             return ProposalRefusal.Deferred;
 

@@ -206,8 +206,9 @@ internal sealed class DeterminismCheck<TResult>
 
     /// <summary>
     /// The digest for comparing a state that was restored from another build with the replay. It equals DigestOf, with
-    /// two exceptions for typed states. With JSON, coversAllFields asks for the private fields too. With a custom
-    /// serializer, the commands of timers are left out, because restored ones keep the earlier build's encoding.
+    /// two exceptions for typed states. With JSON, coversAllFields digests the state without its timers, and with its
+    /// private fields if the program was compiled for 0.6.0 or later. With a custom serializer, the commands of timers
+    /// are left out, because restored ones keep the earlier build's encoding.
     /// </summary>
     private static UInt128? DeployDigestOf(IStateMachine<TResult> machine, bool coversAllFields = false) =>
         (machine as INodeBound<TResult>)?.CaptureDeployDigest(coversAllFields) is { } write

@@ -223,7 +223,10 @@ internal sealed class StateCodec<TState>(
         return digest => JsonDigest.Write(bytes, digest);
     }
 
-    /// <summary>The JSON of the public members, for the test cluster's digest; null if it cannot be written.</summary>
+    /// <summary>
+    /// The JSON for the test cluster's digest; null if it cannot be written. It has only the public members, because
+    /// private caches differ between nodes.
+    /// </summary>
     public byte[]? TryWritePublic(TState state)
     {
         try

@@ -48,8 +48,8 @@ internal sealed class LogSyncer : IDisposable
     private LogPosition _synced;
     private ulong _durable; // a packed LogPosition
 
-    // A record is either a change (an entry, a truncation, a compaction or a reset) or a mark, which has no data and
-    // tells recovery how far the log was synced.
+    // Apart from a segment's Start record, a record is either a change (an entry, a truncation, a compaction or a
+    // reset) or a mark, which has no data and tells recovery how far the log was synced.
     private LogPosition _endOfChanges;
     private bool _isMarked; // whether a mark follows the last change
 

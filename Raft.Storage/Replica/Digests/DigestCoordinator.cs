@@ -186,7 +186,7 @@ internal sealed class DigestCoordinator(
     /// The verdict's majority counts only "confirmed" voters, which excludes new ones whose state has never been
     /// verified (<c>StateConfirmation</c>). So one old voter can overrule two new ones, although it is no Raft quorum
     /// and may lack committed entries. If the two new ones reloaded together, there might be nobody to elect, because a
-    /// reloading member cannot lead. Hence these cases:
+    /// reloading member cannot lead. Hence these cases, if the verdict has a majority:
     /// <code>
     /// a Raft quorum agrees                all members that differ reload at once
     /// fewer agree, including the leader   one member reloads, unless a voter is still reloading

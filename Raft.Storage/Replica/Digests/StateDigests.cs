@@ -241,8 +241,7 @@ public sealed class StateDigests
         StateComparison comparison = verdict.Comparison;
         RecordComparison(comparison);
 
-        // There is a difference, and this member is not listed among those that agree. CompareOwn sets the flag
-        // again if this member's digest turns out to match.
+        // The flag is only cleared here. CompareOwn alone sets it, once this member's own digest has matched.
         if (comparison.Differing.Count > 0 && !comparison.Agreeing.Contains(server.NodeId))
             AgreesWithMajority = false;
 

@@ -42,7 +42,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly FrameDispatcher<TWaiter> _dispatcher; // handles the frames from other members
     private readonly IPeerLinks _links;
     private readonly StatusExchange _status; // the clock, disk and snapshot status attached to Raft's messages
-    private readonly PayloadPacker _packer; // copies received payloads into reference-counted blocks
+    private readonly PayloadPacker _packer; // copies received payloads into pooled blocks, or arrays of their own
     private readonly ProposalHeader _header;
     private readonly RaftTracing _tracing;
     private readonly ILogger _logger;

@@ -316,8 +316,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         bool isInDatabase = _durable?.Holds(entry.Id) == true;
         if (entry.Type == EntryType.Application && TokenEntry.VersionOf(entry.Payload.Span) is { } version)
         {
-            // This entry is the library's, not a command. It raises the application version, unless the database
-            // already has that version.
+            // This entry is the library's, not a command. Raise ignores it unless it exceeds the active application
+            // version, so it is harmless if the database already holds the entry.
             Version.Raise(version, entry.Id);
             SetApplied(entry.Id, entry.Time);
         }

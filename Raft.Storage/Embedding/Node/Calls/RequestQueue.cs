@@ -129,8 +129,9 @@ internal sealed class RequestQueue : IThreadPoolWorkItem, IDisposable
             request.HasToken = token is { } given && given != TokenEntry.NoToken;
             task = request.Task;
 
-            // Reset sets the verdict back to Pending, and must come last. The apply loop may still refer to a pooled
-            // request from its previous call. If that loop stops now, it must not answer a half-initialized request.
+            // Reset sets the verdict back to Pending, so it must follow the setup. The apply loop may still refer to a
+            // pooled request from its previous call. When that loop stops, it answers all that it refers to, and must
+            // not find a half-initialized request pending.
             request.Reset();
             submitsNow = Add(request, cancellation);
         }

@@ -128,7 +128,6 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
             _notified.ForgetRemoved(server.Configuration);
         }
 
-        // While an upgrade is outstanding, every node tracks the members' versions, and the leader attempts it.
         if (_required < offered)
         {
             foreach (Member member in server.Configuration.Members)

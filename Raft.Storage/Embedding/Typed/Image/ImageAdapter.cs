@@ -200,7 +200,8 @@ internal sealed class ImageAdapter(
         place is Slot slot && slot.DiffersFromInitializer(shape) && IsKindOfFormerInitializer(slot, shape);
 
     // Whether the stored kind of collection came from the old build's initializer. IsOwnKind is true if the program
-    // assigned that kind on purpose, and null if the image does not say; in both cases, the kind is kept.
+    // assigned that kind on purpose, and null if the image does not say; in both cases, the kind is kept. Keys that
+    // cannot be sorted without a comparer give false instead of null.
     private bool IsKindOfFormerInitializer(Slot slot, Shape shape) =>
         ImageNotes.IsOwnKind(_notes, slot, shape) == false;
 
@@ -350,7 +351,8 @@ internal sealed class ImageAdapter(
     {
         foreach (JsonProperty field in FieldsOf(value))
         {
-            // TryFind gives the index -1, and so no slot, for a field that this build has but no longer stores.
+            // TryFind gives the index -1, and so no slot, for a field that this build ignores or takes for a hash
+            // cache.
             Slot? slot = shape.TryFind(field.Name, out int index) ? shape.Slots.ElementAtOrDefault(index)
                 : FindRespelledSlot(value, shape, field.Name);
 

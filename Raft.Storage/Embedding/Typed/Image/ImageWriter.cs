@@ -203,7 +203,7 @@ internal sealed class ImageWriter(ImageFormat format)
     {
         _json.WriteStringValue(_notes.AddEnum(shape.EnumText!(value), value));
 
-        // Also note the enum's other names for the same number.
+        // If several names share this number, note all of them, because any one may be the alias.
         foreach (EnumMember alias in shape.Aliases)
         {
             if (alias.Value.Equals(value))

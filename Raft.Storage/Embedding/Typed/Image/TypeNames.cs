@@ -17,7 +17,8 @@ namespace Raft.Storage.Typed;
 /// A name is the type's discriminator in a [JsonDerivedType], or else its full name, such as "Shop.Item[]" or
 /// "Shop.Box`1[Shop.Item]". Resolve needs an exact match. FindChanged also accepts a class that has moved to another
 /// namespace, or whose type arguments have changed. "The program" is the application, and "the framework" is .NET. A
-/// type is "reached" if the root type leads to it through fields, bases, type arguments or [JsonDerivedType].
+/// type is "reached" if the root type leads to it through fields, bases, type arguments or [JsonDerivedType]. The state
+/// machine's class and its bases count as reached too.
 /// </remarks>
 [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A name is written only if it can be resolved.")]
 [UnconditionalSuppressMessage("Trimming", "IL2057", Justification = "A name is written only if it can be resolved.")]
@@ -173,7 +174,8 @@ internal sealed class TypeNames
         Assembly[] assemblies = [.. NamedTypesIn(declared).Concat(derived.Select(one => one.DerivedType))
             .Select(type => type.Assembly).Union(Assemblies).Union(FrameworkTypes.Assemblies)];
 
-        // Type.GetType parses the brackets, and asks FindIn for each class. The null resolver loads no assembly.
+        // Type.GetType parses the brackets, and asks FindIn for each class. The assembly resolver returns null, so no
+        // assembly is loaded.
         return Type.GetType(
             name, assemblyResolver: _ => null, typeResolver: (_, fullName, _) => FindIn(assemblies, fullName));
     }

@@ -21,7 +21,7 @@ namespace Raft.Storage.Typed;
 /// Restored          this class: a get-only property, a private setter or a public field
 /// Added             this class: a private field, which it adds to the JSON as "#name"
 /// View              this class, through a getter, unless the JSON has the field behind that getter
-/// Index, Unstored   nobody; an Index is a private lookup table for objects that public members also hold
+/// Index, Unstored   nobody; an Index is a private field that may share mutable objects with public members
 /// </code>
 /// While an object is read, the values for this class wait in "slots". Complete assigns them last, and only if they
 /// differ. So a lookup table that the type's constructor or callback has rebuilt is not replaced by one that refers to

@@ -83,7 +83,6 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         (!member.Type.IsValueType || member.Type.Is(typeof(Nullable<>)))
         && !IsPrivateNamed(member, "buil", "cache", "index", "computed", "version");
 
-    // A private member that is not added to the JSON, other than a scalar or a plain object.
     private static bool MayBeOmittedCache(MemberShape member) => member.IsPrivate
         && member.Type != typeof(object) && member.Kind != MemberKind.Added && !member.Type.IsScalar();
 
@@ -245,7 +244,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             if (property.Get is null && field is not null && !field.IsInfrastructure())
                 ignored.Add(field);
 
-            // The property claims its field, unless it is computed: for "Items => _items", _items is stored itself.
+            // The property claims its field, unless it is computed: for "Items => _items", _items stays unclaimed.
             if (member?.IsComputed != true)
                 unclaimed.RemoveAll(other => other == field || other.SourceName() == declaration?.Name);
 
