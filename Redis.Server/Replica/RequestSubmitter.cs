@@ -288,7 +288,8 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
     }
 
     // MayPropose is false once this node has given up on the client, whose writes must not take effect late. IsOverdue
-    // means that the backlog of uncommitted writes has not shrunk for raft.proxy-response-timeout.
+    // means that the backlog of uncommitted writes is too large, and has failed to shrink for
+    // raft.proxy-response-timeout.
     private Refusal? RefusalOfAnyWrite(RequestQueue queue)
     {
         if (!queue.Lifecycle.MayPropose)

@@ -378,8 +378,9 @@ internal sealed class ClientConnection
 
     /// <summary>
     /// Whether this node has given up on the client in an outage (MayPropose is false), but requests have yet to end.
-    /// Raft must first drop a Proposed one, or it could resend it after the connection has ended. A Resolved one has a
-    /// reply that is still to be written. Neither is awaited behind a Deferred request, such as WAIT.
+    /// Raft must first drop a Proposed one, or it could resend it after the connection has ended. A Resolved one still
+    /// gets its reply, because the connection ends only at the request that has expired. Neither is awaited behind a
+    /// Deferred request, such as WAIT.
     /// </summary>
     private bool AwaitsProposalsInOutage() => !Lifecycle.MayPropose
         && Requests.Head?.State != RequestState.Deferred

@@ -127,8 +127,8 @@ internal abstract class ClientSettings(IRequester client) : EngineClient, IClien
         if (OriginalCommands?.ElementAtOrDefault(position) is not ({ } command, var frame))
             return null;
 
-        // If a local command may contain a password, as AUTH does, the log has a placeholder for it. Other local
-        // commands are logged unchanged, so they need not be told apart.
+        // Only this node runs a local command, such as AUTH, so only its passwords can be redacted in the log. If it
+        // has none, returning the original does no harm.
         return command.Has(CommandFlags.Local) ? frame : null;
     }
 

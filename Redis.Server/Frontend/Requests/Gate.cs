@@ -360,7 +360,7 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         bool needsCurrentState = NeedsCurrentState(command, args, needsAuth, isDenied);
 
         // A barrier is due unless an earlier one covers this request, or none can complete now, as without a leader. If
-        // CLIENT TRACKING redirects to this client, its PING also fetches invalidations from the other nodes. That PING
+        // CLIENT TRACKING redirects to this client, its PING may also fetch invalidations from other nodes. That PING
         // waits even if this node knows no leader, because those nodes may know one.
         bool fetchesInvalidations =
             command is LocalCommand { Role: LocalRole.Ping } && client.FetchInvalidationsAsync is not null;
@@ -510,8 +510,8 @@ internal sealed class Gate(PipelineContext node, ClientConnection client, Reques
         client.Transaction.IsOpen ? !node.Submitter.ElectionPause.IsCatchingUp : node.Group.IsUpToDateLeader;
 
     /// <summary>
-    /// Whether an error would do harm. For example, the client of a subscription or a blocking command may exit at an
-    /// error, and that of a lock may ignore it.
+    /// Whether an error would do harm. For example, a client may exit at the error of a blocking command or a lock, and
+    /// ignore that of a subscription.
     /// </summary>
     private bool GetsNoErrorInOutage(Command command, CommandArgs args) =>
         client.Transaction.IsOpen || command is LocalCommand { Subscription: not null }

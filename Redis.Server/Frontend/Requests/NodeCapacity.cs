@@ -122,7 +122,6 @@ internal sealed class NodeCapacity(ServerOptions options, CommandContext context
         if (context.Version < GroupVersion.MemoryBudget)
             return true; // no later check would take its place
 
-        // Visit the requests that are parsed ("staged") but not answered yet.
         for (long number = client.LastStaged; number > client.LastAnswered; number--)
         {
             if (client[number].Kind == RequestKind.Write)

@@ -115,8 +115,8 @@ internal static class OutageRules
         bool isLastToRun = request.MayBlock || !queue.Lifecycle.MayPropose;
 
         // A refused request cannot wait for the Expiry event, so in these cases the event is applied now. WasRelayed
-        // means that another shard group has refused it. Unless an earlier event has decided, GiveUp sets Action to
-        // Error for a Plain request, and to Close for any other.
+        // means that it was refused by another shard group, or by the link to that group. Unless an earlier event has
+        // decided, GiveUp sets Action to Error for a Plain request, and to Close for any other.
         bool countsAsExpired = isLastToRun || request.WasRelayed || NodeGivesUp(group, isFollowerProxy);
         if (countsAsExpired)
             request.GiveUp(OutageEvent.Expiry);

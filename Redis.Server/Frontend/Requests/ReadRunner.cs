@@ -203,7 +203,8 @@ internal sealed class ReadRunner(ServerApplyLoop loop, CommandRunner runner, Com
         byte[] userHeader = read.Payload.Span[..^request.Length].ToArray();
         read.MarkProposed();
 
-        // The policy says what the client gets if the node cannot commit. The FCALL now counts as a script that writes.
+        // The policy says what the client gets if the node cannot commit. The FCALL now counts as a script that writes,
+        // unless it has no Command, as when another node has relayed it.
         read.Classify(read.Command is null ? OutagePolicy.Plain : OutagePolicy.Script);
 
         // The function may run a pop such as LPOP. Other nodes may then keep the reply, in case this node gets a

@@ -112,8 +112,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         if (command.NeedsCallerRights)
             frame = AccessCheck.WithCallerRights(client, node.Group.Version, frame);
 
-        // A retry must get its stored reply even above maxmemory. So a request with a token is not refused here, but
-        // carries this node's out-of-memory flag to where it is applied.
+        // A retry must get its stored reply even above maxmemory. So where other writes are refused before they enter
+        // the log, one with a token is marked as out of memory, and judged when it is applied.
         if (token.IsInFrame)
             frame = OnceRules.WithLimits(node.Capacity, command, frame);
 

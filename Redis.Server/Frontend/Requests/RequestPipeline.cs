@@ -482,7 +482,7 @@ internal sealed class RequestPipeline
     private void SetUserHeader()
     {
         ClientSession session = _client.Session;
-        if (session.PeerUser is not null) // another node has logged in on this connection
+        if (session.PeerUser is not null) // logged in with the nodes' credentials
         {
             _requests.UserHeader = null;
             return;

@@ -14,9 +14,10 @@ namespace Redis.Server.Frontend.Requests;
 /// the keyspace or writes replies.
 /// </summary>
 /// <remarks>
-/// A work item's Queue holds the unanswered requests of its client, and is null unless that client is connected to this
-/// node. Its Number identifies a request in that queue. An entry may hold several pipelined requests, and a request's
-/// "ordinal" is its position among them. In three cases, a committed request is not applied here in full:
+/// A work item's Queue holds the unanswered requests of its client, and is null unless that client is connected or
+/// relayed to this node. Its Number identifies a request in that queue. An entry may hold several pipelined requests,
+/// and a request's "ordinal" is its position among them. In three cases, a committed request is not applied here in
+/// full:
 /// <para>
 /// An operator may "skip" a request that crashes or hangs the nodes. Its client then gets an error.
 /// </para>

@@ -289,7 +289,7 @@ internal sealed class ArchiveTerm : IDisposable
     private void Inspect()
     {
         _inspection = (Platform.Timestamp, Backups.LastAt);
-        long scheduledAt = Backups.ScheduledAt; // when the last completed scheduled backup began; 0 if none
+        long scheduledAt = Backups.ScheduledAt; // start of the last scheduled backup that this node saw complete, or 0
         (long Index, long Time) replayEnd;
         try
         {
@@ -334,7 +334,6 @@ internal sealed class ArchiveTerm : IDisposable
             return true;
         }
 
-        // Skipping needs an intact backup or base that ends after the last archived entry.
         if (_inventory.NewestStart() is not { } start || start.Index <= Position.Index || !start.Verify())
             return false;
 

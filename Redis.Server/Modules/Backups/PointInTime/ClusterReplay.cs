@@ -11,9 +11,9 @@ namespace Redis.Server.Modules.Backups;
 /// <para>File names show only when each group wrote, so ListGroups describes each group as a cluster of its own
 /// (ClusterFacts). Only a replay shows its fellow groups, its origins and whether it has keys. FindClusters adds these
 /// facts, Choose picks one group of one cluster, and ReplayMembers replays that cluster's other groups.</para>
-/// <para>A target is a time, a log index (IsIndex), or the end of all files (IsLatest). Each of history.Ranges is a
-/// file of one group's entries, which begins at the index First and spans the times From to To. The Ranges of a group
-/// are its hash slots instead, and its Topology lists its cluster's groups, or is null if it was alone.</para>
+/// <para>A target is a time, a log index (IsIndex), or the end of all files (IsLatest). Each of history.Ranges is an
+/// archived segment or a node's log, which begins at the index First and spans the times From to To. The Ranges of a
+/// group are its hash slots instead, and its Topology lists its cluster's groups, or is null if it was alone.</para>
 /// </remarks>
 /// <param name="history">The snapshots and entries.</param>
 /// <param name="target">The moment to restore.</param>
@@ -58,7 +58,7 @@ internal sealed class ClusterReplay(
             List<ReplayedGroup> members = ReplayMembers(chosen);
 
             // The groups stop at slightly different moments, which could lose a key that was migrating between them.
-            // Reconcile then finds earlier states that fit together, or throws.
+            // Reconcile then throws, unless the target is the latest state and it finds states that fit together.
             return new MigrationCut(history, replay, output).Reconcile(members, target);
         }
         catch (IOException exception) when (all.Count > groups.Count)
@@ -119,7 +119,7 @@ internal sealed class ClusterReplay(
         }
     }
 
-    /// <summary>Whether a group has entries up to the target, or retention may have deleted ("pruned") them.</summary>
+    /// <summary>Whether a group has entries up to the target, or is a destination that may have pruned them.</summary>
     private bool MayHaveExisted(ClusterFacts group, List<ClusterFacts> all, HashSet<string> destinations)
     {
         if (target.IsLatest)
@@ -177,7 +177,6 @@ internal sealed class ClusterReplay(
             }
             else if (!withSlots.Exists(known => known.Groups.Contains(group.Id)))
             {
-                // No cluster with slots has listed this group so far.
                 (ClusterFacts examined, bool hasSlots) = Examine(group, groups);
                 if (hasSlots)
                     withSlots.Add(examined);

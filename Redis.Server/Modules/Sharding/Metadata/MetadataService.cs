@@ -287,7 +287,7 @@ internal sealed class MetadataService : IDisposable
 
         bool AllowsTakeOver(GroupMessenger peer)
         {
-            // The position is unknown if the group has not answered, has refused a digest, or runs release 0.2.0.
+            // The position is unknown if the group has not answered, knows no other group yet, or runs release 0.2.0.
             if (peer.Digest is not { Position: { } theirs } digest)
                 return peer.IsExempt;
 

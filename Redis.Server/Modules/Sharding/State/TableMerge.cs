@@ -63,7 +63,6 @@ internal static class TableMerge
         // A restored group has a new id, called its successor. First make both tables use the latest ids.
         foreach ((string id, string successor) in received.Successors)
         {
-            // Skip the pair if this group already knows a successor of either id.
             if (!known.Successors.ContainsKey(id) && !known.Successors.ContainsKey(successor))
                 known = AssignSuccessorId(known, id, successor, resetsNodes);
         }
