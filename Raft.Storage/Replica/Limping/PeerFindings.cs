@@ -5,19 +5,26 @@ namespace Raft.Storage.Limping;
 /// It has no side effects.
 /// </summary>
 /// <remarks>
-/// If all links lose packets, the busiest member is late most often, although it is no worse than the others. Such a
-/// shared loss shows as latency spikes on the links to the other voters. Two checks keep it from being blamed on the
-/// peer. IsWorseThan rules out a heavy loss, both for OftenLate and for Slow. IsLightLossRuledOut is stricter, and is
-/// added only for Slow. The more spikes the other links have, the more evidence is needed against the peer.
+/// A lost packet delays all that follows it on a TCP connection. So if all links lose packets, the member that sends
+/// the most is late most often, although it is no worse than the others. Such a shared loss shows as latency spikes on
+/// the links to the other voters. The more spikes those have, the more evidence is needed against the peer:
+/// <code>
+/// other voter's spikes   loss       further evidence needed                          checked in
+/// none                   none       none
+/// one                    light      for Slow: late 2/3 of the time, or starved       IsLightLossRuledOut
+/// several (from two)     heavy      for OftenLate and Slow: late 95 % of the time    IsWorseThan
+/// many (from five)       very bad   (this voter is not used for comparison)          IsWorseThan
+/// </code>
 /// </remarks>
 internal static class PeerFindings
 {
     public static Finding Of(EchoPeer peer, EchoPeers peers)
     {
+        // This comes first, because a very slow peer still sends data, but may answer no echo for seconds.
         if (IsSlow(peer, peers))
             return Finding.Slow;
 
-        // A silent peer may simply be down, so its earlier late answers must not raise a warning.
+        // Any other silent peer may simply be down, so its earlier late answers must not raise a warning.
         if (peer.HasStoppedAnswering)
             return Finding.Unanswered;
 

@@ -45,7 +45,7 @@ internal sealed class SelfMonitor(
         {
             Report.Findings[peer.Id] = peer.Finding;
 
-            // Every peer's tracker must advance, so the loop goes on after it has found one that is catching up.
+            // Sending a lagging peer its missing data may delay this member's own answers (see MayBeDelayedByCatchUp).
             if (peer.CatchUp.Update(server.Cursors.Committed, peer.Report.Committed, peer.IsUp(now), now))
                 _isAnyPeerCatchingUp = true;
         }
@@ -59,6 +59,7 @@ internal sealed class SelfMonitor(
         RaftServer server, TimeSpan timeToEndLeaderWork, bool isUnready, bool mayReplaceLeader, EchoFlags extraFlags,
         TimeSpan now)
     {
+        // This time is zero unless leader-only work is running.
         if (timeToEndLeaderWork > TimeSpan.Zero)
             _workSeenAt = now;
 
@@ -72,11 +73,11 @@ internal sealed class SelfMonitor(
         // member with recent work vetoes the replacement, unless it sees that its network is the cause.
         bool seesNetworkDelay = SeesNetworkDelay(now);
         bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
-        bool mayBeSlowedByWork = hasWorkedRecently && !seesNetworkDelay;
+        bool vetoesReplacement = hasWorkedRecently && !seesNetworkDelay;
 
         // The caller's flags ask the peers to measure too. The others describe this member.
         Report.Flags = extraFlags;
-        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !mayBeSlowedByWork);
+        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !vetoesReplacement);
         Report.Set(EchoFlags.IsUnready, isUnready);
         Report.Set(EchoFlags.CanLead, CanLead(server));
         Report.Set(EchoFlags.IsStarved, processor.IsStarved);
@@ -102,7 +103,8 @@ internal sealed class SelfMonitor(
         if (wasUnready)
             awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
 
-        // The log counts as one more queue, beside those of the reads and of the forwarded proposals.
+        // Requests wait in three queues: reads, forwarded proposals, and the log. These calls combine the positions in
+        // the first two with the given position in the log.
         QueuePositions completed = queues.Completed(index: replica.Loop.AppliedIndex);
         QueuePositions newest = queues.Newest(index: awaitedIndex);
         waits.Sample(completed, newest, now);
@@ -130,6 +132,7 @@ internal sealed class SelfMonitor(
                 delayedVoters++;
         }
 
+        // With three voters, both peers must be delayed. A delay to only one of them may be that peer's fault.
         return delayedVoters >= peers.MajoritySize;
     }
 
