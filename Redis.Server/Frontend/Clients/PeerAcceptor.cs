@@ -19,10 +19,16 @@ internal sealed record InboundPeer(
     int NodeId, string Address, PeerPurpose Purpose, AclUser User, int Version, ClientLogin? UnverifiedLogin);
 
 /// <summary>
-/// Accepts a connection from another node. Nodes connect to the client port and send RAFT.PEER. This class validates
-/// that command, and then receives the peer's frames: Raft messages, or with PROXY, client requests that the peer
-/// relays.
+/// Logs in and accepts a connection from another node. Nodes connect to the client port, and send AUTH if they have a
+/// password, followed by RAFT.PEER. The connection calls TryAnswerLogin for its first request, TryAccept for RAFT.PEER,
+/// and then RunAsync, which receives the peer's frames: Raft messages, or with PROXY, relayed client requests.
 /// </summary>
+/// <remarks>
+/// A peer normally sends this node's "own password", the one with which this node logs in at others (PeerCredentials).
+/// While the password is being changed, it may send another, which is checked against the ACL users. If these are
+/// replicated and this node lags, it may accept a password that the cluster has already revoked. It cannot catch up
+/// first, because that may need this very link. RunAsync therefore checks such a login again later (VerifyLoginAsync).
+/// </remarks>
 internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IReadBarrier readBarrier,
     INodeControl control, ServerApplyLoop applyLoop, NodeStatus nodeStatus, ClusterMembership membership,
     UserDirectory users, Authenticator logins, CommandMeter meter, ModuleHooks hooks, ILogger logger)
@@ -64,9 +70,8 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (!userName.SequenceEqual(ByteText.Encode(options.Raft.ClusterUser)))
             return false;
 
-        // While a password is being changed, a peer may send a different password than the one that this node uses for
-        // its own links. That is accepted here only if RAFT.PEER follows, after which the connection cannot act as a
-        // client. A client therefore cannot use this path to log in at a lagging node with a revoked password.
+        // Any password but this node's own may have been revoked. It is therefore tried here only if RAFT.PEER follows,
+        // after which the connection cannot act as a client. Otherwise the AUTH takes the path of a client's login.
         bool isOwnPassword = options.PeerCredentials is { } own
             && AclPassword.AreEqual(password, ByteText.Encode(own.Password));
         if (!isOwnPassword && !IsPermittedHandshake(client, userName, following))
@@ -99,6 +104,9 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         string clusterId = Encoding.Latin1.GetString(args[ClusterIdPosition]);
         string address = Encoding.Latin1.GetString(args[AddressPosition]);
         PeerPurpose purpose = PurposeOf(args);
+
+        // The peer must support the version that this group uses. RequiredOf takes the sender's id to recognize a PROXY
+        // connection from another shard group, for which an older version can be enough.
         int requiredVersion = PeerHandshake.RequiredOf((int)from, purpose, group.Version);
         refusal = PeerHandshake.VersionRefusal(version, requiredVersion)
             ?? FindRefusal(args, client, clusterId, (int)from, to) ?? ""; // empty if the peer is accepted
@@ -108,7 +116,9 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (refusal.Length > 0)
             return false;
 
-        // PeerUser is set if the peer has logged in with the credentials of raft.cluster-user.
+        // RunAsync watches this user for lost permissions. PeerUser is set if the login matched raft.cluster-user and
+        // raft.cluster-password; it has fixed rights, which ACL changes do not affect. Otherwise the peer depends on
+        // User, the ACL user as which it is logged in.
         AclUser user = client.Session.PeerUser ?? client.Session.User;
         handshake = new InboundPeer(
             (int)from, address, purpose, user, PeerHandshake.Negotiate(version), UnverifiedLoginOf(client));
@@ -183,7 +193,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
 
     /// <summary>
     /// The login that VerifyLoginAsync must check again; null if users are not replicated, or if the peer gave no
-    /// password or the one that this node uses for its own links.
+    /// password or this node's own. A session's Login holds its User and the hash of the password that it sent.
     /// </summary>
     private ClientLogin? UnverifiedLoginOf(ClientConnection client)
     {
@@ -249,6 +259,7 @@ internal sealed class PeerAcceptor(ServerOptions options, IGroupView group, IRea
         if (clusterId != group.Self.ClusterId)
             return $"this node belongs to cluster {group.Self.ClusterId}, not to {clusterId}";
 
+        // The peer recognizes its removal by this prefix. "ERR " is cut off because the caller adds it to each refusal.
         if (group.WasRemoved(from))
             return $"{PeerHandshake.RemovedErrorPrefix["ERR ".Length..]}: it goes on without node {from}";
 

@@ -13,8 +13,14 @@ namespace Redis.Server.Frontend.Eviction;
 /// writes then wait (<see cref="DeferredWrites"/>). Apply thread only, unless stated otherwise.
 /// </summary>
 /// <remarks>
-/// A round begins when a write or a tick finds too much data. OnDue schedules Propose, which appends the entry. When
-/// its outcome is known, OnResolved begins the next round if there is still too much.
+/// In one round, OnDue schedules Propose, which appends the entry. When its outcome is known, OnResolved begins the
+/// next round if there is still too much data. Four other triggers lead to OnDue:
+/// <code>
+/// EvictionDue      an entry has left the data above maxmemory
+/// EntriesApplied   a batch of entries has ended; this also checks Target, which can be below maxmemory
+/// TargetLowered    a waiting write needs the data to shrink further
+/// OnTick           retries an attempt that proposed nothing, and covers times without writes
+/// </code>
 /// </remarks>
 internal sealed class Evictor
 {
@@ -53,12 +59,17 @@ internal sealed class Evictor
         _sampler = new VictimSampler(context.Databases, (keyspace, key) =>
             context.State.Slots?.IsSettled(key) != false && !context.State.Changes.IsPinned(keyspace, key));
         applyLoop.Observers.EvictionDue = OnDue;
+
+        // TargetLowered is called under the consensus lock, where Post is forbidden because it may run the apply loop
+        // on the calling thread. Add just queues the work, which runs when the loop is next signalled.
         capacity.Deferred.TargetLowered = () => applyLoop.Add(Work.Run(ScheduleIfDue));
         applyLoop.EntriesApplied += ScheduleIfDue;
     }
 
     /// <summary>
-    /// The group's maxmemory if this node leads and the policy evicts keys; otherwise null. Thread-safe.
+    /// The limit that this node itself enforces by evicting: the group's maxmemory if it leads and keys can be evicted
+    /// for writes, and otherwise null. TlsMemory uses it to decide how much data may be evicted to make space for TLS
+    /// connections. Thread-safe.
     /// </summary>
     public long? OwnLimit =>
         _group.State.Role == RaftRole.Leader && _context.Budget.EvictsForWrites ? _context.Budget.MaxMemory : null;
@@ -67,7 +78,8 @@ internal sealed class Evictor
     private long TlsDataLimit => _tlsMemory?.DataLimit ?? MemoryBudget.Unlimited;
 
     // A size below maxmemory to which the data must shrink. A large waiting write, the leader's full heap or its TLS
-    // connections can require that. It is Unlimited if maxmemory itself is the goal.
+    // connections can require that. Unlimited (long.MaxValue) means that there is no such lower size. maxmemory still
+    // applies then, because the budget's IsEvictionDue and MeasureBytesToEvict check it themselves.
     private long Target
     {
         get
@@ -120,7 +132,8 @@ internal sealed class Evictor
             victims = _sampler.Choose(bytes, _context.Options.Eviction, _options.Order, _options.Samples);
         }
 
-        // If the eviction is proposed, this class stays busy until OnResolved.
+        // The call of Append proposes the eviction. If it is accepted, this class stays busy until OnResolved. If it is
+        // refused, or there are no victims, the round ends here, and a tick retries if there is still too much data.
         _isBusy = victims.Count > 0
             && _proposer.Append(EvictionPayload.Build(victims, target), OnResolved) == ProposeResult.Accepted;
         _waitsForTick = !_isBusy && IsDue;

@@ -10,8 +10,9 @@ using System.Text.Json.Serialization.Metadata;
 namespace Raft.Storage.Typed;
 
 /// <summary>
-/// Names the runtime type of a value that is not of its declared type. A name is looked up only in the assemblies that
-/// the program's declarations reach, and never loads one. Thread-safe.
+/// Converts between types and their names in stored data. A value needs such a name if it is not of its declared type,
+/// like a Dog in a field of type Animal. A name is looked up in the assemblies that the program's declarations reach,
+/// and never loads one. Thread-safe.
 /// </summary>
 /// <remarks>
 /// A name is the type's discriminator in a [JsonDerivedType], or else its full name, such as "Shop.Item[]" or
@@ -31,8 +32,9 @@ internal sealed class TypeNames
 
     private const string CollectionExpressionPrefix = "<>z__";
 
-    // The compiler emits classes for collection expressions only while a program has some, so a later build may not.
-    // These samples make it emit all three here: for one element, for several, and for an unknown number.
+    // After "IEnumerable<int> items = [1, 2]", the value is of a compiler-generated class, so stored data can name that
+    // class. A later build of the program lacks it if it has no such expression left. These samples make the compiler
+    // emit all three classes in this library, as a fallback: for one element, for several, and for an unknown number.
     private static readonly Type[] CollectionExpressions = Array.ConvertAll<IEnumerable<int>, Type>(
         [[1], [1, 2], [.. Enumerable.Range(0, 1).Where(int.IsPositive)]], items => items.GetType().Definition());
 
@@ -90,6 +92,10 @@ internal sealed class TypeNames
                 : $"add [JsonDerivedType(typeof(NewName), \"{key.Name}\")] to {key.Declared.DisplayName()}.")), this);
 
     /// <summary>Finds the type for a name that another build wrote; null if none fits the declared type.</summary>
+    /// <remarks>
+    /// The caller passes false for mayHaveMoved if the data records that the writing build had a second class with the
+    /// same short name. If it had both Shop.Item and Stock.Item, a missing Shop.Item must not be read as Stock.Item.
+    /// </remarks>
     public Type? FindChanged(string name, Type declared, bool mayHaveMoved) =>
         _changedTypes.GetOrAdd((name, declared, mayHaveMoved), _ =>
         {
@@ -112,8 +118,14 @@ internal sealed class TypeNames
     private static bool HaveSameArity(Type definition, Type declared) =>
         definition.GetGenericArguments().Length == declared.GenericTypeArguments.Length;
 
-    /// <summary>The type of the elements in the name of a sequence, if it fits their declared type.</summary>
-    /// <remarks>Only the names of arrays and generic classes, which end in a bracket, contain that type.</remarks>
+    /// <summary>
+    /// Finds the element type in the stored name of a sequence, such as Dog in "Zoo.Dog[]" or "Zoo.Pack`1[Zoo.Dog]".
+    /// Here, "declared" is the declared type of the elements.
+    /// </summary>
+    /// <remarks>
+    /// Returns null if the name does not end in a bracket, and so contains no element type; if the declared type is
+    /// sealed, so that no class derives from it; or if the element type is unknown or does not fit.
+    /// </remarks>
     public Type? FindElement(string? name, Type declared) => name is not [.., _, ']'] || declared.IsSealed ? null
         : FindChanged(ElementNameIn(name), declared, mayHaveMoved: true);
 
@@ -130,7 +142,14 @@ internal sealed class TypeNames
     private static IEnumerable<Type> NamedTypesIn(Type type) => type.HasElementType
         ? NamedTypesIn(type.GetElementType()!) : type.GenericTypeArguments.SelectMany(NamedTypesIn).Prepend(type);
 
-    /// <summary>Replaces each unknown class in a name with the only one of that name in any namespace.</summary>
+    /// <summary>
+    /// Rewrites a stored name for classes that have moved. If Item has moved from the namespace Shop to Stock,
+    /// "Shop.Box`1[Shop.Item]" becomes "Shop.Box`1[Stock.Item]".
+    /// </summary>
+    /// <remarks>
+    /// The name is split at brackets and commas, here into "Shop.Box`1", "Shop.Item" and an empty last part. A part
+    /// that this build lacks is replaced if exactly one candidate remains among the classes with its short name.
+    /// </remarks>
     private string WithCurrentNamespaces(string name, Type declared)
     {
         StringBuilder moved = new();
@@ -141,11 +160,12 @@ internal sealed class TypeNames
             Type[] candidates = part.Length == 0 || Find(part, declared) is not null ? []
                 : [.. NamesakesOf(part).Where(type => isPartial || type.IsAssignableTo(declared))];
 
-            // The declared type narrows nothing if it is object, or if this is only a part of the name. Among
-            // several candidates, those that the program's declarations reach are then preferred.
+            // The declared type has ruled out no candidate if it is object, or if this is only a part of the name. If
+            // there are several, keep those that the program's declarations reach.
             candidates = candidates.Length > 1 && (declared == typeof(object) || isPartial)
                 ? Array.FindAll(candidates, Reached.Contains) : candidates;
 
+            // Each part but the last is followed by a bracket or comma, which is copied too.
             int separatorLength = range.End.Value < name.Length ? 1 : 0;
             moved.Append(candidates is [{ } only] ? only.FullName : part)
                 .Append(name, range.End.Value, separatorLength);
@@ -154,6 +174,7 @@ internal sealed class TypeNames
         return moved.ToString();
     }
 
+    // The classes with the same short name, which follows the namespace ('.') or the enclosing class ('+').
     private IEnumerable<Type> NamesakesOf(string fullName) => Classes[fullName.Split('.', '+')[^1]];
 
     private string? DiscriminatorOf(Type type, Type declared) =>
