@@ -123,7 +123,7 @@ internal sealed class EchoPeer(Member member)
         UnansweredWhileRunning = 0;
         Distance.Add(roundTrip);
 
-        // Both figures leave out the distance. A delay also leaves out the jitter that is normal at that distance.
+        // Record the time that the distance does not explain. For a delay, DistanceFactor also allows for jitter.
         if (echo.IsPadded)
             PaddingTime = roundTrip - Distance.UsualRoundTrip;
         else

@@ -74,8 +74,8 @@ internal sealed class LeaderReplacement(ILogger logger)
     public bool IsWaitingOrAttempting => _stage != Stage.Idle;
 
     /// <summary>
-    /// Whether an election was forced, and this member has not learned of a winner. The slow leader may send its
-    /// clients away while this is true. It can outlast the stage ForcedElection. Without a winner, it is cleared once
+    /// Whether an election was forced, and this member has not learned of a winner. The slow leader may report
+    /// as unready while this is true. It can outlast the stage ForcedElection. Without a winner, it is cleared once
     /// the attempt has ended and no verdict has been adverse for ForcedElectionMemory.
     /// </summary>
     public bool IsForcedElectionPending { get; private set; }

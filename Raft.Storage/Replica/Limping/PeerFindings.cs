@@ -7,14 +7,16 @@ namespace Raft.Storage.Limping;
 /// <remarks>
 /// A lost packet delays all that follows it on a TCP connection. So if all links lose packets, the member that sends
 /// the most is late most often, although it is no worse than the others. Such a shared loss shows as latency spikes on
-/// the links to the other voters. The more spikes those have, the more evidence is needed against the peer:
+/// the links to the other voters. For example, follower A finds that leader L is late far more often than follower B.
+/// What A concludes about L then depends on its link to B:
 /// <code>
-/// other voter's spikes   loss       further evidence needed                          checked in
-/// none                   none       none
-/// one                    light      for Slow: late 2/3 of the time, or starved       IsLightLossRuledOut
-/// several (from two)     heavy      for OftenLate and Slow: late 95 % of the time    IsWorseThan
-/// many (from five)       very bad   (this voter is not used for comparison)          IsWorseThan
+/// spikes on the link to B   loss       finding about L
+/// none                      none       OftenLate, and Slow if that persists
+/// one                       light      the same, but Slow only if L is late 2/3 of the time or lacks processor time
+/// several (from two)        heavy      OftenLate or Slow only if L is late 95 % of the time
+/// many (from five)          very bad   neither, because B is useless for comparison
 /// </code>
+/// IsLightLossRuledOut checks the second row, which concerns only Slow. IsWorseThan checks the last two.
 /// </remarks>
 internal static class PeerFindings
 {
@@ -92,7 +94,8 @@ internal static class PeerFindings
         return votersWithoutLoss >= peers.BetterVotersNeeded;
     }
 
-    // The number of recent latency spikes grades a link's packet loss.
+    // The number of recent latency spikes grades a link's packet loss. That count decays, so each threshold lies a
+    // little below its whole number: a single spike exceeds OneSpike.
     private static bool HasAnySpike(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.OneSpike;
 
     private static bool HasSeveralSpikes(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.SeveralSpikes;
