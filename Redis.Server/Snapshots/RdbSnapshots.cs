@@ -124,30 +124,33 @@ internal sealed class RdbSnapshots(
         if (_view is not { IsFinished: false } view)
             return;
 
+        // Pacing is due once the entries have allocated another slice's worth of bytes.
         long allocated = applyLoop.AllocatedBytes - _pacedAllocation;
         bool isPacingDue = allocated >= SliceBytes;
         if (isPacingDue)
             _pace = MeasurePace(context.Databases.UsedMemory);
 
-        // IsSlowed keeps the apply loop off the network threads, which must not wait. So the call that sets it leaves
-        // the work to the next batch.
+        // This batch may be running on a network thread, which must not wait for the snapshot. Setting IsSlowed moves
+        // later entries to the apply loop's own thread, so the call that sets it leaves the work to the next batch.
         bool beginsSlowing = _pace > 0 && !applyLoop.IsSlowed;
         if (beginsSlowing)
             applyLoop.IsSlowed = true;
 
-        // Report only the pace. The allocated bytes add up until a later call accounts for them.
+        // Both paths call OnApplied, because the backpressure admits a limited volume of writes between two such calls.
+        // This path charges nothing: the allocated bytes add up until a later batch takes the path below.
         if (!isPacingDue || beginsSlowing)
         {
             backpressure.OnApplied(allocated: 0, _pace);
             return;
         }
 
-        // At a pace of 4, for example, 1 MB of allocations obliges the snapshot to write 4 MB more. The backpressure
-        // defers a leader's new writes while too much of that is unwritten.
+        // Charge the allocations. At a pace of 4, for example, 1 MB obliges the snapshot to write 4 MB more. AdvanceTo
+        // works on that now, and the backpressure defers a leader's new writes while too much of it is unwritten.
         _pacedAllocation += allocated;
         backpressure.OnApplied(allocated, _pace);
         if (_pace > 0)
         {
+            // IsReplica is not a Raft role: the whole cluster replicates an upstream Redis, which sends the writes.
             bool canHoldWritesBack = group.State.Role == RaftRole.Leader && !context.State.IsReplica;
             AdvanceTo(view.BytesWritten + (allocated * _pace), canHoldWritesBack ? LeaderPacingDelay : PacingDelay);
         }
@@ -155,6 +158,7 @@ internal sealed class RdbSnapshots(
 
     public SnapshotCapture Capture(EntryId last, long time, ClusterConfiguration members)
     {
+        // The "pieces" are the chunks of a replacement data set, which exist only in the log (see BlockedReason).
         if (DataReplacement.Of(context).Copy is not null)
             throw new RaftInvariantException("A snapshot must not compact the pieces of an unfinished copy.");
 

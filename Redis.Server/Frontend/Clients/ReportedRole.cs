@@ -11,7 +11,13 @@ namespace Redis.Server.Frontend.Clients;
 /// answers agree.
 /// </summary>
 /// <remarks>
-/// Unless the cluster replicates from an upstream Redis, the first case that applies gives the role:
+/// Three roles meet here:
+/// <code>
+/// group.IsFollower          the Raft role: this node is a member, or is joining, and does not lead
+/// IsMaster                  the Redis role chosen for one client and query
+/// context.State.IsReplica   the whole cluster replicates an upstream Redis, which overrides that choice
+/// </code>
+/// For IsMaster, the first case that applies gives the role:
 /// <code>
 /// this node is not a follower                                    master
 /// it serves no writes now, or the client knows the topology      replica
@@ -64,15 +70,16 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
         Platform.TickCount - Volatile.Read(ref _leaderKnownAt) < options.Raft.ProxyResponseTimeout.TotalMilliseconds;
 
     /// <summary>
-    /// Whether to report this node as a replica of the Raft leader. If the whole cluster replicates from an upstream
-    /// Redis (<c>Context.State.IsReplica</c>), a follower is always reported that way.
+    /// Whether to report this node as a replica of the Raft leader. With an upstream Redis, a follower is always
+    /// reported that way. The leader still gets false, and the caller reports it as a replica of the upstream.
     /// </summary>
     public bool IsFollower(ClientSession session, RoleQuery query) =>
         group.IsFollower && (context.State.IsReplica || !IsMaster(session, query));
 
     /// <summary>
-    /// Returns true for "replica", like <see cref="IsFollower"/>. It also records the answer in the session, so that
-    /// the client is disconnected when the answer becomes wrong. Apply thread only.
+    /// Returns the same as <see cref="IsFollower"/>. It also records the result of IsMaster in the session, so that
+    /// DisconnectMisinformed can detect a change. That record disregards an upstream Redis, so it may say "master"
+    /// although the client is told "replica". Apply thread only.
     /// </summary>
     public bool Report(ClientSession session, RoleQuery query)
     {
@@ -112,8 +119,8 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
 
     /// <summary>
     /// Closes the connections that were told a role that is no longer right, as Sentinel does after a failover. A
-    /// client would otherwise rely on that role until it reconnects. A client that was told "master" stays connected as
-    /// long as the node serves writes. Apply thread only.
+    /// client would otherwise rely on that role until it reconnects. MayStay exempts some clients that were told
+    /// "master". Apply thread only.
     /// </summary>
     public void DisconnectMisinformed()
     {
@@ -139,9 +146,10 @@ internal sealed class ReportedRole(ServerOptions options, CommandContext context
     }
 
     /// <summary>
-    /// Whether a client that was told "master" stays connected. During an outage most clients stay, and
-    /// <see cref="OutageRules"/> decides when they are closed. StackExchange.Redis stays only while this node serves
-    /// writes, because it is connected to all nodes, and moves to another as soon as it learns the new role.
+    /// Whether a client that was told "master" stays connected, although it would now be told "replica". All stay while
+    /// this node serves writes. If it merely lacks a leader to forward them to, most still stay, and
+    /// <see cref="OutageRules"/> decides when they are closed. StackExchange.Redis does not, because it is connected to
+    /// all nodes, and moves to another as soon as it learns the new role.
     /// </summary>
     private bool MayStay(ClientSession session) =>
         session.IsStackExchange ? ServesWrites : options.Raft.FollowerProxy && nodeStatus.State == NodeState.Up;

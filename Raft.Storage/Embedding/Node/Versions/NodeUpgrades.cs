@@ -27,10 +27,14 @@ internal enum EntryFit
 /// Two numbers rise during upgrades:
 /// <list type="bullet">
 /// <item>The protocol numbers this library's formats. This node speaks Protocol.Announced, and every member speaks at
-/// least Protocol.Required. options.Version and the constants of NodeCodec are protocols too.</item>
+/// least Protocol.Required. Despite their names, these are protocols too: NodeCodec.Version (this release's newest),
+/// NodeCodec.EscapesVersion and the like (the first with a feature), and options.Version (the newest to which this node
+/// lets the cluster upgrade).</item>
 /// <item>The application version numbers the embedding program's logic. A node's offer (options.ApplicationVersion) is
 /// the newest that its build can apply. A log entry makes a version active once all members with data offer it. A node
-/// that starts with a new offer defers reads and proposals until then, or until ReleaseCalls.</item>
+/// that starts with a new offer defers its "calls", meaning reads and proposals, so that they see the new version
+/// (DefersCalls). ReleaseCalls ends that wait early. Versions, UpdateVersion and RaiseVersion concern this
+/// number.</item>
 /// </list>
 /// Methods that take a server are called under the consensus lock. Step and Inspect take that lock themselves, and
 /// Inspect returns its argument "otherwise" while Raft is not running.
@@ -46,6 +50,10 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
     /// escaped with an extra header (<see cref="TokenEntry.NoToken"/>), which members with an older protocol do not
     /// understand.
     /// </summary>
+    /// <remarks>
+    /// AllowsEscapes means that the cluster has upgraded. ForbidsEscapes is not its negation: it is true if this node
+    /// or a connected member is known to prevent that upgrade. While neither is true, Fit makes an escaped entry wait.
+    /// </remarks>
     public bool ForbidsEscapes => IsUpgradeBlocked(NodeCodec.EscapesVersion);
 
     /// <summary>The state machine, if the form of its entries depends on the protocol.</summary>
@@ -58,16 +66,19 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
     public VersionRetirement? Retirement { get; set; }
 
     /// <summary>
-    /// Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to. From that version on,
+    /// Whether the cluster speaks <see cref="NodeCodec.ImagesVersion"/>, or may be about to. From that protocol on,
     /// typed commands can be written as images, the library's JSON form of an object graph.
     /// </summary>
     public bool ExpectsImages => Protocol.Required >= NodeCodec.ImagesVersion
         || member.Inspect(IsUpgradeImminent, otherwise: Protocol.Announced >= NodeCodec.ImagesVersion);
 
-    /// <inheritdoc cref="VersionCoordinator.DefersProposals"/>
+    /// <summary>
+    /// Whether proposals wait: while all calls do, and also while the cluster's application version is older than any
+    /// that this build can apply.
+    /// </summary>
     public bool DefersProposals => Versions is { DefersProposals: true };
 
-    /// <summary>Whether reads wait for an application version.</summary>
+    /// <summary>Whether reads wait: while all calls do, unless this node is bootstrapping a new cluster.</summary>
     public bool DefersReads => Versions is { DefersCalls: true } && !member.IsBootstrapping;
 
     public void Start(ReplicaFiles files) => _protocol.Start(files);
@@ -123,6 +134,8 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
             versions.ReleaseCalls();
 
         // Report, once, that this build has replayed the log. Replayed is 0 until then, and afterwards the offer.
+        // CheckRecovery returns true once the node has applied the log that it started with. A node that started empty
+        // must instead reach the commit index that it first saw as a member.
         if (versions.Reports.Own.Replayed == 0 && member.CheckRecovery(server))
         {
             versions.Reports.Own = versions.Reports.Own with { Replayed = options.ApplicationVersion };
@@ -152,9 +165,10 @@ internal sealed class NodeUpgrades(NodeMember member, RaftNodeOptions options, I
     }
 
     /// <summary>
-    /// Checks an entry that may be too new for the cluster's protocol. The entry waits only for an upgrade that is
-    /// imminent, because later proposals wait with it. Otherwise this method replaces the request's entry with an older
-    /// form, or fails the request if there is none.
+    /// Checks an entry that may be too new for the cluster's protocol. If the state machine's payload is too new, the
+    /// entry waits only for an imminent upgrade, because later proposals wait with it. Otherwise this method replaces
+    /// the request's entry with an older form, or fails the request if there is none. An escaped entry waits until
+    /// escapes are allowed, imminent or not; ForbidsEscapes was checked when it was escaped.
     /// </summary>
     public EntryFit Fit(RaftServer server, ReadOnlyMemory<byte> entry, Request request)
     {

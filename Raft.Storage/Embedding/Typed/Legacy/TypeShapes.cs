@@ -14,17 +14,26 @@ namespace Raft.Storage.Typed;
 /// <remarks>
 /// The result for a type is its "shape". Types can be recursive, so there are two passes: Analyze makes an "outline"
 /// from the type alone, and Refine corrects it with the outlines of the members' types. A "fault" is the reason why a
-/// type cannot be read back. Each member gets a kind:
+/// type cannot be read back. Each member gets a kind, as in this root class, where Order is a mutable class:
 /// <code>
-/// Stored     System.Text.Json reads it
-/// Restored   a get-only property, private setter or public field, which is set afterwards
-/// Added      a private field, which is added to the JSON and set afterwards
-/// View       a getter such as "Items => _items", through which the field is filled
-/// Index      a private field such as _ordersById; left out, since it may refer to objects stored elsewhere
-/// Unstored   left out for any other reason
+/// public Order[] Orders { get; set; }      Stored     System.Text.Json reads it
+/// public int Total { get; private set; }   Restored   set afterwards, as is a get-only auto-property
+/// private string[] _tags;                  Added      added to the JSON as "#_tags", and set afterwards
+/// public string[] Tags => _tags;           View       fills _tags if the JSON lacks that field
+/// private object _extra;                   Unstored   not read back, here because its real type is unknown
 /// </code>
-/// A View is "computed" if its getter has a body of its own. "Infrastructure" means fields without data, such as locks,
-/// callbacks and loggers.
+/// A further field, "private Order[] _ordersById", would be an Index: it is left out, since it may refer to the objects
+/// in Orders. As it may be a cache, Refine would then make _tags Unstored too.
+/// <para>
+/// Index and Unstored members stay in the shape, so that ValueComparison, which compares a value with its restored
+/// copy, can report their loss. Three other sorts of field are neither stored nor compared. The first two together are
+/// the "omitted" fields:
+/// </para>
+/// <code>
+/// infrastructure   holds no data: a lock, callback or logger
+/// ignored          excluded by the program, as with [JsonIgnore], or a cached hash code
+/// removed          dropped by Refine, which takes it for a cache or for a cache's validity flag
+/// </code>
 /// </remarks>
 /// <param name="root">The type of the state, command, result or value.</param>
 /// <param name="options">The program's options, with public fields included.</param>
@@ -61,6 +70,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
     public static bool MayBeRebuilt(MemberShape index, object? restored) =>
         restored is null ? index.IsAssignable : IsNamedLikeCache(index);
 
+    // Judges the type itself, without its elements' and members' types. An abstract type may have mutable subtypes, and
+    // an ignored member may hide mutable state. A struct may have setters, because they change just one copy of it.
     private static bool IsShallowlyImmutable(TypeShape shape) => shape.Type.IsScalar() || (shape.IsCollection
         ? shape.Type.IsIn("System.Collections.Immutable")
         : shape.Json?.Kind == JsonTypeInfoKind.Object && !shape.Type.IsAbstract && !shape.HasIgnoredMember
@@ -83,6 +94,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         (!member.Type.IsValueType || member.Type.Is(typeof(Nullable<>)))
         && !IsPrivateNamed(member, "buil", "cache", "index", "computed", "version");
 
+    // Whether a private Index or Unstored field may be a cache, judging by its type. "Omitted" here just means that it
+    // is not stored; it is not one of the OmittedFields.
     private static bool MayBeOmittedCache(MemberShape member) => member.IsPrivate
         && member.Type != typeof(object) && member.Kind != MemberKind.Added && !member.Type.IsScalar();
 
@@ -97,7 +110,10 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         json.Properties.Count(property => property.AssociatedParameter is { IsMemberInitializer: false })
             >= constructor.GetParameters().Length;
 
-    /// <summary>Finds a member's field: itself, the compiler's, or one with a conventional name.</summary>
+    /// <summary>
+    /// Finds a member's field: itself, the compiler's, or one with a conventional name. A field's SourceName and
+    /// Declaration are its own, or those of the auto-property that it backs.
+    /// </summary>
     private static FieldInfo? FieldOf(string name, List<FieldInfo> fields) =>
         fields.Find(field => field.SourceName() == name) ?? fields.Find(field => !field.IsPublic
             && (field.SourceName().TrimStart('_').Equals(name, StringComparison.OrdinalIgnoreCase)
@@ -236,7 +252,9 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
             MemberInfo? declaration = property.AttributeProvider as MemberInfo;
             FieldInfo? field = FieldOf(declaration?.Name ?? property.Name, fields);
 
-            // A property with [JsonIgnore] stays in the contract, but has no getter.
+            // A property with [JsonIgnore] stays in json.Properties, but its Get is null. For an auto-property, the
+            // backing field is ignored with it, below. For "[JsonIgnore] Items => _items", the names differ, and _items
+            // stays unclaimed.
             if (property.Get is null && field is not null && field.SourceName() != declaration?.Name)
                 continue; // ignoring a getter does not make the field behind it a cache
 
@@ -301,11 +319,13 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
 
         MemberInfo? declaration = property.AttributeProvider as MemberInfo;
         string name = declaration?.Name ?? property.Name;
-        // A property owns its backing field, or the field that its constructor parameter presumably fills.
+        // An auto-property owns its backing field, and a field owns itself. "Id => _id" owns _id if both have the same
+        // type and the JSON constructor has a parameter for Id, which presumably fills that field.
         bool ownsField = field?.SourceName() == name || (hasConstructor && field?.FieldType == property.PropertyType
             && property is { AssociatedParameter: not null, Set: null });
 
-        // The source generator's setter of an init-only property throws, so use reflection.
+        // An owned field is set directly, which also serves a get-only property. Both branches prefer reflection to
+        // property.Set, because the source generator's setter of an init-only property throws.
         Action<object, object?>? set = ownsField && usesPrivateFields ? field!.SetValue
             : SetterOf(declaration, property);
         bool isPopulated = IsPopulated(owner, property);
@@ -313,8 +333,8 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         // System.Text.Json reads a member through a constructor parameter, through a setter, or by populating it.
         bool isReadByJson = property.AssociatedParameter is not null ? hasConstructor
             : (property.Set is not null || isPopulated) && MayJsonAssign(owner, property);
-        // If System.Text.Json does not read the member, skip it if its field is infrastructure, or if it is known to
-        // have neither a field nor a setter.
+        // Of the other members, skip those without data: the field is infrastructure, or there is neither a field nor a
+        // setter, as in "Sum => A + B". Native AOT keeps the latter, because it may have a field that cannot be seen.
         if (!isReadByJson && (field?.IsInfrastructure() ?? (set is null && usesPrivateFields)))
             return null;
 
@@ -323,6 +343,7 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         {
             Field = usesPrivateFields ? field : null,
             Set = set,
+            // A computed getter has a body of its own. Under Native AOT, a get-only auto-property is a View too.
             IsComputed = kind == MemberKind.View && !ownsField
                 && (declaration as PropertyInfo)?.GetMethod?.IsDefined(typeof(CompilerGeneratedAttribute)) != true,
             IsAssignable = declaration?.IsAssignable() ?? true,
@@ -354,19 +375,21 @@ internal sealed class TypeShapes(Type root, JsonSerializerOptions options, bool 
         List<MemberShape> members = [.. outline.Members.Select(member => member with { Kind = KindOf(member) })];
 
         // A cache that is not stored comes back empty, so a private field that describes it, such as _cachedCount, must
-        // not be restored either. Any Added field may be one, so these become Unstored. ValueComparison, which compares
-        // a value with its restored copy, still checks Unstored members. Obvious caches and validity flags, such as
-        // _isDirty, are removed from the list instead, so that they may differ.
+        // not be restored either. Any Added field may be one, so they become Unstored if the class seems to have a
+        // cache: one guessed from names and types (hasCache), or an ignored field. A field that is named like a cache
+        // and cannot be stored is also removed, so that its loss is not reported.
         bool hasCache = members.RemoveAll(IsUnstorableCache) > 0 || members.Exists(MayBeOmittedCache);
         if (hasCache || outline.HasIgnoredMember)
         {
+            // A flag such as _isDirty suggests that the class rebuilds its indexes. So neither the flag nor an Index
+            // has to match after a restore, except a queue or stack, which may hold pending work.
             bool hasFlag = members.RemoveAll(IsValidityFlag) > 0;
             if (hasFlag)
                 members.RemoveAll(member => member.Kind == MemberKind.Index && !IsQueue(member)); // it may be stale
 
-            // Nullable fields are an exception: ValueComparison takes an Unstored field that comes back as null for a
-            // cache, and would miss its loss. So they stay Added, provided that all caches are explicitly ignored, and
-            // that the class has neither a validity flag nor an omitted bool, which might be one.
+            // Nullable data, such as a private list, is an exception: if it were Unstored and came back as null,
+            // ValueComparison could take it for a cache and miss its loss. It stays Added if the ignored fields are the
+            // sole sign of a cache: none was guessed, and there is no flag, nor an omitted bool that might be one.
             bool storesNullable = !hasCache && !hasFlag
                 && !outline.OmittedFields.Any(field => field.FieldType == typeof(bool));
             members = members.ConvertAll(member => member.Kind == MemberKind.Added
