@@ -6,15 +6,14 @@ namespace Raft.Storage.Limping;
 /// has no clock.
 /// </summary>
 /// <remarks>
-/// For example, B replaces the slow leader A at second 0:
+/// Suppose that B replaces the slow leader A. B fails if it is slow at once, or is slow later while A is not. How long
+/// B is watched depends on what becomes of A:
 /// <code>
-/// what is found slow afterwards    conclusion                          result
-/// B at second 8                    the load has moved to B             failed
-/// B at second 60, but not A        the load has moved to B             failed
-/// A all the time, and B from 60    A has a fault of its own            goes on
-/// A until second 60, and never B   A had a fault of its own            ends at second 70
-/// neither of them                  the replacement has helped          ends after five minutes
+/// as a follower, A   so A probably              and B is watched
+/// recovers at once   was overloaded as leader   for five minutes, because the load may now build up at B
+/// stays slow         has a fault of its own     until ten seconds after A has recovered
 /// </code>
+/// "At once" means within DrainTime.
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
@@ -35,8 +34,8 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
         if (_formerLeaderLastSlowAt is not { } lastSlowAt)
             return now >= beganAt + TimeToFindSlightOverload;
 
-        // It stayed slow as a follower. That points to a fault of its own, but its clients may also have stayed
-        // connected to it. So watch until it recovers, and then briefly in case they have switched to the successor.
+        // It stayed slow as a follower. If clients caused that, it recovers when they switch to the successor. A load
+        // that slows even a follower is heavy, and so would show there within seconds.
         return now >= lastSlowAt + TimeToFindHeavyOverload;
     }
 

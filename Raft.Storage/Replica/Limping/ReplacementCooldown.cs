@@ -31,7 +31,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
     // When this member or a majority last found the leader slow. A change of leader clears it.
     private (int Leader, TimeSpan At)? _lastSuspicion;
 
-    // Kept until its time is up, even if it is failed. It has no effect while a cooldown runs.
+    // Null while no successor is watched. A failed one just runs out, as it has no effect during a cooldown.
     private Probation? _probation;
 
     // Null while slow leaders are replaced.
@@ -46,19 +46,21 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         Expire(now);
         BeginProbationIfReplaced(leader, now);
 
-        // A suspicion needs no majority, because the leader may hand over before their reports have arrived here.
+        // 1. Remember a suspicion, so that a later call can begin a probation if the leader has changed. This needs no
+        // majority, because the leader may hand over before the others' reports have arrived here.
         bool hasThisCause = verdict.CooldownCause == cause;
         if (hasThisCause && verdict.IsLeaderSuspected)
             _lastSuspicion = (leader, now);
 
-        // A cooldown, however, goes only by what a majority finds.
+        // 2. If a majority finds the leader slow, record that in the running cooldown, or begin one if the leader
+        // thereby fails its probation. Otherwise, let the probation update its deadline.
         bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
         if (isLeaderSlow && _cooldown is { } cooldown)
             RecordSlowness(cooldown, now);
         else if (isLeaderSlow && _probation is not null && _probation.IsFailedBy(leader, verdict, now))
             BeginCooldown(leader, now);
         else
-            _probation?.Update(verdict, leader, now); // no news for the cooldown, so go on watching the former leader
+            _probation?.Update(verdict, leader, now);
     }
 
     /// <summary>Continues the leader's current period of slowness, or begins a new one after a gap.</summary>
