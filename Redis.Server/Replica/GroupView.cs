@@ -88,8 +88,9 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     };
 
     /// <summary>
-    /// Whether all members understand the entries that this node forwards, with their proposal ids. A group that is
-    /// new, or has opened old data, reaches that version as soon as it has a leader.
+    /// Whether the group's Version allows entries with proposal ids, which forwarding needs. OldestPeer is the version
+    /// of release 0.3.0, the oldest that is accepted as a peer, so every member supports it. A group that is new, or
+    /// has opened old data, can still start below that version, and reaches it once it has a leader.
     /// </summary>
     public bool SupportsProposalIds => Version >= GroupVersion.OldestPeer;
 
@@ -128,17 +129,31 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
     public Task<IReadOnlyDictionary<int, DiskState>> SurveyDisksAsync(IReadOnlyCollection<int> voters) =>
         new DiskSurvey(Replica).RunAsync(voters);
 
-    // Read the applied index under the consensus lock. Otherwise a snapshot could discard the configuration at that
-    // index before it is looked up.
+    // Either applied index can be the later one. Raft's (Cursors.Applied) learns of the apply loop's (AppliedIndex)
+    // with a delay, but jumps to a received snapshot before the loop has loaded it. ConfigurationAt throws for an index
+    // before the latest snapshot, so both are read under the consensus lock, where no snapshot can intervene.
     public bool WasRemoved(int nodeId) => Replica.Read(
         server => server.ConfigurationAt(Math.Max(AppliedIndex, server.Cursors.Applied)).HasRemoved(nodeId), false);
 
+    /// <summary>Whether this node has synced an entry, and how many other members are known to have done so.</summary>
     public (bool IsLocal, int Others) CountCopies(long index) => Replica.CountCopies(index);
 
-    /// <summary>
-    /// Null if this node is what a request needs: a member, the leader, or a node that leads or forwards. Otherwise the
-    /// error reply. A node that is held at an entry which it cannot apply forwards nothing.
-    /// </summary>
+    /// <summary>Null if this node is what a request needs; otherwise the error reply.</summary>
+    /// <remarks>
+    /// The first matching row decides. A "held" node has stopped before an entry that it cannot apply.
+    /// <code>
+    /// need            this node                                                 reply
+    /// Member          has started Raft                                          null
+    /// LeaderOrProxy   forwards requests, and is not held                        null
+    /// any             has no cluster, or is joining one                         NOCLUSTER
+    /// any             is loading its data                                       LOADING
+    /// any             is held                                                   HELD
+    /// any             leads                                                     null
+    /// LeaderOrProxy   knows a leader, and is set to forward but cannot yet      LOADING
+    /// any             knows the leader's address                                MOVED
+    /// any             otherwise                                                 CLUSTERDOWN
+    /// </code>
+    /// </remarks>
     public byte[]? RefusalFor(Need need)
     {
         bool forwardsNow = ForwardsRequests && nodeStatus.Held is null;
@@ -147,7 +162,7 @@ internal sealed class GroupView(Consensus consensus, CommandContext context, Nod
         if (need == Need.LeaderOrProxy && forwardsNow)
             return null;
 
-        // This node may be configured to forward the request, although it cannot do so yet.
+        // This node may be configured to forward the request, but still be waiting for SupportsProposalIds.
         bool willForward = need == Need.LeaderOrProxy && options.FollowerProxy;
 
         // The second argument is the result if Raft is not running.

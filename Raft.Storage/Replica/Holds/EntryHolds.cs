@@ -34,7 +34,9 @@ namespace Raft.Storage.LowLevel;
 /// </para>
 /// <para>
 /// An entry can contain several commands. An <c>EntryPart</c> is one of them or all, and a "position" packs the
-/// entry's index and a command's ordinal into one number. The index or position 0 stands for none.
+/// entry's index and a command's ordinal into one number. A part covers the positions from its <c>Start</c> through its
+/// <c>Position</c>: both are 513 for command 1 of entry 2, and they are 512 and 767 for that whole entry. The index or
+/// position 0 stands for none.
 /// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -63,10 +65,14 @@ public sealed class EntryHolds
     private readonly byte _skipKind;
     private HoldFile _file = null!; // stores the skips, the promise, and the request from RequestSkip
 
-    // Applying or Held, according to _held, except in these cases:
-    //   AwaitingSnapshot   Held, and the operator has called Reload. It lasts until the hold ends or moves.
-    //   MustReload         An applied command was skipped. UpdateHold then requests a snapshot, and ends this state.
-    //   AwaitingRestart    The running command was skipped, and may have made a part of its changes.
+    // from                     event                                              to
+    // Applying                 UpdateHold finds a command to stop before          Held
+    // Held                     Reload, if the leader has applied the entry        AwaitingSnapshot
+    // AwaitingSnapshot         Reload, if it has not; or the hold moves           Held
+    // Held, AwaitingSnapshot   a retry, a skip or a snapshot ends the hold        Applying
+    // not AwaitingRestart      an applied command is skipped                      MustReload
+    // MustReload               UpdateHold requests a snapshot                     Applying or Held
+    // any                      the running command is skipped, perhaps half done  AwaitingRestart, which is final
     private HoldState _state;
     private Call? _call; // this member's unanswered request to skip
     private volatile EntryPart? _held;
@@ -358,12 +364,16 @@ public sealed class EntryHolds
         }
     }
 
+    /// <summary>
+    /// ReadAhead also shows unapplied entries to the host, because a running command may be waiting for one. The host
+    /// forgets them when it installs or rejects a received snapshot, so the scan starts over after that.
+    /// </summary>
     private void RestartScanAfterSnapshot()
     {
         if (_snapshotsReceived != _replica.Snapshots.ReceivedCount && !_replica.Loop.IsInstallingSnapshot)
         {
             _snapshotsReceived = _replica.Snapshots.ReceivedCount;
-            _scannedThrough = 0; // the host has dropped the entries that ReadAhead showed it
+            _scannedThrough = 0;
         }
     }
 
@@ -427,7 +437,9 @@ public sealed class EntryHolds
         ReleaseAppliedOrSkipped(applied);
         EntryPart? held = FindHeldCommand();
 
-        // Raft stops delivering entries at the held or the promised entry, whichever comes first.
+        // Raft stops delivering entries at the held or the promised entry, whichever comes first, so that the apply
+        // loop does not begin it. A promised entry may have been delivered already, so the gate enforces the promise
+        // too: it blocks the loop after the command has run, before anybody sees the result.
         long promised = _file.Promise.Index > applied ? _file.Promise.Index : 0;
         long holdAt = Earlier(held?.Index ?? 0, promised);
         if (holdAt != server.HeldAt)
@@ -514,8 +526,11 @@ public sealed class EntryHolds
         }
 
         _coordinator.OnSkipCommitted(loggedAt);
+
+        // A known skip can be read again after a restart or a snapshot. It must not complete _call below, which is
+        // matched by index alone and may concern another command of the same entry.
         if (IsSkipped(part) || _state == HoldState.AwaitingRestart)
-            return; // a skip that is read again does not answer a request for another command of its entry
+            return;
 
         if (_call?.Request.Index == part.Index)
             _call.IsSkipped = true;

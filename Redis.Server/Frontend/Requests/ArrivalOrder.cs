@@ -9,7 +9,10 @@ internal enum Ordering : byte
 
     Write = 1,
 
-    /// <summary>It changes which writes its client observes: a subscription, tracking, MONITOR or RESET.</summary>
+    /// <summary>
+    /// It changes which writes its client observes: a subscription, tracking, MONITOR or RESET. ArrivalOrder calls such
+    /// a request a "change".
+    /// </summary>
     Observer = 2,
 }
 
@@ -17,22 +20,23 @@ internal enum Ordering : byte
 /// <remarks>
 /// Writes are proposed as they arrive, so they are normally in order without this class. It prevents two faults.
 /// <para>
-/// A <i>change</i> is a request that alters what its client observes, such as SUBSCRIBE. It runs on the apply thread,
-/// where a later PUBLISH could overtake it. Writes therefore wait until every change has run or is proposed.
+/// First, a PUBLISH could overtake an earlier SUBSCRIBE, which runs on the apply thread. A request like SUBSCRIBE
+/// (Ordering.Observer) is called a <i>change</i>. Writes wait for it from BeginChange until EndChanges.
 /// </para>
 /// <para>
-/// Connections that have waited would resume in any order, so they queue here, and later ones queue after them. The
-/// queue holds <i>tickets</i>, each of which covers a connection's input up to a position, in bytes from its start. If
-/// A sends 30 bytes during a pause, then B 20, and then A 30 more, the queue is A:30, B:20, A:60. The parameters
-/// requestEnd and received are such positions: the end of the next request, and of all input so far.
+/// Second, connections that have waited would resume in any order. So they queue here, and later ones queue after them.
+/// The queue holds <i>tickets</i>, each of which covers a connection's input up to a byte offset. If A sends 30 bytes
+/// during a pause, then B 20, and then A 30 more, the queue is A:30, B:20, A:60.
 /// </para>
 /// <para>
-/// A connection's state is its <i>place</i>. It joins the queue in one of three ways, and normally stays until Leave:
+/// A connection passes its own state, a Place, to these calls:
 /// <code>
-/// TryPass fails   it waits for its "turn": until its ticket is first and, for a write, no change is pending
-/// Park            it is "parked" until a pause ends; others may overtake it meanwhile
-/// Hold            its place is "held" while it waits for its own replies or a read index; others wait with it
+/// 1. TryPass             before a request; if it fails, the connection is queued and its batch ends there
+/// 2. DropTicketsBefore   after submitting that batch, so that the next connection can run
+/// 3. WaitForTurnAsync    then back to 1; meanwhile, OnReceived reports any further input
+/// 4. Leave               instead of 2, once the batch is submitted and no request is left waiting
 /// </code>
+/// Park and Hold queue a connection that waits for something other than this queue. It continues at 1 afterwards.
 /// </para>
 /// </remarks>
 internal sealed class ArrivalOrder
@@ -46,7 +50,7 @@ internal sealed class ArrivalOrder
     // The connections with a pending change, such as SUBSCRIBE, for which writes wait.
     private readonly HashSet<Place> _changing = [];
 
-    // How many connections have a ticket, and how many of those are parked.
+    // How many connections have a ticket, and how many of those are parked, which means waiting for a pause to end.
     private int _queuedPlaces;
     private int _parkedPlaces;
     private bool _isResuming; // Resume is scheduled or running
@@ -62,6 +66,10 @@ internal sealed class ArrivalOrder
     public bool IsBusy => _isBusy;
 
     /// <summary>Lets a connection's next request begin, or else queues the connection for its turn.</summary>
+    /// <remarks>
+    /// Here and below, requestEnd and received are byte offsets in the connection's input: the end of its next request,
+    /// and the end of all that has arrived.
+    /// </remarks>
     public bool TryPass(Place place, Ordering ordering, long requestEnd, long received)
     {
         lock (_lock)
@@ -98,7 +106,10 @@ internal sealed class ArrivalOrder
         }
     }
 
-    /// <summary>Queues a connection that waits for its own replies or barrier. Later requests wait with it.</summary>
+    /// <summary>
+    /// Holds a connection's position in the queue while it waits for its own replies or a read index. Unlike with Park,
+    /// the connections after it wait too.
+    /// </summary>
     public void Hold(Place place, long received)
     {
         lock (_lock)
@@ -327,7 +338,7 @@ internal sealed class ArrivalOrder
 
         public LinkedListNode<Ticket>? LastTicket { get; set; }
 
-        /// <summary>The tick count since which the place is held; null if it is not.</summary>
+        /// <summary>The tick count at which Hold began to keep its position; null if it is not held.</summary>
         public long? HeldSince { get; set; }
 
         public bool IsParked { get; set; }
