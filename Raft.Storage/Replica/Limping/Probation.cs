@@ -8,19 +8,19 @@ namespace Raft.Storage.Limping;
 /// <remarks>
 /// Suppose that B replaces the slow leader A. B fails if it is slow at once, or is slow later while A is not. How long
 /// B is watched depends on what becomes of A:
-/// <code>
-/// as a follower, A   so A probably              and B is watched
-/// recovers at once   was overloaded as leader   for five minutes, because the load may now build up at B
-/// stays slow         has a fault of its own     until ten seconds after A has recovered
-/// </code>
-/// "At once" means within DrainTime.
+/// <list type="bullet">
+/// <item>A recovers at once (within DrainTime). It may have been slightly overloaded as the leader, and such a load
+/// needs minutes to make B slow. So B is watched for five minutes.</item>
+/// <item>A stays slow as a follower. Either it has a fault of its own, or its clients overload it heavily. If such
+/// clients move to B, A recovers and B turns slow within seconds. So B is watched until ten seconds after A has
+/// recovered.</item>
+/// </list>
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
     // Even a healthy former leader may stay slow for this long, while it works off its queued requests.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    // A slight overload may take minutes until it makes the successor slow, and a heavy one takes seconds.
     private static readonly TimeSpan TimeToFindSlightOverload = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan TimeToFindHeavyOverload = TimeSpan.FromSeconds(10);
 
@@ -30,12 +30,11 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     /// <summary>Whether the successor has been watched for long enough.</summary>
     public bool HasEnded(TimeSpan now)
     {
-        // The former leader recovered as soon as it stopped leading. That points to overload, so watch for long.
+        // The former leader recovered as soon as it stopped leading.
         if (_formerLeaderLastSlowAt is not { } lastSlowAt)
             return now >= beganAt + TimeToFindSlightOverload;
 
-        // It stayed slow as a follower. If clients caused that, it recovers when they switch to the successor. A load
-        // that slows even a follower is heavy, and so would show there within seconds.
+        // It stayed slow as a follower.
         return now >= lastSlowAt + TimeToFindHeavyOverload;
     }
 
