@@ -9,7 +9,7 @@ namespace Redis.Server.Replica;
 /// Keeps this node's option table and the <see cref="GroupOptionState"/> consistent. The node announces its
 /// configuration through the log, and copies the group's values into its table. CONFIG SET changes the table first, so
 /// it also works without a majority, and the value is proposed as soon as that is possible. A node that has always been
-/// alone proposes nothing: like Redis, it returns to its configuration at a restart. Apply thread only.
+/// alone announces nothing: like Redis, it returns to its configuration at a restart. Apply thread only.
 /// </summary>
 /// <remarks>
 /// The group's value of an option is its override, or else its value in the initial configuration.
@@ -20,8 +20,17 @@ namespace Redis.Server.Replica;
 /// override                an option's last change, by CONFIG SET or by an edit
 /// group version           the feature level that all members support (_context.Version)
 /// </code>
-/// Options that affect data take effect through a further entry, which DataOptionsProposer builds from the table.
-/// The option "databases" (GroupDatabases) is special: it cannot be set in the table, so ChooseDatabases supplies it.
+/// Options that affect data, such as encoding thresholds, take effect through a separate "data entry", which
+/// DataOptionsProposer builds from the table. A member of a group proposes these entries during a run:
+/// <code>
+/// when                      method         entries, in order
+/// after startup             ProposeIfDue   an announcement of the values from startup, unless the group has them
+/// CONFIG SET                Share          an announcement with the new values; once it is committed, a data entry
+/// CONFIG REWRITE            Share          the announcement from startup, if none is committed yet; one of the file
+/// after a failed proposal   ProposeIfDue   an announcement of what the group still lacks
+/// </code>
+/// The option "databases" cannot be set at run time, so the table keeps this node's own number. The group's number
+/// travels in the leader's data entry, and ChooseDatabases has the rules for it.
 /// </remarks>
 internal sealed class GroupOptions
 {
@@ -38,11 +47,16 @@ internal sealed class GroupOptions
     // The options that were set before the node became a member. A node that joins must not override its group.
     private readonly HashSet<string> _setBeforeMember = [];
 
-    // This node's values: those that it started with (Started), those in its file now (Saved), and those from CONFIG
-    // SET that are not committed yet (Pending). The field Start tells whether Started has been announced.
+    // This node's side of the options. Started and Saved omit options that are at their defaults.
+    //   Started        the values with which this process started
+    //   Saved          the values in its file now, which equal Started until a CONFIG REWRITE
+    //   Pending        the values from CONFIG SET that are not known to be committed
+    //   Start          whether the announcement of Started is committed; later announcements carry Saved instead
+    //   FirstVersion   the group version at which this node first appeared among the members; 0 until then
     private OwnOptions _own;
     private int _proposalsInFlight;
 
+    // What this node would announce now, and whether that is due. Its property Group is a copy of what _state records.
     // Raft's timer thread reads this at each tick, so that an idle node need not wake its apply loop.
     private volatile OptionAnnouncement _nextAnnouncement;
 
@@ -63,8 +77,9 @@ internal sealed class GroupOptions
         _own = new OwnOptions(started, started, GroupOptionState.NoValues);
         _nextAnnouncement = BuildAnnouncement();
 
-        // AwaitsDefaults means that this node has joined a group that runs on defaults, but its table still has its own
-        // values. DataOptionsProposer must not impose those on the group.
+        // A group whose members have only defaults announces nothing, and so has no initial configuration. If this node
+        // joins such a group with values of its own, AwaitsDefaults is true until an initial configuration is recorded.
+        // Meanwhile the table may still hold those values, and DataOptionsProposer must not impose them on the group.
         dataOptions.IsStale = () => _nextAnnouncement.AwaitsDefaults;
         dataOptions.Databases = ChooseDatabases;
         context.State.VersionRaised += OnVersionRaised;
@@ -102,8 +117,8 @@ internal sealed class GroupOptions
     /// <summary>Called for each applied change of Raft's membership, which is not a configuration of options.</summary>
     public void OnConfigurationApplied(ClusterConfiguration configuration)
     {
-        // Record the group version at which this node became a member. AwaitsDefaults applies only to a node that has
-        // joined at GroupVersion.StableOptions or later.
+        // AwaitsDefaults (see the constructor) needs FirstVersion, because it applies only to a node that has joined at
+        // GroupVersion.StableOptions or later.
         if (_own.FirstVersion == 0 && configuration.Find(_self.NodeId) is not null)
             Update(_own with { FirstVersion = _context.Version });
 
@@ -113,8 +128,9 @@ internal sealed class GroupOptions
     }
 
     /// <summary>
-    /// Replicates what CONFIG SET has changed, or what CONFIG REWRITE has saved; the latter passes no options. Returns
-    /// true if a proposal is in flight, and then calls done when it has ended.
+    /// Replicates the effect of CONFIG SET, which passes the options that it has changed in the table, or of CONFIG
+    /// REWRITE, which passes none and has changed the file. Returns true if it has proposed an entry.
+    /// In that case, done is called when the last proposal has ended, whether or not it was committed.
     /// </summary>
     public bool Share(IEnumerable<Option> changed, Action done)
     {
@@ -139,13 +155,13 @@ internal sealed class GroupOptions
 
         void OnResolved(bool isCommitted)
         {
-            // After CONFIG REWRITE, the first entry may have announced only the configuration from startup. A second
-            // one then announces the rewritten file.
+            // CONFIG REWRITE (no values): the first entry may have announced Started instead of the rewritten file.
+            // IsRecorded tells whether the group has the file's values by now. If not, a second entry announces them.
             bool needsSecondEntry = isCommitted && values.IsEmpty && !_nextAnnouncement.IsRecorded;
             if (needsSecondEntry && Propose(_ => done()))
                 return;
 
-            // Propose the options that affect data before replying. The leader would propose them too, but the client's
+            // CONFIG SET: propose the data entry before replying. The leader would propose one too, but the client's
             // next write could overtake the leader's entry.
             bool hasSetValues = isCommitted && !values.IsEmpty;
             bool awaitsDataOptions = hasSetValues && _dataOptions.ProposeViaLeader(done);
@@ -194,15 +210,19 @@ internal sealed class GroupOptions
 
     private void OnVersionRaised(int former)
     {
-        // Earlier group versions do not announce the option databases. If the group leaves such a version during this
-        // run, omit the option from the first announcement, where it would look like an edit. Entries up to
-        // RecoveredIndex do not count, because they were in the log before this run.
+        // Announcements include the option databases from GroupVersion.StableOptions on. If the group gets there during
+        // this run, the previous run did not announce the option, so an unchanged value would look like an edit. Leave
+        // it for the second announcement, which cannot contain edits. An upgrade at or below RecoveredIndex does not
+        // count, because its entry was in the log before this run.
         bool isFirstWithDatabases = !GroupDatabases.IsAnnouncedIn(former) && Origin == MemberOrigin.Restarted
             && _own.Start == StartAnnouncement.Pending && _context.Step.Entry.Index > _consensus.Group.RecoveredIndex;
         Update(isFirstWithDatabases ? _own with { Start = StartAnnouncement.PendingWithoutDatabases } : _own);
     }
 
-    /// <summary>The number of databases that this node proposes as the leader. Thread-safe.</summary>
+    /// <summary>
+    /// The number of databases for this leader's data entry. The last edit on any member wins. Without an edit, a
+    /// founder or a node whose options are not replicated uses its own number. Thread-safe.
+    /// </summary>
     private int ChooseDatabases()
     {
         int own = _options.Data.Databases;
@@ -213,8 +233,8 @@ internal sealed class GroupOptions
         if (own == present || Origin == MemberOrigin.Founded || !IsShared)
             return own;
 
-        // This node's file differs from the group, without a recorded edit. Choose keeps the group's number, or takes
-        // the higher one if the group version is too old to record such edits.
+        // This node's file differs from the number in force. Choose treats the file as stale, and keeps that number. If
+        // the group version is too old to record such edits, it takes the higher one, as a lower one could hide keys.
         return GroupDatabases.Choose(own, present, _context.Version);
     }
 
@@ -329,6 +349,7 @@ internal sealed class GroupOptions
     /// <summary>
     /// The value that this node must use; null for the default. The first of these counts: its uncommitted CONFIG SET,
     /// its uncommitted edit, the group's override, and the initial configuration (without one, the node's own).
+    /// For databases it is the last edit, or else the number in force, and serves just for the warning about the file.
     /// </summary>
     private string? EffectiveValueOf(string name)
     {

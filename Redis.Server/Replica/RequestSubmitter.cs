@@ -81,8 +81,9 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
         // any entry proposed later, so a read never sees a write that follows it in the batch.
         bool needsReadIndex = hasRead && plan.ReadRefusal is null && !MayReadStale(queue, server!);
 
-        // A leader without peers confirms the read at once, possibly before queue.Publish below has handed the
-        // requests to the apply thread. The apply thread must then be told again to process this connection's requests.
+        // RequestRead returns true if the read is already confirmed, as on a leader that is the only voter. The apply
+        // thread may then see the confirmation before the requests are published below. Work.Advance makes it look at
+        // this connection again, which is also needed for requests that are ready or refused without waiting for Raft.
         bool needsAdvance = needsReadIndex && replica.RequestRead(new RaftWaiter(queue, queue.LastStaged,
             IsRead: true));
         for (long number = queue.LastPublished + 1; number <= queue.LastStaged; number++)
@@ -118,8 +119,20 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
 
     /// <summary>
     /// Decides from this node's state whether a batch's reads and writes are served here, forwarded or refused. The
-    /// server is null while Raft is not running. LoginRefusal is null unless the leader would reject the credentials.
+    /// server is null while Raft is not running.
     /// </summary>
+    /// <remarks>
+    /// The first matching row applies. A node is "up" if it is a member that is neither loading nor stuck at an entry.
+    /// <code>
+    /// this node                       writes      reads
+    /// is up and leads                 proposed    served
+    /// may forward (MayForward)        forwarded   served
+    /// is up, for a READONLY client    refused     served if a leader is known or the read may be stale
+    /// otherwise                       refused     refused
+    /// </code>
+    /// A Plan holds the refusal of the writes and then that of the reads, and null accepts them. Passing LoginRefusal
+    /// is the success path: it is null unless the leader would reject the client's credentials.
+    /// </remarks>
     private Plan PlanFor(RequestQueue queue, RaftServer? server)
     {
         bool isUp = nodeStatus.State == NodeState.Up;
@@ -132,12 +145,12 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             return new Plan(queue.LoginRefusal, queue.LoginRefusal, Forwards: true);
         }
 
-        // RefusalUnlessLeader returns null if this node leads, and has finished loading since isUp was read.
+        // This is normally an error such as MOVED or LOADING. The exception is a leader that has come up since isUp was
+        // read: RefusalUnlessLeader then returns null, and the next return gives the same plan as the first row.
         Refusal? refusal = group.RefusalUnlessLeader(server, isUp && WillForwardOnceCaughtUp(queue, server))
             ?? queue.LoginRefusal;
 
-        // The writes are refused. Reads are served only if the client has sent READONLY and this follower is up. They
-        // also need a known leader, unless stale reads are allowed.
+        // Reads get the same verdict as writes, unless the client has sent READONLY and this follower is up.
         if (!queue.AllowsFollowerReads || !isUp || server is null)
             return new Plan(refusal, refusal, Forwards: false);
 
@@ -204,9 +217,11 @@ internal sealed class RequestSubmitter(GroupView group, RaftReplica<RaftWaiter> 
             ? options.QuorumReads == QuorumReads.No
             : queue.AllowsFollowerReads && options.FollowerReads == FollowerReads.Stale;
 
-        // Until raft.quorum-reads became no, followers could commit entries before this leader, up to AnnouncedIndex.
-        // Use a read index until those entries are applied here. Also use one while the log is replayed after a restart
-        // or an election (HasAppliedRecoveredLog), when even keys that were written long ago may be missing.
+        // Even then, a read index is needed in two cases:
+        // - This leader may lack writes that a follower has acknowledged to its clients. Followers may commit up to
+        //   AnnouncedIndex before the leader does. Setting raft.quorum-reads to no stops that, but earlier entries may
+        //   not be applied here yet. On a follower, AnnouncedIndex is 0.
+        // - This node is still applying its log after a restart or an election, so even old keys may be missing.
         return isAllowed && applyLoop.AppliedIndex >= server.AnnouncedIndex && group.HasAppliedRecoveredLog(server);
     }
 

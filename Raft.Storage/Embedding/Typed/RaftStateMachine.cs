@@ -20,6 +20,18 @@ namespace Raft.Storage;
 public abstract class RaftStateMachine<TState, TCommand, TResult>
     : IStateMachine<TResult>, IResultFormat<TResult>, INodeBound<TResult>
 {
+    // Three kinds of version appear in this class:
+    //   application version   numbers the program's logic (ActiveVersion)
+    //   protocol              numbers the library's formats, and rises once all members have a newer library
+    //   digest version        tells which nodes compute their digests alike, and so can be compared
+    //
+    // An entry is either a command or a "tick": a single byte that the leader proposes to fire the earliest due timer.
+    // The first byte (TypedEntry) also gives the entry's generation, which decides the JSON format of commands:
+    //   first byte                needs protocol      format
+    //   PlainCommand, PlainTick   any                 System.Text.Json with the program's options
+    //   Command, Tick             4 (TypedVersion)    the same, as LegacyFormat extends it
+    //   ImageCommand, ImageTick   5 (ImagesVersion)   an "image": a field-by-field copy of the objects (ImageFormat)
+
     // A digest is a hash of the state, which nodes compare to detect divergence. Serializing a mutable state for a
     // digest blocks all requests, so a mutable state that exceeds this size gets no digest. Serializing this many bytes
     // takes a few milliseconds.
@@ -40,9 +52,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     // Why the latest digest was not taken, once that has been logged.
     private string? _digestObstacle;
 
-    // The protocol version decides the format of entries and snapshots, and rises when the library is upgraded on all
-    // members. This is the highest one of any applied entry or restored snapshot. It can show an upgrade before the
-    // node learns of it.
+    // The highest protocol that an applied entry or a restored snapshot has needed. It can show that the cluster was
+    // upgraded before the node's own record of the cluster's protocol (Member.Protocol.Required) does.
     private int _newestSeenProtocol;
 
     // The latest failure to read a committed command. It must stop this node and not just fail the proposal, because
@@ -76,8 +87,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger, HasOlderReaders);
         _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger, HasOlderReaders);
 
-        // Values are stored as "images", the field-by-field JSON of ImageFormat. While the cluster's protocol is
-        // exactly ImagesVersion, a member may run release 0.5.0, which cannot read later additions to that format.
+        // While the cluster's protocol is exactly ImagesVersion, a member may run release 0.5.0, which reads images but
+        // not the later additions to their format.
         bool HasOlderReaders() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
     }
 
@@ -125,8 +136,8 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual long DigestVersion =>
         (31 * IStateMachine<TResult>.BuildOf(GetType())) + IStateMachine<TResult>.BuildOf(typeof(TState));
 
-    // Earlier releases compute other digests from JSON, also for the same build of the program. The protocol in the top
-    // byte keeps them from being compared with ours.
+    // Releases of the library differ in how they digest JSON, even for the same build of the program. DigestProtocol
+    // identifies the method, and mixing it into the top byte keeps unlike digests from being compared.
     long IStateMachine<TResult>.DigestVersion => DigestVersion ^ ((long)_states.DigestProtocol << 56);
 
     bool IStateMachine<TResult>.KeepsPayloads => false;
@@ -263,6 +274,9 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         ArgumentOutOfRangeException.ThrowIfLessThan(delay, TimeSpan.Zero);
         ArgumentNullException.ThrowIfNull(command);
         _ = StrictUtf8.Encoding.GetByteCount(name); // throws if a snapshot could not restore the name
+
+        // The timer is replicated state, but members learn of a new protocol at different times. The generation of the
+        // current entry is the same for all of them, so the payload's first byte chooses the command's format.
         byte[] bytes = _commands.EncodeTimer(name, command, Current.Payload.Span, Protocol);
         _timers.Set(name, now, (long)Math.Ceiling(delay.TotalMilliseconds), bytes);
         RunTimers();
@@ -318,13 +332,15 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) => TypedEntry.ProtocolOf(payload);
 
+    // Encodes a proposal again if it is too new for the cluster's protocol. EncodeForUpgrade writes the older format
+    // that is needed during a rolling upgrade, while some members still run an earlier release.
     byte[] IVersionedEntries.Downgrade(ReadOnlyMemory<byte> payload, int protocol) =>
         _commands.EncodeForUpgrade(_commands.Decode(payload), protocol);
 
     void INodeBound<TResult>.OnSkipped(in LogEntry entry)
     {
         // The operator has chosen to skip this entry. If it is a tick, Fire removes its timer without running the
-        // command. The third kind of tick, PlainTick, leaves the timer set, as release 0.3.0 does.
+        // command. A skipped PlainTick leaves the timer set, because a member with release 0.3.0 does the same.
         if (entry.Payload.Span is not [TypedEntry.Tick or TypedEntry.ImageTick])
             return;
 
@@ -367,16 +383,22 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     // Null makes the node call Save on the apply loop, instead of writing the snapshot in the background.
     Action<Stream>? IStateMachine<TResult>.Capture() => IsStateImmutable ? CaptureSnapshot() : null;
 
-    // Here and below, + combines two functions into one, which writes the timers and then the state.
+    // The next three methods capture digests for different comparisons. In each, + combines two functions into one,
+    // which writes the timers and then the state.
+    //
+    // The regular digest, which running nodes compare: the timers, and what the program's CaptureDigest supplies.
     Action<Stream>? IStateMachine<TResult>.CaptureDigest() =>
         CaptureDigest() is { } writeState ? _timers.Capture(_commands.DigestOf) + writeState : null;
 
-    // The test cluster compares its nodes by this digest if the program supplies none.
+    // The test cluster compares its nodes by this digest if the program supplies none. It covers the timers and the
+    // state's public members, because private ones may be caches that differ between nodes.
     Action<Stream>? INodeBound<TResult>.CaptureTestDigest() =>
         _serializer is JsonRaftSerializer { HasNoReferences: true } && _states.TryWritePublic(State) is { } json
             ? _timers.Capture(_commands.DigestOf) + (digest => JsonDigest.Write(json, digest)) : null;
 
-    // For the test cluster: a digest that is the same whichever build wrote the restored snapshot.
+    // With this digest, the test cluster compares a state restored from an earlier build's snapshot with a replay of
+    // the log by the new build. With JSON, coversAllFields asks for the state as CaptureJsonDigest sees it, without the
+    // timers. Null makes the test cluster use one of the two digests above.
     Action<Stream>? INodeBound<TResult>.CaptureDeployDigest(bool coversAllFields)
     {
         if (_serializer is JsonRaftSerializer)
@@ -426,7 +448,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         }
     }
 
-    /// <summary>Reads an entry's command. For a tick, it removes the due timer and reads its command.</summary>
+    /// <summary>
+    /// Reads an entry's command. For a tick, it removes the due timer and reads the command stored in that timer. The
+    /// tick's payload is passed along because its generation decides how to read a command that is not an image.
+    /// </summary>
     private TCommand Decode(in LogEntry entry, out string? timer)
     {
         timer = null;
