@@ -1,15 +1,16 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// A busy leader's answer to an echo (ping) is queued behind the other data that it sends, its backlog. The member that
-/// awaits the answer estimates here how long another voter would need to send that data, and does not blame the leader
-/// for that much delay. This class has no clock and sends nothing.
+/// Estimates whether another voter would send a busy leader's data any faster. If not, replacing that leader would not
+/// help. This class has no clock and sends nothing.
 /// </summary>
 /// <remarks>
+/// For example, this member gets leader L's answer to an echo (ping) after 200 ms, queued behind 1 MB of entries, the
+/// backlog. If voter B would also need 200 ms to send that backlog, the answer does not count as late.
 /// The estimate is learned over several echoes:
 /// <list type="number">
 /// <item>An answer is late behind a backlog (<see cref="OnLateAnswer"/>).</item>
-/// <item>The next echo asks for replies with extra bytes, called padding (<see cref="TryBegin"/>).</item>
+/// <item>The next echo asks the other voters to pad their replies (<see cref="TryRequestPadding"/>).</item>
 /// <item>The extra time that such a reply takes becomes its sender's <see cref="EchoPeer.PaddingTime"/>.</item>
 /// <item>For later echoes, <see cref="TimeToSendAsLeader"/> scales that time to the size of the backlog.</item>
 /// </list>
@@ -31,7 +32,7 @@ internal sealed class BandwidthProbe(EchoPeers peers)
     }
 
     /// <summary>Call once for each echo. Returns whether it is to ask for padded replies.</summary>
-    public bool TryBegin(TimeSpan now)
+    public bool TryRequestPadding(TimeSpan now)
     {
         bool isPadded = _shouldPadNextEcho && now >= _nextPaddingAt;
         _shouldPadNextEcho = false;

@@ -40,7 +40,7 @@ internal sealed class PeerComparison(EchoPeers peers)
     public int Begin(TimeSpan now, out bool isPadded)
     {
         Invariant.Check(HasFreeSlot, "the oldest echo is judged before its slot is reused");
-        isPadded = _bandwidth.TryBegin(now);
+        isPadded = _bandwidth.TryRequestPadding(now);
         int slot = SlotOf(_sentCount);
         _echoes[slot] = new Echo(now, isPadded);
         _sentCount++;

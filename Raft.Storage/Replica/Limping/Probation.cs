@@ -6,23 +6,24 @@ namespace Raft.Storage.Limping;
 /// has no clock.
 /// </summary>
 /// <remarks>
-/// Suppose that B replaces the slow leader A. B fails if it is slow at once, or is slow later while A is not. How long
-/// B is watched depends on what becomes of A:
-/// <list type="bullet">
-/// <item>A recovers at once (within DrainTime). It may have been slightly overloaded as the leader, and such a load
-/// needs minutes to make B slow. So B is watched for five minutes.</item>
-/// <item>A stays slow as a follower. Either it has a fault of its own, or its clients overload it heavily. If such
-/// clients move to B, A recovers and B turns slow within seconds. So B is watched until ten seconds after A has
-/// recovered.</item>
-/// </list>
+/// Suppose that B has replaced the slow leader A, and is then found slow itself:
+/// <code>
+/// when               A is        B fails   because
+/// within DrainTime   (ignored)   yes       two faults in such a short time are unlikely
+/// later              fast        yes       the slowness has moved with the leadership
+/// later              slow        no        A is slow without leading, so the leadership is not the cause
+/// </code>
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
     // Even a healthy former leader may stay slow for this long, while it works off its queued requests.
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(10);
 
-    private static readonly TimeSpan TimeToFindSlightOverload = TimeSpan.FromMinutes(5);
-    private static readonly TimeSpan TimeToFindHeavyOverload = TimeSpan.FromSeconds(10);
+    // An overload may take minutes until it makes the successor slow.
+    private static readonly TimeSpan FullDuration = TimeSpan.FromMinutes(5);
+
+    // A former leader may recover only because its clients have left for the successor. This is the time to notice.
+    private static readonly TimeSpan TimeAfterRecovery = TimeSpan.FromSeconds(10);
 
     // The latest round after DrainTime that found the former leader slow; null if there was none.
     private TimeSpan? _formerLeaderLastSlowAt;
@@ -30,12 +31,12 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     /// <summary>Whether the successor has been watched for long enough.</summary>
     public bool HasEnded(TimeSpan now)
     {
-        // The former leader recovered as soon as it stopped leading.
+        // The former leader recovered as soon as it stopped leading. That points to overload, so watch for long.
         if (_formerLeaderLastSlowAt is not { } lastSlowAt)
-            return now >= beganAt + TimeToFindSlightOverload;
+            return now >= beganAt + FullDuration;
 
-        // It stayed slow as a follower.
-        return now >= lastSlowAt + TimeToFindHeavyOverload;
+        // It stayed slow as a follower. That points to a fault of its own, so stop soon after it has recovered.
+        return now >= lastSlowAt + TimeAfterRecovery;
     }
 
     /// <summary>Whether a slow leader fails the probation, which means that the change has not helped.</summary>
@@ -49,7 +50,6 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
         if (now < beganAt + DrainTime)
             return true;
 
-        // If only the successor is slow now, the clients are assumed to overload whichever member leads.
         bool hasFormerLeaderRecovered = !verdict.Slow.Contains(formerLeader);
         return hasFormerLeaderRecovered;
     }

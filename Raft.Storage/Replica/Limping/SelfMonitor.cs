@@ -4,13 +4,17 @@ using Raft.Storage.Driver;
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// Writes the <see cref="EchoReport"/> that this member sends with every echo (ping) and reply. It tells the peers how
-/// long requests wait here, whether this member could lead, and what may explain its late answers.
+/// Observes this member, and writes the <see cref="EchoReport"/> that it sends with every echo (ping) and reply.
 /// </summary>
 /// <remarks>
-/// Measure runs once in each round of echoes, and takes the samples. UpdateReport runs before each use of the report,
-/// and fills it from the latest samples. "Leader-only work" is a background job that the embedding program runs on
-/// whichever member leads.
+/// It answers four questions about this member:
+/// <list type="bullet">
+/// <item>Is it in use, and how long do its requests wait? See PollNewRequests and SampleWaits.</item>
+/// <item>Could it take over from a slow leader? See CanLead.</item>
+/// <item>What may explain its late answers? See SeesNetworkDelay and MayBeDelayedByCatchUp.</item>
+/// <item>Does it agree to replacing a slow leader, which may be itself? See UpdateReport.</item>
+/// </list>
+/// Measure takes the samples once in each round of echoes. UpdateReport runs before each use of the report.
 /// </remarks>
 internal sealed class SelfMonitor(
     RaftReplica replica, IRequestQueues queues, EchoPeers peers, ProcessorUse processor, RequestWaits waits)
@@ -55,11 +59,18 @@ internal sealed class SelfMonitor(
     }
 
     /// <summary>Rewrites the figures and all flags of <see cref="Report"/>, and keeps its findings.</summary>
+    /// <param name="server">This member's Raft state.</param>
+    /// <param name="timeToEndLeaderWork">
+    /// The time to stop the leader-only work, a job that the embedding program runs on the leader; zero if none runs.
+    /// </param>
+    /// <param name="isUnready">Whether this member tells load balancers to send it no clients.</param>
+    /// <param name="mayReplaceLeader">False if replacing slow leaders is turned off, or paused by a cooldown.</param>
+    /// <param name="extraFlags">The flags that ask the peers to measure too.</param>
+    /// <param name="now">The time.</param>
     public void UpdateReport(
         RaftServer server, TimeSpan timeToEndLeaderWork, bool isUnready, bool mayReplaceLeader, EchoFlags extraFlags,
         TimeSpan now)
     {
-        // This time is zero unless leader-only work is running.
         if (timeToEndLeaderWork > TimeSpan.Zero)
             _workSeenAt = now;
 
@@ -75,7 +86,6 @@ internal sealed class SelfMonitor(
         bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
         bool vetoesReplacement = hasWorkedRecently && !seesNetworkDelay;
 
-        // The caller's flags ask the peers to measure too. The others describe this member.
         Report.Flags = extraFlags;
         Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !vetoesReplacement);
         Report.Set(EchoFlags.IsUnready, isUnready);
