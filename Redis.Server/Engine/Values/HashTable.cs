@@ -8,11 +8,21 @@ namespace Redis.Server.Engine.Values;
 /// <remarks>
 /// Entries are stored densely in chunks, at indexes 0 to Count - 1. A new entry is appended, and the last entry fills
 /// the gap of a removed one. A random entry can thus be picked in constant time, and the order depends only on the
-/// operations, not on hashes. Saving and reloading the items in order gives an equal table, so a restored replica picks
+/// operations, not on hashes. Saving and reloading the items in order keeps their indexes, so a restored replica picks
 /// the same SPOP member.
 /// <para>
 /// Each bucket holds a link to the first entry of its chain. A link is an entry's index + 1, or 0 for none. Buckets are
 /// rehashed incrementally, a few with each change. <see cref="Scan"/> keeps the guarantees of Redis's SCAN meanwhile.
+/// </para>
+/// <para>
+/// The entries' order and hashes, and the results of Scan, must be equal on all replicas. Capacity, the number of
+/// buckets and the order within a chain may differ, because a replica that loads a snapshot builds its tables anew.
+/// </para>
+/// <para>
+/// The "nominal" size, which MEMORY USAGE reports, counts capacity and buckets, so it may differ too. Scripts therefore
+/// get the leader's reply. In log entries before GroupVersion.AgreedLocalReplies, however, they get their own node's,
+/// and may store it. To replay those, the same operations must give the same nominal size as in earlier releases,
+/// whatever is really allocated.
 /// </para>
 /// </remarks>
 internal abstract class HashTable<TItem>
@@ -28,9 +38,8 @@ internal abstract class HashTable<TItem>
     private Entry[][] _chunks = []; // trailing elements may be null (spare capacity)
     private int _chunkCount;
 
-    // The capacity that MEMORY USAGE assumes for a table with one chunk. It doubles (4, 8, 16, ...), whereas the real
-    // array grows by GrowthStep. Several chunks count at their full size. This "nominal" size is independent of the
-    // real one, because scripts in old log entries must get the same result whenever they are replayed.
+    // The capacity that the nominal size assumes for a table with one chunk. It doubles (4, 8, 16, ...), whereas the
+    // real array grows by GrowthStep (4, 12, 20, ...). With several chunks, each counts as ChunkSize entries instead.
     private int _nominalCapacity;
 
     private int[] _buckets = new int[MinBuckets];
@@ -165,7 +174,9 @@ internal abstract class HashTable<TItem>
 
     private void TrimBuckets()
     {
-        // Advance a rehash now, because it holds two bucket arrays, and the table may never change again.
+        // Advance a rehash now, because it holds two bucket arrays, and the table may never change again. A large
+        // growing rehash is left to RehashStep: its old array has about one entry per bucket, so it is slow to migrate
+        // and wastes only about 4 bytes per entry. The old array of a shrinking rehash is mostly empty.
         bool canFinishAtOnce = _buckets.Length <= MaxBucketsPerTrim;
         bool isShrinking = _newBuckets != null && _newBuckets.Length < _buckets.Length;
         if (canFinishAtOnce || isShrinking)
@@ -205,8 +216,10 @@ internal abstract class HashTable<TItem>
     }
 
     /// <summary>
-    /// Sets the nominal capacity, the number of buckets and the progress of a rehash. A flat HashValue has no table,
-    /// and only tracks these numbers (its "shape"). When it gets a table, this keeps its MEMORY USAGE unchanged.
+    /// Sets the nominal capacity, the number of buckets and the progress of a rehash (the "shape"), and keeps the
+    /// entries. A small Redis hash may be stored as a listpack, yet track the shape that a table would have after the
+    /// same adds and removals. To convert it, HashValue fills a new table and then calls this, so that MEMORY USAGE
+    /// stays the same.
     /// </summary>
     public void Reshape(TableShape shape)
     {
@@ -326,7 +339,7 @@ internal abstract class HashTable<TItem>
         return index;
     }
 
-    /// <summary>Returns <see cref="TableBytes"/> for entries of a given size.</summary>
+    /// <summary>Returns the nominal size for entries of a given size. It may differ between replicas.</summary>
     protected long TableBytesFor(int entryBytes)
     {
         Entry[][] chunks = _chunks;

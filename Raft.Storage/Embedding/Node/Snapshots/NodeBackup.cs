@@ -67,6 +67,16 @@ internal static class NodeBackup
         }
     }
 
+    /// <summary>Writes the backup's state as a snapshot with a new cluster id, term and membership.</summary>
+    /// <remarks>
+    /// Three kinds of version occur here:
+    /// <code>
+    /// version of         meaning                            in the code
+    /// the application    its commands and state; 0 if none  version (the backup's), ApplicationVersion (this build's)
+    /// the protocol       this library's formats and rules   options.Version (the upgrade limit), NodeCodec's constants
+    /// a RaftDictionary   a number that each change raises   FirstVersion (the lowest for a change in a given term)
+    /// </code>
+    /// </remarks>
     private static void Restore(RaftNodeOptions options, Stream backup)
     {
         using ReplicaFiles files = options.OpenFiles();
@@ -81,7 +91,10 @@ internal static class NodeBackup
 
         state.Position = 0;
 
-        // The new cluster starts at the backup's index, with this node as node 1 and its only voter.
+        // The new cluster starts at the backup's index, with this node as node 1 and its only voter. Programs use terms
+        // as fencing tokens, so its term must exceed those that the old cluster reached after the backup. They are
+        // unknown, so the term comes from the wall clock, which outruns elections. If the clock is too far behind, or
+        // options.Version is below TypedVersion, a large margin is added to the backup's term instead.
         string clusterId = ReplicaFiles.NewClusterId();
         EntryId last = new(
             RestoredTerms.After(taken.Id.Last.Term, options.TimeProvider, options.Version), taken.Id.Last.Index);
@@ -95,7 +108,9 @@ internal static class NodeBackup
 
         files.MetadataFile.Update(saved => saved with { Term = last.Term });
 
-        // Earlier releases know neither application versions nor restored terms, and must refuse such a directory.
+        // Require a protocol that keeps out the releases which would misread this state. From TypedVersion (0.4.0) on,
+        // a term taken from the clock also raises dictionary versions above the lost ones. An earlier release would
+        // number the same changes differently, and diverge. ApplicationVersionsVersion (0.7.0) includes TypedVersion.
         if (version > 0)
         {
             files.RequireProtocol(NodeCodec.ApplicationVersionsVersion);
