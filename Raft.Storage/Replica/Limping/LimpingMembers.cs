@@ -1,7 +1,8 @@
 namespace Raft.Storage.Limping;
 
 /// <summary>
-/// The members that recent verdicts have found limping, for operators. Changed under the consensus lock.
+/// The members that recent verdicts have found limping. Operators see them, and a slow leader does not choose one as
+/// its successor. Changed under the consensus lock.
 /// </summary>
 internal sealed class LimpingMembers
 {

@@ -5,7 +5,7 @@ namespace Raft.Storage.Limping;
 
 /// <summary>
 /// The part of the <see cref="LimpVerdict"/> on readiness: whether this member's clients would be better off at another
-/// member. A wait that all members share makes none of them unready.
+/// member. A wait that all members share makes no healthy member unready.
 /// </summary>
 /// <remarks>
 /// <code>
