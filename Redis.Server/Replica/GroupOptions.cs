@@ -220,8 +220,8 @@ internal sealed class GroupOptions
     }
 
     /// <summary>
-    /// The number of databases for this leader's data entry. The last edit on any member wins. Without an edit, a
-    /// founder or a node whose options are not replicated uses its own number. Thread-safe.
+    /// The number of databases for this leader's data entry. The last edit on any member wins. Without an edit, a node
+    /// uses its own number if it has founded the group in this run, or if options are not replicated. Thread-safe.
     /// </summary>
     private int ChooseDatabases()
     {

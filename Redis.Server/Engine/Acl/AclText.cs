@@ -18,6 +18,16 @@ namespace Redis.Server.Engine.Acl;
 /// </code>
 /// <c>isStored</c> is true if the text will be parsed again. The key pattern %RW~* is then not shortened to ~*, after
 /// which the parser would reject further patterns. <c>describe</c> turns a selector's commands into rules.
+/// <para>
+/// List quotes rules only inside parentheses. Rules also quotes a root rule that has a space. Line quotes every word
+/// that has a space or a quote, so a rule in parentheses can be quoted twice. For example, with the root rules
+/// <c>~a'b</c> and <c>+echo|x y</c>, and a further selector with <c>~c'd</c> (other rules are left out):
+/// <code>
+/// List    ~a'b     +echo|x y        ("~c'd" -@all)
+/// Rules   ~a'b     "+echo|x\x20y"   ("~c'd" -@all)
+/// Line    "~a'b"   "+echo|x\x20y"   "(\"~c'd\"" -@all)
+/// </code>
+/// </para>
 /// </remarks>
 internal static class AclText
 {

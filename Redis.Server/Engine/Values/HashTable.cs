@@ -17,6 +17,7 @@ namespace Redis.Server.Engine.Values;
 /// <para>
 /// The entries' order and hashes, and the results of Scan, must be equal on all replicas. Capacity, the number of
 /// buckets and the order within a chain may differ, because a replica that loads a snapshot builds its tables anew.
+/// ScanBuckets, which serves log entries of release 0.1.0, does depend on the buckets and their chains.
 /// </para>
 /// <para>
 /// The "nominal" size, which MEMORY USAGE reports, counts capacity and buckets, so it may differ too. Scripts therefore

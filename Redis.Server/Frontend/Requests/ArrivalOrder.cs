@@ -21,7 +21,8 @@ internal enum Ordering : byte
 /// Writes are proposed as they arrive, so they are normally in order without this class. It prevents two faults.
 /// <para>
 /// First, a PUBLISH could overtake an earlier SUBSCRIBE, which runs on the apply thread. A request like SUBSCRIBE
-/// (Ordering.Observer) is called a <i>change</i>. Writes wait for it from BeginChange until EndChanges.
+/// (Ordering.Observer) is called a <i>change</i>. Writes wait for it from BeginChange until EndChanges, unless there
+/// is no leader or OnTick ends the wait.
 /// </para>
 /// <para>
 /// Second, connections that have waited would resume in any order. So they queue here, and later ones queue after them.
@@ -34,7 +35,7 @@ internal enum Ordering : byte
 /// 1. TryPass             before a request; if it fails, the connection is queued and its batch ends there
 /// 2. DropTicketsBefore   after submitting that batch, so that the next connection can run
 /// 3. WaitForTurnAsync    then back to 1; meanwhile, OnReceived reports any further input
-/// 4. Leave               instead of 2, once the batch is submitted and no request is left waiting
+/// 4. Leave               instead of 2, if no request is left waiting or the connection gives up its place
 /// </code>
 /// Park and Hold queue a connection that waits for something other than this queue. It continues at 1 afterwards.
 /// </para>

@@ -7,10 +7,16 @@ namespace Redis.Server.Modules.Backups;
 /// </summary>
 /// <remarks>
 /// A backup's file name has its time and, except from old releases, the id of one of its groups (NamedGroup). The file
-/// is read on demand, by properties such as Summary, which has the manifest (Contents) and is null if reading fails. A
-/// backup is <i>unreadable</i> if a read has failed, and <i>damaged</i> if the cause was its contents rather than the
-/// store. A damaged one that still has the marker of its upload is <i>unfinished</i>. A restore skips only those.
-/// Pruning is stricter, and counts only <i>complete</i> backups, which are known to have been written to their end.
+/// is read on demand, by properties such as Summary, which has the manifest (Contents) and is null if reading fails.
+/// <code>
+/// state        meaning                                restore, if it is the newest   prune
+/// complete     written to its end                     chooses it                     counts it toward "keep"
+/// unreadable   the store has failed to read it        chooses it, and reads again    leaves it, uncounted
+/// damaged      a read has found bad contents          chooses it, and fails          deletes it, unless recent
+/// unfinished   damaged, and has its upload's marker   skips it                       deletes it, unless recent
+/// </code>
+/// Once Prune has counted enough backups, it deletes the cluster's older ones in any state. IsComplete usually reads
+/// little or nothing of the file, so a damaged or unreadable backup can be complete too, and is then counted.
 /// </remarks>
 internal sealed class BackupCatalog
 {
@@ -143,6 +149,9 @@ internal sealed class BackupCatalog
     {
         List<StoredBackup> kept = [new StoredBackup(_store, written, isMarked: false)];
         List<StoredBackup> others = OwnAndUnknownBackups(own).FindAll(backup => backup.Name != written);
+
+        // The backup just written is one of the "keep", which leaves keep - 1 for the others. The recent ones are thus
+        // those that would stay if all were complete.
         HashSet<StoredBackup> recent = [.. others.Take(keep - 1)];
         foreach (StoredBackup backup in others)
         {
@@ -153,8 +162,8 @@ internal sealed class BackupCatalog
                 continue;
             }
 
-            // IsDamaged reads nothing, and reports what earlier reads, such as that of IsComplete, have found. A recent
-            // backup may only look damaged, because another process is still writing it.
+            // IsDamaged reads nothing: it is false until a read has found damage, so it must come after IsComplete.
+            // A recent backup may only look damaged, because another process is still writing it.
             bool isDamagedForGood = backup.IsDamaged && !recent.Contains(backup);
             bool isSurplus = isOwn && kept.Count == keep;
             if (isSurplus || isDamagedForGood)
@@ -209,8 +218,9 @@ internal sealed class BackupCatalog
     }
 
     /// <summary>
-    /// Describes a cluster for ClusterChoice. A backup's name has only whole seconds, so the oldest backup counts from
-    /// the end of its second.
+    /// Describes a cluster for ClusterChoice. Began is rounded up, because a backup's name has only whole seconds,
+    /// while the archive has milliseconds. If cluster A's archive ends at 7.2 s, and its replacement B is first backed
+    /// up at 7.8 s, the name says 7 s, and the two would seem to overlap. With 7.999 s, A has ended before B began.
     /// </summary>
     private ClusterFacts FactsOf(Cluster cluster) => new(cluster.Id, cluster.Groups,
         Began: cluster.Backups[^1].Time + TimeSpan.MillisecondsPerSecond - 1,
