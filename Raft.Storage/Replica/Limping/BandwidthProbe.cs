@@ -6,11 +6,11 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// For example, this member gets leader L's answer to an echo (ping) after 200 ms, queued behind 1 MB of entries, the
-/// backlog. If voter B would also need 200 ms to send that backlog, the answer does not count as late.
+/// backlog. If voter B would also need 200 ms to send that to every member, the answer does not count as late.
 /// The estimate is learned over several echoes:
 /// <list type="number">
 /// <item>An answer is late behind a backlog (<see cref="OnLateAnswer"/>).</item>
-/// <item>The next echo asks the other voters to pad their replies (<see cref="TryRequestPadding"/>).</item>
+/// <item>The next echo asks possible successors to pad their replies (<see cref="TryRequestPadding"/>).</item>
 /// <item>The extra time that such a reply takes becomes its sender's <see cref="EchoPeer.PaddingTime"/>.</item>
 /// <item>For later echoes, <see cref="TimeToSendAsLeader"/> scales that time to the size of the backlog.</item>
 /// </list>

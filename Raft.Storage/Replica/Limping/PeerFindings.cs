@@ -8,7 +8,7 @@ namespace Raft.Storage.Limping;
 /// A lost packet delays all that follows it on a TCP connection. So if all links lose packets, the member that sends
 /// the most is late most often, although it is no worse than the others. Such a shared loss shows as latency spikes on
 /// the links to the other voters. For example, follower A finds that leader L is late far more often than follower B.
-/// What A concludes about L then depends on its link to B:
+/// With these three voters, what A concludes about L depends on its link to B:
 /// <code>
 /// spikes on the link to B   loss       finding about L
 /// none                      none       OftenLate, and Slow if that persists

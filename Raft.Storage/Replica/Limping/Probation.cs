@@ -9,8 +9,8 @@ namespace Raft.Storage.Limping;
 /// Suppose that B has replaced the slow leader A, and is then found slow itself:
 /// <code>
 /// when               A is        B fails   because
-/// within DrainTime   (ignored)   yes       two faults in such a short time are unlikely
-/// later              fast        yes       the slowness has moved with the leadership
+/// within DrainTime   (ignored)   yes       the same load is assumed, as A has had no time to recover
+/// later              not slow    yes       the slowness has moved with the leadership
 /// later              slow        no        A is slow without leading, so the leadership is not the cause
 /// </code>
 /// </remarks>
