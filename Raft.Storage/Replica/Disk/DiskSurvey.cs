@@ -3,9 +3,10 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// One check of the members' disks. A disk that has just hung still looks healthy, so a member's state is undecided at
-/// first. It is decided once the member has synced all entries that were due when the check began, has synced any
-/// further entry, or counts as stalled.
+/// One check of the members' disks. Callers use it to decide whether a majority would still work if a voter stopped or
+/// lost its vote, and to answer SENTINEL CKQUORUM. Heartbeats cannot show that, because they need no disk. A disk that
+/// has just hung still looks healthy, so a member's state is undecided until it reaches a target index, or counts as
+/// stalled.
 /// </summary>
 internal sealed class DiskSurvey(RaftReplica replica)
 {
@@ -16,13 +17,17 @@ internal sealed class DiskSurvey(RaftReplica replica)
 
     private readonly long _began = Platform.Timestamp;
 
-    // For each member, the synced index that proves that its disk works.
+    // For each member, the target index that it must sync to prove that its disk works: one more entry, unless none is
+    // due (ExpectedOf). A member that has synced 10 must reach 11 if 15 is due, and passes at once if 10 is due.
     private readonly Dictionary<int, long> _proofs = [];
+
+    // On a follower: how many replies about synced indexes had come from a leader before this check first asked.
     private long? _replyCountAtStart;
 
     /// <summary>
-    /// Returns the states of the given voters and of this node, at a leader or a follower. It ends as soon as those
-    /// voters include a healthy majority. The result omits states that are still undecided then, or that no leader
+    /// Returns the disk states of this node and of the voters that the caller counts on, such as those that would
+    /// remain after a stop. It runs at a leader or a follower, and ends early if the healthy ones among those voters
+    /// are a majority of the whole group. The result omits states that are still undecided then, or that no leader
     /// reports.
     /// </summary>
     public async Task<IReadOnlyDictionary<int, DiskState>> RunAsync(IReadOnlyCollection<int> voters)
@@ -30,7 +35,7 @@ internal sealed class DiskSurvey(RaftReplica replica)
         Dictionary<int, DiskState> states = [];
         while (true)
         {
-            bool isComplete = true; // if Raft does not run
+            bool isComplete = true; // stays true if Raft is not running, because Step then skips the callback
             replica.Step(server => isComplete = TryComplete(server, voters, states));
             if (isComplete)
                 return states;
@@ -54,6 +59,10 @@ internal sealed class DiskSurvey(RaftReplica replica)
         return Platform.ElapsedSince(_began) > Timeout ? DiskState.Stalled : null;
     }
 
+    /// <summary>
+    /// Records the states that are decided by now. True means that the check is over, not that the disks work: all
+    /// states are decided, a healthy majority is found, or there is no leader that replies in time.
+    /// </summary>
     private bool TryComplete(RaftServer server, IReadOnlyCollection<int> voters, Dictionary<int, DiskState> states)
     {
         if (server.Role != RaftRole.Leader)

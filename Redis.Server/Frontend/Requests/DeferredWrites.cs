@@ -16,8 +16,9 @@ internal sealed class DeferredWrites(CommandContext context)
     // queued behind one of them.
     private const int StallTimeout = 1000;
 
-    // Once a write has been deferred for this many milliseconds, no other may overtake it. A follower retries less
-    // often than the leader, so its writes could otherwise starve.
+    // For this many milliseconds, writes that fit may overtake the oldest deferred write. For example, a follower's
+    // large SET is deferred at 0 ms. The leader's small SET that fits is admitted at 30 ms, but at 60 ms it would wait.
+    // A follower retries less often than the leader, whose writes could otherwise keep taking the freed space.
     private const int MaxOvertakingTime = 50;
 
     // Milliseconds without a retry after which a deferred write is presumed abandoned.
@@ -26,14 +27,16 @@ internal sealed class DeferredWrites(CommandContext context)
     // A retry is recognized by the hash of this many bytes at the start of its payload.
     private const int IdentifyingBytes = 256;
 
-    // The admitted writes that are not applied yet, whose bytes the budget's UsedBytes therefore lacks. The latest is
-    // kept apart in _last, because it may still be refused for another reason, and get no entry. _unappliedBytes is the
-    // sum of both.
+    // The admitted writes, other than _last, that are not applied yet. The budget's UsedBytes lacks their bytes.
     private readonly Queue<(long Index, long Bytes)> _unapplied = new();
 
     // For each node whose queue of proposals is waiting, the first write in that queue. The oldest comes first.
     private readonly List<DeferredWrite> _deferred = [];
+
+    // The bytes of the writes in _unapplied and _last together.
     private long _unappliedBytes;
+
+    // The latest admitted write. It is kept apart because it may still be refused for another reason, and get no entry.
     private (long Index, long Bytes) _last;
 
     // For StallTimeout: the count of evicted keys, and since when writes have not fitted without that count changing.
@@ -78,7 +81,10 @@ internal sealed class DeferredWrites(CommandContext context)
     /// <param name="size">Its size.</param>
     /// <param name="maxUsed">The largest size of the data at which the write still fits.</param>
     /// <param name="index">The index that its entry would get.</param>
-    /// <param name="queued">Its payload, by which a retry is recognized; empty if it is not queued yet.</param>
+    /// <param name="queued">
+    /// Its payload, if the write is in a queue of proposals; a retry is recognized by it. An empty span means that the
+    /// write is not queued yet. It may still have to wait, but is not recorded as deferred, and does not lower Target.
+    /// </param>
     /// <param name="isPaced">Whether it must wait for a snapshot, even if it fits.</param>
     public bool TryAdmit(RequestSize size, long maxUsed, long index, ReadOnlySpan<byte> queued, bool isPaced = false)
     {
@@ -101,7 +107,7 @@ internal sealed class DeferredWrites(CommandContext context)
         return true;
     }
 
-    /// <summary>Notes that a queued write has nothing to wait for any more.</summary>
+    /// <summary>Drops any record of the write with this payload, which has nothing to wait for any more.</summary>
     public void Forget(ReadOnlySpan<byte> queued)
     {
         if (_deferred.Count == 0)

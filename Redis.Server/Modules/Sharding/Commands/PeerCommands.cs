@@ -1,6 +1,11 @@
 namespace Redis.Server.Modules.Sharding;
 
 /// <summary>The subcommands of RAFT.SHARDGROUP that only nodes send. They run on the leader.</summary>
+/// <remarks>
+/// Shard groups share their metadata: users, function libraries and scripts. One group, the coordinator, orders the
+/// changes to it. An epoch is to coordinators what a term is to Raft leaders. A position says how far a group has got
+/// in that order, chiefly by an epoch and a version, which are like the term and index of a log entry.
+/// </remarks>
 internal sealed class PeerCommands(CommandContext context, IGroupView group, IReadBarrier readBarrier,
     ShardingService sharding)
 {
@@ -34,7 +39,8 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
             int version = context.Version;
             ShardTable table = state.TableOrAllSlots(group.Self.ClusterId);
 
-            // Without a table, a group answers only if an epoch of ordered metadata has begun (IsOrdered).
+            // A group without a slot table reports that it is alone, unless its first epoch has begun (IsOrdered). So
+            // does a group whose version predates the comparison of tables (ShardAgreement).
             if (version < GroupVersion.ShardAgreement || (state.Table is null && !state.Coordination.IsOrdered))
                 answer.Error(ShardState.AloneError);
             else
@@ -71,6 +77,15 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
     }
 
     /// <summary>TELL entry: commits, in this group's log, an entry that another group has sent.</summary>
+    /// <remarks>
+    /// <code>
+    /// kind       what the entry does in this group
+    /// Table      merges the sender's slot table
+    /// Sync       applies changes of metadata that the coordinator has ordered
+    /// Gossip     merges metadata by timestamps, while groups use the protocol of release 0.2.0 (no coordinator)
+    /// Published  delivers pub/sub messages that were published in the sender's group
+    /// </code>
+    /// </remarks>
     public LocalResult Tell(ClientConnection client, CommandArgs args, RespWriter reply)
     {
         if (args.Count != 3 || SenderOf(args[2], context.Version) is not { } sender)
@@ -93,6 +108,8 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
         {
             ShardReader reader = new(entry);
             ShardAction action = reader.Byte() == EntryPayload.Shards ? (ShardAction)reader.Byte() : default;
+
+            // Each kind begins with the sender's id, except Table, whose table names the sender as its own group.
             string group = action == ShardAction.Table ? reader.Table().Own.Id : reader.Text();
             switch (action)
             {
@@ -102,7 +119,8 @@ internal sealed class PeerCommands(CommandContext context, IGroupView group, IRe
                     _ = (reader.Number(), reader.Items()); // the sender's version, and its changes
                     break;
                 case ShardAction.Sync when version >= GroupVersion.OrderedMetadata:
-                    // The basis, the new position, the changes, and whether the sender waits for this group.
+                    // The position from which the changes start (the basis), the position to which they lead, the
+                    // changes, and whether the sender waits for this group before it acknowledges a change.
                     _ = (reader.Position(), reader.Position(), reader.Items(), reader.Flag());
                     break;
                 case ShardAction.Published:
