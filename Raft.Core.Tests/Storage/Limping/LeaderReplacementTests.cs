@@ -26,7 +26,7 @@ internal sealed class LeaderReplacementTests
     {
         for (int i = 0; i < 4; i++)
         {
-            Pass(length, LimpCause.Processor);
+            Pass(length, CooldownCause.Overload);
             Pass(Hour - length);
         }
 
@@ -36,18 +36,18 @@ internal sealed class LeaderReplacementTests
     [Test]
     public void ALoadThatNeverEnds_CostsOneChangeAnHour()
     {
-        Pass(3 * Hour, LimpCause.Processor);
+        Pass(3 * Hour, CooldownCause.Overload);
 
         Assert.That(_attempts, Has.Count.EqualTo(3));
         Assert.That(GapsBetweenAttempts(), Is.All.InRange(Hour, Hour + 10));
     }
 
-    [TestCase(Hour - 10, LimpCause.Processor, 1)]
-    [TestCase(Hour, LimpCause.Processor, 2)]
-    [TestCase(1, LimpCause.Network, 2)]
-    public void AChangeThatHasNotHelped_PreventsOthersForItsCause_ForAnHour(int pause, LimpCause next, int changes)
+    [TestCase(Hour - 10, CooldownCause.Overload, 1)]
+    [TestCase(Hour, CooldownCause.Overload, 2)]
+    [TestCase(1, CooldownCause.Network, 2)]
+    public void AChangeThatHasNotHelped_PreventsOthersForItsCause_ForAnHour(int pause, CooldownCause next, int changes)
     {
-        Pass(20, LimpCause.Processor);
+        Pass(20, CooldownCause.Overload);
         Pass(pause);
         Pass(60, next);
 
@@ -59,8 +59,8 @@ internal sealed class LeaderReplacementTests
     {
         for (int i = 0; i < 10; i++)
         {
-            Pass(TimeToVerdict, LimpCause.Processor);
-            Pass(TimeToVerdict, LimpCause.Network);
+            Pass(TimeToVerdict, CooldownCause.Overload);
+            Pass(TimeToVerdict, CooldownCause.Network);
         }
 
         Assert.That(_attempts, Has.Count.EqualTo(2));
@@ -73,10 +73,10 @@ internal sealed class LeaderReplacementTests
     [TestCase(600, 0, 1)]
     public void AChange_HasHelped_IfTheSuccessorStaysFast(int formerLeaderSlowFor, int allFastFor, int changes)
     {
-        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(TimeToVerdict, CooldownCause.Overload);
         Pass(formerLeaderSlowFor, slowFollower: 1);
         Pass(allFastFor);
-        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(TimeToVerdict, CooldownCause.Overload);
 
         Assert.That(_attempts, Has.Count.EqualTo(changes));
     }
@@ -84,10 +84,10 @@ internal sealed class LeaderReplacementTests
     [Test]
     public void ASlowNodeThatLeadsAgain_IsReplacedAgain()
     {
-        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(TimeToVerdict, CooldownCause.Overload);
         Pass(20);
         Elect(1);
-        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(TimeToVerdict, CooldownCause.Overload);
 
         Assert.That(_attempts, Has.Count.EqualTo(2));
     }
@@ -96,16 +96,16 @@ internal sealed class LeaderReplacementTests
     public void ALeaderThatDoesNotHandOver_IsIgnoredForAWhile_AndEverMoreRarely()
     {
         _handsOver = false;
-        Pass(TimeToVerdict + 1, LimpCause.Network);
+        Pass(TimeToVerdict + 1, CooldownCause.Network);
         Assert.That(_replacement.Ignores(1), Is.False);
 
-        Pass(1, LimpCause.Network);
+        Pass(1, CooldownCause.Network);
         Assert.That(_replacement.Ignores(1));
 
-        Pass(3, LimpCause.Network);
+        Pass(3, CooldownCause.Network);
         Assert.That(_replacement.Ignores(1), Is.False);
 
-        Pass(100, LimpCause.Network);
+        Pass(100, CooldownCause.Network);
         Assert.That(GapsBetweenAttempts(), Is.EqualTo((int[])[11, 21, 41]));
     }
 
@@ -114,10 +114,10 @@ internal sealed class LeaderReplacementTests
     public void AnElectionLongAfterASuspicion_IsNoChangeThatHasFailed(int seconds, bool isInCooldown)
     {
         _handsOver = false;
-        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(TimeToVerdict, CooldownCause.Overload);
         Pass(seconds);
         Elect(2);
-        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(TimeToVerdict, CooldownCause.Overload);
         Assert.That(_replacement.IsInCooldown, Is.EqualTo(isInCooldown));
     }
 
@@ -125,7 +125,7 @@ internal sealed class LeaderReplacementTests
     public void ANewLeaderThatIsAlreadyFoundSlow_GetsTimeToProveItself()
     {
         _slowFor = TimeToVerdict;
-        Pass(TimeToVerdict, LimpCause.Processor);
+        Pass(TimeToVerdict, CooldownCause.Overload);
         Assert.That(_attempts.Single(), Is.EqualTo(Thresholds.MinStreak.TotalSeconds));
     }
 
@@ -138,7 +138,7 @@ internal sealed class LeaderReplacementTests
     }
 
     /// <summary>Lets time pass, during which any leader has the given fault.</summary>
-    private void Pass(int seconds, LimpCause? fault = null, int slowFollower = 0)
+    private void Pass(int seconds, CooldownCause? fault = null, int slowFollower = 0)
     {
         for (int i = 0; i < seconds; i++)
         {
@@ -150,7 +150,7 @@ internal sealed class LeaderReplacementTests
                 Slow = [isSlow ? _replacement.Leader : slowFollower],
                 IsLeaderSuspected = isSlow,
                 ShouldReplaceLeader = isSlow,
-                CooldownCause = fault ?? LimpCause.Processor,
+                CooldownCause = fault ?? CooldownCause.Overload,
                 AcceptsForcedElection = true,
             };
             bool wasAttemptRunning = _replacement.IsAttemptRunning;

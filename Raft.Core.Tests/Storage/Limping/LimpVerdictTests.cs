@@ -51,10 +51,10 @@ internal sealed class LimpVerdictTests
     public void TheLeader_IsReplaced_IfAMajorityWithASuccessorWantsThat(string reports, bool expected) =>
         Assert.That(LimpVerdict.Of(EvidenceOf(reports)).ShouldReplaceLeader, Is.EqualTo(expected));
 
-    [TestCase("ok              | slow:1 | slow:1", LimpCause.Processor)]
-    [TestCase("delayed         | slow:1 | slow:1", LimpCause.Network)]
-    [TestCase("delayed starved | slow:1 | slow:1", LimpCause.Processor)]
-    public void TheLeadersCause_IsTheNetwork_OnlyOnClearSigns(string reports, LimpCause expected) =>
+    [TestCase("ok              | slow:1 | slow:1", CooldownCause.Overload)]
+    [TestCase("delayed         | slow:1 | slow:1", CooldownCause.Network)]
+    [TestCase("delayed starved | slow:1 | slow:1", CooldownCause.Overload)]
+    public void TheLeadersCause_IsTheNetwork_OnlyOnClearSigns(string reports, CooldownCause expected) =>
         Assert.That(LimpVerdict.Of(EvidenceOf(reports)).CooldownCause, Is.EqualTo(expected));
 
     [TestCase("ok | slow:1 | slow:1", true)]

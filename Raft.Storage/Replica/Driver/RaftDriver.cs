@@ -505,12 +505,16 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _owner.OnSnapshotReceived(snapshot);
     }
 
-    // With these three, Limping watches how fast this member's requests pass through their queues.
+    // With these five, Limping watches how fast this member's requests pass through their queues.
     int IRequestQueues.OldestProposalBytes => Forwarding.OldestLength;
 
-    QueuePositions IRequestQueues.Newest(long index) => new(Reads.Newest, Forwarding.Newest, index);
+    long IRequestQueues.NewestRead => Reads.Newest;
 
-    QueuePositions IRequestQueues.Completed(long index) => new(Reads.Completed, Forwarding.Completed, index);
+    long IRequestQueues.CompletedRead => Reads.Completed;
+
+    long IRequestQueues.NewestProposal => Forwarding.Newest;
+
+    long IRequestQueues.CompletedProposal => Forwarding.Completed;
 
     long IStepHost.Time => _host.EntryTime;
 

@@ -21,6 +21,9 @@ internal sealed class EchoPeers
     /// </summary>
     public int BetterVotersNeeded => Math.Max(1, MajoritySize - 1);
 
+    /// <summary>Whether some peer was catching up with the log in the latest round.</summary>
+    public bool IsAnyCatchingUp { get; private set; }
+
     public EchoPeer? Find(int id)
     {
         foreach (EchoPeer peer in All)
@@ -42,6 +45,18 @@ internal sealed class EchoPeers
         EchoPeer[] peers = [.. measured.Select(KeepOrCreate)];
         All.Clear();
         All.AddRange(peers);
+    }
+
+    /// <summary>Call once for each round of echoes, with this member's commit index.</summary>
+    public void UpdateCatchUp(long committed, TimeSpan now)
+    {
+        IsAnyCatchingUp = false;
+        foreach (EchoPeer peer in All)
+        {
+            bool isCatchingUp = peer.CatchUp.Update(committed, peer.Report.Committed, peer.IsUp(now), now);
+            if (isCatchingUp)
+                IsAnyCatchingUp = true;
+        }
     }
 
     /// <summary>Whether some peer reports that a member answers its echoes.</summary>

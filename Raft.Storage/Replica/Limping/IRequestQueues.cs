@@ -14,17 +14,23 @@ internal readonly record struct QueuePositions(long Reads, long Proposals, long 
 }
 
 /// <summary>
-/// The queues of reads and of forwarded proposals. The caller supplies the position in the third queue, the log,
-/// because it decides which entries count as waiting. Used under the consensus lock.
+/// The queues of reads and of forwarded proposals. Each numbers its requests in sequence. Used under the consensus
+/// lock.
 /// </summary>
 internal interface IRequestQueues
 {
     /// <summary>The size of the oldest proposal that is being forwarded; 0 if there is none.</summary>
     int OldestProposalBytes { get; }
 
-    /// <summary>Combines the last read and proposal that have entered their queues with the log index.</summary>
-    QueuePositions Newest(long index);
+    /// <summary>The last read that has entered its queue.</summary>
+    long NewestRead { get; }
 
-    /// <summary>Combines the last read and proposal that have left their queues with the log index.</summary>
-    QueuePositions Completed(long index);
+    /// <summary>The last read that has left its queue.</summary>
+    long CompletedRead { get; }
+
+    /// <summary>The last proposal that has entered its queue.</summary>
+    long NewestProposal { get; }
+
+    /// <summary>The last proposal that has left its queue.</summary>
+    long CompletedProposal { get; }
 }

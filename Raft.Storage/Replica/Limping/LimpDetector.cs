@@ -164,6 +164,7 @@ internal sealed class LimpDetector
 
         // 1. Measure the peers and this member.
         _comparison.Judge(now);
+        _peers.UpdateCatchUp(server.Cursors.Committed, now);
         _self.Measure(server, wasUnready: IsUnready, now);
 
         // 2. Reach a verdict from the reports of all members, including this one.

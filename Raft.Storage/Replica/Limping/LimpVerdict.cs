@@ -19,7 +19,7 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Whether a majority or this member finds the leader slow. If the leader changes soon afterwards, this member
-    /// concludes that it was replaced for being slow, even if the majority's reports had not all arrived.
+    /// concludes that it was replaced for being slow, and watches whether its successor does better (Probation).
     /// </summary>
     public bool IsLeaderSuspected { get; init; }
 
@@ -27,7 +27,7 @@ internal readonly record struct LimpVerdict
     /// Why the leader is slow, if it is. Once a new leader has turned out to be slow for the same cause as the old one,
     /// replacements for that cause pause (<see cref="ReplacementCooldown"/>).
     /// </summary>
-    public LimpCause CooldownCause { get; init; }
+    public CooldownCause CooldownCause { get; init; }
 
     /// <summary>
     /// Whether a majority wants another leader, a member of that majority could lead, and the leader does not veto. It
@@ -65,6 +65,7 @@ internal readonly record struct LimpVerdict
         {
             if (MajorityFinds(evidence, member.Id, Finding.OftenLate))
             {
+                // This cause is the best guess for the operator's warning.
                 LimpCause cause = member.Report.Has(EchoFlags.IsStarved) ? LimpCause.Processor : LimpCause.Network;
                 limping = limping.Add(new LimpingMember(member.Id, cause));
             }
@@ -96,15 +97,14 @@ internal readonly record struct LimpVerdict
 
     /// <summary>
     /// Blames the network only if the leader has processor time to spare, and sees delays that its process does not
-    /// explain. Anything else may be overload, which counts as Processor. This is stricter than the cause in
-    /// FindLimping, which only informs operators: overload that is mistaken for the network would escape its cooldown.
+    /// explain.
     /// </summary>
-    private static LimpCause FindCooldownCause(Evidence evidence)
+    private static CooldownCause FindCooldownCause(Evidence evidence)
     {
         if (evidence.Find(evidence.Leader) is not { } leader || leader.Report.Has(EchoFlags.IsStarved))
-            return LimpCause.Processor;
+            return CooldownCause.Overload;
 
-        return leader.Report.Has(EchoFlags.SeesNetworkDelay) ? LimpCause.Network : LimpCause.Processor;
+        return leader.Report.Has(EchoFlags.SeesNetworkDelay) ? CooldownCause.Network : CooldownCause.Overload;
     }
 
     private static bool IsReplacementAgreed(Evidence evidence)

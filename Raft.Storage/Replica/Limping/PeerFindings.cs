@@ -6,20 +6,19 @@ namespace Raft.Storage.Limping;
 /// </summary>
 /// <remarks>
 /// A lost packet delays all that follows it on a TCP connection. So if all links lose packets, the member that sends
-/// the most is late most often, although it is no worse than the others. Such a shared loss shows as latency spikes on
-/// the links to the other voters. For example, follower A finds that leader L is late far more often than follower B.
-/// With these three voters, what A concludes about L depends on its link to B:
-/// <code>
-/// spikes on the link to B   loss       finding about L
-/// none                      none       OftenLate, and Slow if that persists
-/// one                       light      the same, but Slow only if L is late 2/3 of the time or lacks processor time
-/// several (from two)        heavy      OftenLate or Slow only if L is late 95 % of the time
-/// many (from five)          very bad   neither, because B is useless for comparison
-/// </code>
-/// IsLightLossRuledOut checks the second row, which concerns only Slow. IsWorseThan checks the last two.
+/// the most is late most often, although it is no worse than the others. Therefore, the more packets the links to the
+/// other voters lose, the more often the peer must be late before it is blamed.
 /// </remarks>
 internal static class PeerFindings
 {
+    private enum PacketLoss
+    {
+        None,
+        Light,
+        Heavy,
+        Extreme,
+    }
+
     public static Finding Of(EchoPeer peer, EchoPeers peers)
     {
         // This comes first, because a very slow peer still sends data, but may answer no echo for seconds.
@@ -40,7 +39,7 @@ internal static class PeerFindings
     private static bool IsSlow(EchoPeer peer, EchoPeers peers) =>
         peer.Late.IsPersistent
         && IsWorseThanOthers(peer, peers, peer.Late.StreakLength)
-        && IsLightLossRuledOut(peer, peers);
+        && !MayBeDueToLightLoss(peer, peers);
 
     /// <summary>Whether the peer is worse than enough of the other voters.</summary>
     private static bool IsWorseThanOthers(EchoPeer peer, EchoPeers peers, int echoes)
@@ -58,13 +57,14 @@ internal static class PeerFindings
     /// <summary>Compares the shares of late answers among the given number of the newest echoes.</summary>
     private static bool IsWorseThan(EchoPeer peer, EchoPeer other, int echoes)
     {
-        // A very bad link cannot serve as the baseline.
-        if (other.HasStoppedAnswering || HasManySpikes(other))
+        // A silent voter or a very bad link cannot serve as the baseline.
+        PacketLoss otherLoss = LossOnLinkTo(other);
+        if (other.HasStoppedAnswering || otherLoss == PacketLoss.Extreme)
             return false;
 
-        // If the other link loses packets too, the peer must be late more often than any loss explains.
+        // The peer's link may share a heavy loss, so the peer must be late more often than such a loss explains.
         double share = peer.Late.ShareOf(echoes);
-        if (HasSeveralSpikes(other) && share < Thresholds.NearlyAlwaysLate)
+        if (otherLoss == PacketLoss.Heavy && share < Thresholds.NearlyAlwaysLate)
             return false;
 
         // Even a lossy link has lucky seconds, so its average counts as well.
@@ -72,33 +72,33 @@ internal static class PeerFindings
         return share >= Thresholds.LateShareFactor * otherShare;
     }
 
-    /// <summary>
-    /// Whether a light loss on all links cannot explain the peer's streak. Followers send each other few packets, so
-    /// between them such a loss shows as a single latency spike at first.
-    /// </summary>
-    private static bool IsLightLossRuledOut(EchoPeer peer, EchoPeers peers)
+    /// <summary>Whether a light loss on all links could explain the peer's streak of late answers.</summary>
+    private static bool MayBeDueToLightLoss(EchoPeer peer, EchoPeers peers)
     {
         // A light loss explains neither so many late answers, nor a peer whose process is starved of processor time.
         bool isMostlyLate = peer.Late.ShareOf(peer.Late.StreakLength) >= Thresholds.MostlyLate;
         if (isMostlyLate || peer.Report.Has(EchoFlags.IsStarved))
-            return true;
+            return false;
 
-        // Otherwise, enough other links must show no sign of a loss.
+        // Otherwise it could, unless enough other links show no loss at all.
         int votersWithoutLoss = 0;
         foreach (EchoPeer other in peers.All)
         {
-            if (other != peer && other.Member.IsVoter && !HasAnySpike(other))
+            if (other != peer && other.Member.IsVoter && LossOnLinkTo(other) == PacketLoss.None)
                 votersWithoutLoss++;
         }
 
-        return votersWithoutLoss >= peers.BetterVotersNeeded;
+        return votersWithoutLoss < peers.BetterVotersNeeded;
     }
 
-    // The number of recent latency spikes grades a link's packet loss. That count decays, so each threshold lies a
-    // little below its whole number: a single spike exceeds OneSpike.
-    private static bool HasAnySpike(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.OneSpike;
-
-    private static bool HasSeveralSpikes(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.SeveralSpikes;
-
-    private static bool HasManySpikes(EchoPeer peer) => peer.Late.LatencySpikes > Thresholds.ManySpikes;
+    /// <summary>
+    /// A lost packet shows as a spike in latency. Followers send each other few packets, so even one spike counts.
+    /// </summary>
+    private static PacketLoss LossOnLinkTo(EchoPeer peer) => peer.Late.LatencySpikes switch
+    {
+        > Thresholds.ExtremeLossSpikes => PacketLoss.Extreme,
+        > Thresholds.HeavyLossSpikes => PacketLoss.Heavy,
+        > Thresholds.LightLossSpikes => PacketLoss.Light,
+        _ => PacketLoss.None,
+    };
 }

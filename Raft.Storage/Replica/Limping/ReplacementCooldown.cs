@@ -2,6 +2,16 @@ using Microsoft.Extensions.Logging;
 
 namespace Raft.Storage.Limping;
 
+/// <summary>The causes of a leader's slowness that each have their own cooldown.</summary>
+internal enum CooldownCause
+{
+    /// <summary>There are clear signs that its network is slow.</summary>
+    Network,
+
+    /// <summary>Anything else, because it may be due to the load from clients.</summary>
+    Overload,
+}
+
 /// <summary>
 /// Pauses the replacement of slow leaders once a replacement has not helped. Clients that overload whichever member
 /// leads would otherwise get one leader after another deposed. There is one instance for each cause of slowness, so an
@@ -18,7 +28,7 @@ namespace Raft.Storage.Limping;
 /// </code>
 /// Every member keeps track of this in memory, so the others still observe the cooldown when one has restarted.
 /// </remarks>
-internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
+internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
 {
     // If the leader changes within this time of being suspected, it is assumed to have been replaced for being slow.
     private static readonly TimeSpan ElectionTime = TimeSpan.FromSeconds(10);
@@ -46,21 +56,34 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         Expire(now);
         BeginProbationIfReplaced(leader, now);
 
-        // 1. Remember a suspicion, so that a later call can begin a probation if the leader has changed. This needs no
-        // majority, because the leader may hand over before the others' reports have arrived here.
+        // A suspicion needs no majority, because the leader may hand over before the others' reports arrive here.
         bool hasThisCause = verdict.CooldownCause == cause;
         if (hasThisCause && verdict.IsLeaderSuspected)
             _lastSuspicion = (leader, now);
 
-        // 2. If a majority finds the leader slow, record that in the running cooldown, or begin one if the leader
-        // thereby fails its probation. Otherwise, let the probation update its deadline.
-        bool isLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
-        if (isLeaderSlow && _cooldown is { } cooldown)
-            RecordSlowness(cooldown, now);
-        else if (isLeaderSlow && _probation is not null && _probation.IsFailedBy(leader, verdict, now))
-            BeginCooldown(leader, now);
+        bool majorityFindsLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
+        if (majorityFindsLeaderSlow)
+            OnLeaderSlow(verdict, leader, now);
         else
             _probation?.Update(verdict, leader, now);
+    }
+
+    private void OnLeaderSlow(LimpVerdict verdict, int leader, TimeSpan now)
+    {
+        if (_cooldown is { } cooldown)
+        {
+            RecordSlowness(cooldown, now);
+            return;
+        }
+
+        // No replacement has been tried lately, so nothing speaks against one.
+        if (_probation is null)
+            return;
+
+        if (_probation.IsFailedBy(leader, verdict, now))
+            BeginCooldown(leader, now);
+        else
+            _probation.Update(verdict, leader, now);
     }
 
     /// <summary>Continues the leader's current period of slowness, or begins a new one after a gap.</summary>
@@ -86,7 +109,7 @@ internal sealed class ReplacementCooldown(LimpCause cause, ILogger logger)
         _cooldown = new Cooldown(SlowSince: now, LastSlowAt: now);
         logger.LogWarning(
             "The change of leader has not helped, because node {NodeId} is slow too. For at least an hour, no leader "
-            + "is replaced for a slow {Cause}", leader, cause.ToString().ToLowerInvariant());
+            + "is replaced for a slow {Cause}", leader, cause == CooldownCause.Network ? "network" : "processor");
     }
 
     private void Expire(TimeSpan now)

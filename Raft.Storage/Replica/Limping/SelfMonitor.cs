@@ -12,7 +12,7 @@ namespace Raft.Storage.Limping;
 /// <item>Is it in use, and how long do its requests wait? See PollNewRequests and SampleWaits.</item>
 /// <item>Could it take over from a slow leader? See CanLead.</item>
 /// <item>What may explain its late answers? See SeesNetworkDelay and MayBeDelayedByCatchUp.</item>
-/// <item>Does it agree to replacing a slow leader, which may be itself? See UpdateReport.</item>
+/// <item>Does it agree to replacing a slow leader, which may be itself? See VetoesReplacement.</item>
 /// </list>
 /// Measure takes the samples once in each round of echoes. UpdateReport runs before each use of the report.
 /// </remarks>
@@ -20,7 +20,6 @@ internal sealed class SelfMonitor(
     RaftReplica replica, IRequestQueues queues, EchoPeers peers, ProcessorUse processor, RequestWaits waits)
 {
     private QueuePositions _newestRequests;
-    private bool _isAnyPeerCatchingUp;
     private TimeSpan? _workSeenAt; // when leader-only work last ran here; null if it never has
 
     /// <summary>What this member tells its peers. The object is reused, and only this class changes it.</summary>
@@ -37,22 +36,15 @@ internal sealed class SelfMonitor(
     public bool PollNewRequests(RaftServer server)
     {
         QueuePositions before = _newestRequests;
-        _newestRequests = queues.Newest(server.Cursors.Last);
+        _newestRequests = new QueuePositions(queues.NewestRead, queues.NewestProposal, server.Cursors.Last);
         return _newestRequests != before;
     }
 
     /// <summary>Takes the measurements of one round, and copies the findings about the peers into the report.</summary>
     public void Measure(RaftServer server, bool wasUnready, TimeSpan now)
     {
-        _isAnyPeerCatchingUp = false;
         foreach (EchoPeer peer in peers.All)
-        {
             Report.Findings[peer.Id] = peer.Finding;
-
-            // Sending a lagging peer its missing data may delay this member's own answers (see MayBeDelayedByCatchUp).
-            if (peer.CatchUp.Update(server.Cursors.Committed, peer.Report.Committed, peer.IsUp(now), now))
-                _isAnyPeerCatchingUp = true;
-        }
 
         if (ServesRequests(server))
             SampleWaits(server, wasUnready, now);
@@ -80,18 +72,12 @@ internal sealed class SelfMonitor(
         Report.Wait = waits.Current;
         Report.Load = processor.MeasureLoad(now);
 
-        // Replacing a leader that its leader-only work slows is useless, because the work moves to the successor. So a
-        // member with recent work vetoes the replacement, unless it sees that its network is the cause.
-        bool seesNetworkDelay = SeesNetworkDelay(now);
-        bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
-        bool vetoesReplacement = hasWorkedRecently && !seesNetworkDelay;
-
         Report.Flags = extraFlags;
-        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !vetoesReplacement);
+        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !VetoesReplacement(now));
         Report.Set(EchoFlags.IsUnready, isUnready);
         Report.Set(EchoFlags.CanLead, CanLead(server));
         Report.Set(EchoFlags.IsStarved, processor.IsStarved);
-        Report.Set(EchoFlags.SeesNetworkDelay, seesNetworkDelay);
+        Report.Set(EchoFlags.SeesNetworkDelay, SeesNetworkDelay(now));
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
     }
 
@@ -113,11 +99,19 @@ internal sealed class SelfMonitor(
         if (wasUnready)
             awaitedIndex = Math.Max(awaitedIndex, peers.HighestCommitted(now));
 
-        // Requests wait in three queues: reads, forwarded proposals, and the log. These calls combine the positions in
-        // the first two with the given position in the log.
-        QueuePositions completed = queues.Completed(index: replica.Loop.AppliedIndex);
-        QueuePositions newest = queues.Newest(index: awaitedIndex);
+        QueuePositions completed = new(queues.CompletedRead, queues.CompletedProposal, replica.Loop.AppliedIndex);
+        QueuePositions newest = new(queues.NewestRead, queues.NewestProposal, awaitedIndex);
         waits.Sample(completed, newest, now);
+    }
+
+    /// <summary>
+    /// Replacing a leader that its leader-only work slows is useless, because the work moves to the successor. So a
+    /// member with recent work vetoes the replacement, unless it sees that its network is the cause.
+    /// </summary>
+    private bool VetoesReplacement(TimeSpan now)
+    {
+        bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
+        return hasWorkedRecently && !SeesNetworkDelay(now);
     }
 
     private bool CanLead(RaftServer server)
@@ -149,7 +143,7 @@ internal sealed class SelfMonitor(
     /// <summary>Whether this leader's answers may be late only because it sends a lagging member much data.</summary>
     private bool MayBeDelayedByCatchUp(RaftServer server)
     {
-        if (server.Role != RaftRole.Leader || !_isAnyPeerCatchingUp)
+        if (server.Role != RaftRole.Leader || !peers.IsAnyCatchingUp)
             return false;
 
         // Raft limits the data in flight, so that delay is short. It excuses neither a starved process nor long waits.

@@ -48,13 +48,13 @@ internal static class Thresholds
     // A link's count of such spikes grades its packet loss. The count decays, so each limit is below a whole number.
 
     /// <summary>The count stays above this for about ten seconds after a single spike.</summary>
-    public const double OneSpike = 0.7;
+    public const double LightLossSpikes = 0.7;
 
     /// <summary>Two recent spikes are unlikely to be an accident.</summary>
-    public const double SeveralSpikes = 1.5;
+    public const double HeavyLossSpikes = 1.5;
 
     /// <summary>A link with five recent spikes is too bad to compare another member with.</summary>
-    public const double ManySpikes = 4.5;
+    public const double ExtremeLossSpikes = 4.5;
 
     /// <summary>A light loss of packets does not make this share of the answers late.</summary>
     public const double MostlyLate = 2.0 / 3;
