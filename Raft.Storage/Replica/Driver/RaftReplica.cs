@@ -14,12 +14,21 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// <para>
 /// Life cycle: <see cref="Open"/> the directory, give the files an identity if they have none,
-/// <see cref="Start(RaftOptions)"/>, and finally <see cref="Dispose"/>.
+/// <see cref="Start(RaftOptions)"/>, and finally <see cref="Dispose"/>. Also call StartClock once, before or after
+/// Start. Start does not call it, and timeouts and heartbeats depend on its ticks.
 /// </para>
 /// <para>
 /// Every input to Raft is a <i>step</i>: it runs under one short lock, on the calling thread. After the lock is
 /// released, the same thread sends the messages and signals the <see cref="ApplyLoop"/>. Methods and properties are
 /// thread-safe unless documented otherwise.
+/// </para>
+/// <para>
+/// A signalled apply loop may run <i>inline</i>, on the signalling thread. A thread that must not be delayed by the
+/// state machine holds an InlineBan, which sends that work to the loop's own thread.
+/// </para>
+/// <para>
+/// The <i>driver</i> (RaftDriver) belongs to the subclass. It connects the Raft server to the files and links, and
+/// tracks pending proposals and reads. It calls this class back through IDriverOwner.
 /// </para>
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -146,7 +155,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// </summary>
     public void StartClock()
     {
-        // BootClock is real time. Any other provider, such as a test's, can be awaited only through its timers.
+        // The provider tells the time; BootClock is the real, monotonic one. The other three "clocks" call Tick:
+        //   SharedClock   on threads that the nodes of the process share, in real or simulated time
+        //   RaftClock     on a thread of its own, in real time
+        //   TimerClock    from a timer of any other provider, such as a test's
         TimeProvider time = _options.TimeProvider;
         if (_options.SharesClock && (time is BootClock || Platform.IsSimulated))
         {
@@ -255,8 +267,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <exception cref="FormatException">The frame is damaged or of an unknown kind.</exception>
     public void Receive(int from, ReadOnlyMemory<byte> frame, PeerFrameContext scratch)
     {
-        // The apply loop may run "inline", on the thread that signals it. The ban prevents that here, because the
-        // connection is not read until this call returns.
+        // Applying entries on this thread would stall the connection, which is not read until this call returns.
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         Steps.Receive(from, frame, scratch);
     }
@@ -370,12 +381,15 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     internal abstract void FailProposalsInSnapshot(
         EntryId last, ClusterConfiguration members, AppliedProposals applied);
 
+    /// <summary>Starts the driver, which creates the Raft server with the given function.</summary>
     private protected abstract void StartDriver(Func<IRaftCallbacks, RaftServer> create);
 
     private protected abstract void StopDriver();
 
+    /// <summary>Advances time for Raft and for the deadlines of requests.</summary>
     private protected abstract void TickDriver();
 
+    /// <summary>Sends the queued messages and signals the apply loop. Called outside the lock.</summary>
     private protected abstract void Flush();
 
     private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
@@ -396,6 +410,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         if (mayHoldImport)
             server.CompactLog(1);
 
+        // Reported notifies the host of each snapshot that Raft is given, here the one loaded at startup. RaftNode uses
+        // it to track the oldest application version that its files need.
         if (snapshot is not null)
             Snapshots.Reported?.Invoke(server, snapshot.Id);
     }

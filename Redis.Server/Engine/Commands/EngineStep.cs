@@ -8,15 +8,19 @@ namespace Redis.Server.Engine.Commands;
 /// one request of a log entry together with the blocked commands (waiters) and expiries that it triggers.
 /// </summary>
 /// <remarks>
-/// Only entries advance cluster time, so during a read it may lag behind the leader's wall clock. A stale read on a
-/// follower, and a transaction that must not run twice, count as repeated from the start. These are the times that a
-/// step sees, in milliseconds:
+/// <para>
+/// There are two sources of time. Cluster time is the timestamp of the last applied entry, and decides which keys have
+/// expired. The leader's wall clock runs on between entries. If a read finds a key that has expired by the wall clock
+/// alone, its reply is discarded, an entry advances cluster time, and the read is repeated without that check. A stale
+/// read on a follower, and a transaction that must not run twice, skip the check on their first run too.
+/// </para>
+/// Four properties present these two times, in milliseconds:
 /// <code>
 ///                         in an entry     in a read                       used for
 /// context.Now             its timestamp   the last entry's timestamp      expiring keys (cluster time)
 /// Databases.Clock         0               the leader's wall clock         LeaderClockNow
 /// LeaderClockNow          its timestamp   the later of those two          TTL, TIME and idle times
-/// Databases.LeaderClock   0               Clock, or 0 if it is repeated   detecting keys that expired since Now
+/// Databases.LeaderClock   0               Clock, or 0 to skip the check   the check for keys that expired since Now
 /// </code>
 /// </remarks>
 internal sealed class EngineStep(CommandContext context)
@@ -76,7 +80,7 @@ internal sealed class EngineStep(CommandContext context)
     public bool WillRunAgain => context.Reply.ExceedsInlineLimit
         || (IsFirstRunOfRead && (_databases.SawExpiredKey || context.Request.NeedsWriteBack));
 
-    // CommandRunner.Read sets LeaderClock only for the first run of a read.
+    // False in an entry, and in a read that skips the check for expired keys (see the table above).
     private bool IsFirstRunOfRead => _databases.LeaderClock > 0;
 
     /// <summary>Random numbers, the same for this entry on every replica.</summary>
@@ -101,7 +105,9 @@ internal sealed class EngineStep(CommandContext context)
     {
         get
         {
-            // This rule has nothing to do with the memory budget, but belongs to the same group version.
+            // Fork and Copy both return a separate generator. Fork seeds it with a number drawn from Random. Copy
+            // clones Random without advancing it, so the next command draws the same numbers again. The choice has
+            // nothing to do with the memory budget, but belongs to the same group version.
             if (context.Version >= GroupVersion.MemoryBudget)
                 return Random.Fork(); // advances the entry's generator once, however much the reply draws
 
@@ -132,8 +138,9 @@ internal sealed class EngineStep(CommandContext context)
     }
 
     /// <summary>
-    /// Starts applying an entry. Its commands see the given time, and random numbers seeded from its position.
-    /// Requests that share an entry are one step each, and <paramref name="ordinal"/> counts them from 0.
+    /// Starts one step of an entry. Its commands see the given time, and random numbers seeded from its position.
+    /// Despite their names, BeginEntry and EndEntry are called for each request: an entry with three requests gets
+    /// three pairs of calls, with <paramref name="ordinal"/> 0, 1 and 2. An entry without a request gets one pair.
     /// </summary>
     public void BeginEntry(EntryPosition entry, long time, int ordinal = 0)
     {
@@ -155,8 +162,8 @@ internal sealed class EngineStep(CommandContext context)
     }
 
     /// <summary>
-    /// Ends an entry: serves the blocked commands whose keys are ready, deletes at most
-    /// <paramref name="maxExpiries"/> expired keys, and appends the entry's events to the stream of changes.
+    /// Ends the step that BeginEntry started: serves the blocked commands whose keys are ready, deletes at most
+    /// <paramref name="maxExpiries"/> expired keys, and appends the step's events to the stream of changes.
     /// </summary>
     public void EndEntry(int maxExpiries)
     {

@@ -28,8 +28,9 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         && !command.IsForAllGroups && command != OnceCommand.Row;
 
     /// <summary>
-    /// Whether a request is certainly a read. An FCALL that looks read-only can still turn out to be a write, so a
-    /// request may be pipelined after such an FCALL only if this method returns true.
+    /// Whether a request may be staged while the pipeline holds back writes. It does so after an FCALL that was staged
+    /// as a read but may turn out to write, so that no later write overtakes that call. In doubt the result is false,
+    /// and the request waits. The request's own kind is chosen separately, by StageByKind.
     /// </summary>
     public static bool IsRead(ClientConnection client, Scripts scripts, Command? command, CommandArgs args)
     {
@@ -53,10 +54,20 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
             ? FrameRewriting.Build([command.TopLevelName], args, 1) : frame;
 
     /// <summary>
-    /// Rewrites a request, and queues or stages it. <paramref name="token"/> describes its idempotency token
-    /// (RAFT.ONCE), if any. The token is normally still part of the frame (IsInFrame). For a change of users it is
-    /// passed separately (AclChangeToken), and is added again after the rewrite.
+    /// Rewrites a request, and queues or stages it. For "RAFT.ONCE token command ...", the command and args are those
+    /// of the inner command, and the idempotency token arrives in one of two forms. Normally the frame still has that
+    /// prefix (IsInFrame). ACL SETUSER and DELUSER get a new frame here, so their token comes separately
+    /// (AclChangeToken), and WithToken restores the prefix. A request without a token has neither form.
     /// </summary>
+    /// <remarks>
+    /// All nodes must apply the request alike, so facts about this client and node are put before the frame as headers.
+    /// Each of these calls returns the frame unchanged if its header is not needed:
+    /// <code>
+    /// WithCallerRights     the ACL rules of a restricted user
+    /// WithLimits           for a request with a token, a flag that this node is out of memory
+    /// LimitsPayload.Wrap   for a script, that flag and the limits on instructions and memory
+    /// </code>
+    /// </remarks>
     public void Stage(Command command, CommandArgs args, ReadOnlyMemory<byte> frame, StagedToken token)
     {
         Affinity.Require(ThreadRole.Network);
@@ -95,8 +106,8 @@ internal sealed class RequestClassifier(PipelineContext node, ClientConnection c
         {
             frame = WithOriginalName(command, args, frame);
 
-            // A log entry may begin with headers, two of which are encoded like commands. No real command has the name
-            // and arity of such a header, and a new command must not have them either.
+            // The headers for the database and for RAFT.ONCE are encoded like commands. A real command with the name
+            // and arity of one would be misread when its entry is applied, so no such command may be added.
             if (!Envelope.IsBareCommand(frame.Span))
                 throw new UnreachableException($"A call of {command.FullName} looks like a header of a log entry.");
         }

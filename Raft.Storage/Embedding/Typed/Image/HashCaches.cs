@@ -22,8 +22,13 @@ namespace Raft.Storage.Typed;
 internal static class HashCaches
 {
     /// <summary>The fields that GetHashCode uses, and that are assigned right after a hash code is computed.</summary>
+    /// <remarks>
+    /// For <c>if (!_known) { _hash = Name.GetHashCode(); _known = true; } return _hash;</c> both fields pass stages 1
+    /// and 2. Stage 3 finds _hash, and stage 4 adds _known.
+    /// </remarks>
     public static FieldInfo[] Find(Type type, IEnumerable<FieldInfo> fields)
     {
+        // Stage 1: the candidates are the fields declared outside .NET whose type suits a cache or its flag.
         FieldInfo[] candidates = [.. fields.Where(field => !field.DeclaringType!.IsFramework() && HasCacheType(field))];
 
         // A cache needs a hand-written GetHashCode, and not that of .NET or the one generated for a record.
@@ -37,12 +42,14 @@ internal static class HashCaches
         if (MethodBodies.FieldsUsedBy(hashing) is not { } used)
             return Array.FindAll(candidates, field => field.IsHashCode() && field.IsPrivate && !field.IsGenerated());
 
+        // Stage 2: keep those that GetHashCode or its callees use.
         candidates = Array.FindAll(candidates, field => used.Any(field.HasSameMetadataDefinitionAs));
         HashSet<FieldInfo> caches = [];
         IEnumerable<MethodBase> methods = candidates.Length == 0 ? [] : MethodsOf(type);
         foreach (MethodBase method in methods)
         {
-            // The first candidate that is assigned after each computation of a hash code is taken to hold it.
+            // Stage 3: the first candidate, other than a flag, that is assigned after each computation of a hash code
+            // is taken to hold it. All methods are searched, because a constructor, for example, may fill the cache.
             bool hasUnstoredHash = false;
             foreach ((ILOpCode code, MemberInfo operand) in MethodBodies.Trace(method))
             {
@@ -55,7 +62,7 @@ internal static class HashCaches
             }
         }
 
-        // GetHashCode may also set a flag that says whether the cache is filled.
+        // Stage 4: if there is a cache, add the other candidates that GetHashCode assigns, such as a "filled" flag.
         return caches.Count == 0 ? [] : [.. caches.Union(
             MethodBodies.Trace(hashing).Select(step => Assigned(step.Code, step.Operand)).OfType<FieldInfo>())];
 
@@ -97,9 +104,9 @@ internal static class HashCaches
 
         format.Warn(fault);
 
-        // Returns a constructor argument that a real restore would pass too: an immutable value, or a copy of an
-        // unshared collection of such values; otherwise null. The constructor must not get hold of live objects that it
-        // could change.
+        // AreRebuilt runs a constructor, which must not get live objects that it could change. So the value of a stored
+        // field (a part) is passed as it is if immutable, as a copy if it is an unshared collection of immutable
+        // values, and otherwise as null.
         object? ArgumentFor(object? part) => IsImmutable(part) ? part : CopyIfSafe(part!);
 
         object? CopyIfSafe(object part) =>
@@ -121,11 +128,14 @@ internal static class HashCaches
         foreach (FieldInfo field in shape.Type.AllFields())
             field.SetValue(original, field.GetValue(value));
 
-        // Imitate a restore: run a constructor, and then set the stored fields, which do not include the caches.
+        // Imitate a restore without serializing. ValuesOf reads the stored fields, Prototype runs a constructor with
+        // arguments taken from them, and MoveContent then copies those fields into the new object. The caches are not
+        // among them, so they keep what the constructor left: a computed hash code, or their initial values.
         object rebuilt = shape.Initializers.Prototype([.. shape.Initializers.ValuesOf(value).Select(argumentFor)]);
         Initializers.MoveContent(shape, value, rebuilt);
 
-        // These calls also fill lazy caches, so they come first. A Lazy is skipped, because it compares by reference.
+        // GetHashCode fills on-demand caches, so it runs before the fields are compared. A Lazy<int> field is skipped,
+        // because it compares by reference.
         return original.GetHashCode() == rebuilt.GetHashCode()
             && Array.TrueForAll(shape.HashCaches, field => field.FieldType == typeof(Lazy<int>)
                 || Equals(field.GetValue(original), field.GetValue(rebuilt)));

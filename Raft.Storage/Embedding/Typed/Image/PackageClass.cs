@@ -20,9 +20,12 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
     // The names of the program's own projects, which are not packages.
     private static readonly Lazy<HashSet<string>> Projects = new(ReadProjects);
 
-    // Whether TryWriteJson may succeed. The class itself must come from a package, and have neither a collection as its
-    // base class nor serialization callbacks. Plain JSON does not preserve object identity, so the value must also
-    // contain nothing mutable that the rest of the state may refer to.
+    // Whether TryWriteJson may succeed. It starts as true if all of these hold:
+    // - The class itself comes from a package, and does not merely derive from one that does.
+    // - It has neither a collection as its base class nor serialization callbacks.
+    // - Each stored field is immutable, or is a collection of immutable values that the class does not expose.
+    // The last rule exists because plain JSON loses object identity. If the value shared a list with the rest of the
+    // state, a restore would create two lists, and a change to one would no longer show in the other.
     private bool _triesJson = IsPackage(shape.Type.Assembly, catalog) && shape is { Collection: null, Callbacks: null }
         && Array.TrueForAll(shape.Slots, slot => IsConstant(slot) || IsUnexposedPlainCollection(slot, shape));
 
@@ -39,10 +42,14 @@ internal sealed class PackageClass(ObjectShape shape, ShapeCatalog catalog)
         shape.Slots.Select(slot => slot.Field).Concat(shape.Omitted.Where(ObjectShape.IsIgnored));
 
     /// <summary>
-    /// Whether an assembly is a third-party package, and so belongs neither to .NET nor to the program. The program
-    /// consists of the entry assembly, its Projects, and the assemblies of the state machine and of its type arguments,
-    /// such as TState. The type argument of a RaftDictionary does not count, because it may come from a package.
+    /// Whether an assembly is a third-party package. Every assembly counts as one, except for .NET, FSharp.Core and the
+    /// program. The program consists of the entry assembly, its Projects, and the assemblies that declare the state
+    /// machine and its non-generic type arguments, such as TState.
     /// </summary>
+    /// <remarks>
+    /// If the state machine is a RaftDictionary, its type argument is not assumed to be the program's, because a
+    /// program may well use a package's class for the dictionary's values.
+    /// </remarks>
     private static bool IsPackage(Assembly assembly, ShapeCatalog catalog) =>
         assembly != catalog.Owner.Assembly && assembly != Assembly.GetEntryAssembly() && !assembly.IsFramework()
         && HasNameOfPackage(assembly)

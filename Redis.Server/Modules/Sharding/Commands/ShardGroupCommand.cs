@@ -10,9 +10,20 @@ namespace Redis.Server.Modules.Sharding;
 /// version orders the changes of one slot's owner across all groups.
 /// </summary>
 /// <remarks>
-/// The subcommands that Help omits are internal. The reshard tool sends STATE, REPLACEIF and TOKENS, which copies the
-/// stored replies of RAFT.ONCE. A backup sends HOLD. A group that migrates keys here sends TIME, to convert their
-/// expiry times to this group's clock.
+/// The subcommands that Help omits are internal:
+/// <code>
+/// subcommand        sender              purpose
+/// STATE, REPLACEIF  the reshard tool    read the revision, and replace the table if it is unchanged
+/// TOKENS            the reshard tool    copy the stored replies of RAFT.ONCE
+/// HOLD              a backup            pause key migration
+/// TIME              a migrating group   convert its keys' expiry times to this group's clock
+/// TELL              another group       commit its slot table, metadata or pub/sub messages in this group's log
+/// HEARD             another group       get the number of its last pub/sub message that was delivered here
+/// KNOWN             another group       get this group's digest: the versions of its slots and metadata
+/// ITEMS             the coordinator     get this group's metadata
+/// AWAIT             a follower          wait until a change of metadata has reached all groups
+/// </code>
+/// Metadata means users, function libraries and scripts. The coordinator is the group that orders changes to it.
 /// </remarks>
 internal sealed class ShardGroupCommand(ServerOptions options, CommandContext context, IGroupView group,
     IReadBarrier readBarrier, ServerApplyLoop applyLoop, NodeClient nodeClient, ModuleHooks hooks,
@@ -192,6 +203,10 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         return sharding.Propose(client, new ShardWriter(ShardAction.Resume).Flag(true));
     }
 
+    /// <summary>
+    /// ADD group. The parser starts at words[position]. Its error messages call words[numberedFrom] "argv[0]", to match
+    /// those of RedisRaft, which counts differently for ADD and REPLACE.
+    /// </summary>
     private LocalResult Add(ClientConnection client, List<string> words, RespWriter reply) =>
         new ShardGroupParser(words, position: 2, numberedFrom: 0).Read(out string error) is { } added
             ? sharding.Propose(client, new ShardWriter(ShardAction.Add).Text(group.Self.ClusterId).Group(added))
@@ -248,6 +263,8 @@ internal sealed class ShardGroupCommand(ServerOptions options, CommandContext co
         // REPLACE in any group.
         async Task<string?> ReplaceAsync()
         {
+            // With raft.external-sharding (IsExternal), an outside system gives each group its table, and groups do not
+            // exchange them. A digest is a group's reply to KNOWN, and its Slots holds the version of each slot.
             GroupDigest[] digests = options.Sharding.IsExternal ? []
                 : await sharding.Metadata.FetchDigestsAsync().ConfigureAwait(false);
             long highestVersion = digests.Max(digest => (long?)digest.Slots.Max()) ?? 0;
