@@ -22,8 +22,8 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     // An overload may take minutes until it makes the successor slow.
     private static readonly TimeSpan FullDuration = TimeSpan.FromMinutes(5);
 
-    // A former leader may recover only because its clients have left for the successor. This is the time to notice.
-    private static readonly TimeSpan TimeAfterRecovery = TimeSpan.FromSeconds(10);
+    // The time for clients to move from the former leader to the successor, and to make that one slow.
+    private static readonly TimeSpan ClientMigrationTime = TimeSpan.FromSeconds(10);
 
     // The latest round after DrainTime that found the former leader slow; null if there was none.
     private TimeSpan? _formerLeaderLastSlowAt;
@@ -31,12 +31,13 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     /// <summary>Whether the successor has been watched for long enough.</summary>
     public bool HasEnded(TimeSpan now)
     {
-        // The former leader recovered as soon as it stopped leading. That points to overload, so watch for long.
+        // So far, the former leader has been slow only from leading. That points to overload, so watch for long.
         if (_formerLeaderLastSlowAt is not { } lastSlowAt)
             return now >= beganAt + FullDuration;
 
-        // It stayed slow as a follower. That points to a fault of its own, so stop soon after it has recovered.
-        return now >= lastSlowAt + TimeAfterRecovery;
+        // It was slow as a follower too. When it recovers, either a fault of its own has ended, or its clients have
+        // moved to the successor. Watch just long enough to tell which.
+        return now >= lastSlowAt + ClientMigrationTime;
     }
 
     /// <summary>Whether a slow leader fails the probation, which means that the change has not helped.</summary>
