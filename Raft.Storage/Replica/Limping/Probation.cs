@@ -11,8 +11,10 @@ namespace Raft.Storage.Limping;
 /// when               A is        B fails   because
 /// within DrainTime   (ignored)   yes       the same load is assumed, as A has had no time to recover
 /// later              not slow    yes       the slowness has moved with the leadership
-/// later              slow        no        A is slow without leading, so the leadership is not the cause
+/// later              slow        no        the slowness has not left A, so each may have a fault of its own
 /// </code>
+/// The probation normally lasts five minutes. If A is found slow as a follower after DrainTime, it instead lasts until
+/// ten seconds after A was last slow, which may be sooner or later. If A recovers at second 60, it ends at second 70.
 /// </remarks>
 internal sealed class Probation(int formerLeader, TimeSpan beganAt)
 {
@@ -22,7 +24,8 @@ internal sealed class Probation(int formerLeader, TimeSpan beganAt)
     // An overload may take minutes until it makes the successor slow.
     private static readonly TimeSpan FullDuration = TimeSpan.FromMinutes(5);
 
-    // The time for clients to move from the former leader to the successor, and to make that one slow.
+    // Some clients always seek the leader, as those of Sentinel do. Once they have left the former leader, this is the
+    // time that they need to make the successor slow.
     private static readonly TimeSpan ClientMigrationTime = TimeSpan.FromSeconds(10);
 
     // The latest round after DrainTime that found the former leader slow; null if there was none.
