@@ -156,7 +156,7 @@ public sealed class NodeSnapshotTests
 
     /// <summary>A snapshot larger than the maximum array is saved, sent to a new node, and loaded.</summary>
     [Test]
-    [Explicit("Writes seven gigabytes.")]
+    [NonParallelizable] // writes seven gigabytes, which would delay the syncs of other tests
     [Category("Nightly")]
     public async Task ASnapshotOfGigabytes_IsStreamed()
     {

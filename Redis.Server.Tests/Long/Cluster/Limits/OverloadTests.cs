@@ -49,7 +49,7 @@ internal sealed class OverloadTests
     }
 
     [Test]
-    [Explicit("Half a gigabyte through the disk.")]
+    [NonParallelizable] // writes half a gigabyte on each node
     [Category("Nightly")]
     public async Task WithoutAMajority_WritesWait_AndMemoryStaysBounded()
     {
