@@ -54,7 +54,7 @@ internal sealed class EchoExchange(IPeerLinks links, EchoPeers peers, PeerCompar
 
         Echo echo = EchoCodec.Read(ref reader, peer.Report);
         peer.ReportedAt = now;
-        peer.Distance.PeersMinimum = echo.MinRoundTrip;
+        peer.Distance.ReportedMinimum = echo.MinRoundTrip;
         if (kind == PeerFrame.EchoReply)
             comparison.OnReply(peer, echo, now);
 

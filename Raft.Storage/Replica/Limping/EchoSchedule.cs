@@ -26,7 +26,7 @@ internal sealed class EchoSchedule(
 
     private (TimeSpan SetAt, TimeSpan Interval)? _runningTimer;
     private TimeSpan _echoedAt;
-    private TimeSpan _suspectedAt;
+    private TimeSpan _shortIntervalUntil = TimeUntilLongInterval;
     private double _jitter; // from 0 to 1
 
     /// <summary>Whether the echoes have stopped.</summary>
@@ -75,7 +75,7 @@ internal sealed class EchoSchedule(
 
     public void Stop() => timer.Cancel();
 
-    private void UseShortInterval(TimeSpan now) => _suspectedAt = now;
+    private void UseShortInterval(TimeSpan now) => _shortIntervalUntil = now + TimeUntilLongInterval;
 
     /// <summary>Starts the timer, unless it is running.</summary>
     private void StartTimer(TimeSpan now)
@@ -89,7 +89,7 @@ internal sealed class EchoSchedule(
         // A fixed interval could stay in phase with the period of a CPU quota. Adding the golden ratio each time
         // spreads the intervals evenly.
         _jitter = (_jitter + GoldenRatioFraction) % 1;
-        TimeSpan mean = now - _suspectedAt > TimeUntilLongInterval ? LongInterval : ShortInterval;
+        TimeSpan mean = now <= _shortIntervalUntil ? ShortInterval : LongInterval;
         TimeSpan interval = mean * (0.5 + _jitter);
         _runningTimer = (now, interval);
         timer.Set(interval);

@@ -15,7 +15,7 @@ internal sealed class PeerDistance
     public TimeSpan? OwnMinimum => _countInPeriod > 0 ? Min(_previousMinimum, _currentMinimum) : null;
 
     /// <summary>The same, as measured by the peer, which remembers it when this member restarts.</summary>
-    public TimeSpan? PeersMinimum { get; set; }
+    public TimeSpan? ReportedMinimum { get; set; }
 
     /// <summary>The lesser of the two; zero until this member has measured one.</summary>
     public TimeSpan UsualRoundTrip
@@ -25,7 +25,7 @@ internal sealed class PeerDistance
             if (OwnMinimum is not { } own)
                 return TimeSpan.Zero;
 
-            return Min(own, PeersMinimum ?? own);
+            return Min(own, ReportedMinimum ?? own);
         }
     }
 

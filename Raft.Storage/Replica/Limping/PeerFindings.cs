@@ -39,7 +39,7 @@ internal static class PeerFindings
     private static bool IsSlow(EchoPeer peer, EchoPeers peers) =>
         peer.Late.IsPersistent
         && IsWorseThanOthers(peer, peers, peer.Late.StreakLength)
-        && !MayBeDueToLightLoss(peer, peers);
+        && IsLightLossRuledOut(peer, peers);
 
     /// <summary>Whether the peer is worse than enough of the other voters.</summary>
     private static bool IsWorseThanOthers(EchoPeer peer, EchoPeers peers, int echoes)
@@ -72,15 +72,15 @@ internal static class PeerFindings
         return share >= Thresholds.LateShareFactor * otherShare;
     }
 
-    /// <summary>Whether a light loss on all links could explain the peer's streak of late answers.</summary>
-    private static bool MayBeDueToLightLoss(EchoPeer peer, EchoPeers peers)
+    /// <summary>Whether the peer's streak of late answers has another cause than a light loss on all links.</summary>
+    private static bool IsLightLossRuledOut(EchoPeer peer, EchoPeers peers)
     {
         // A light loss explains neither so many late answers, nor a peer whose process is starved of processor time.
         bool isMostlyLate = peer.Late.ShareOf(peer.Late.StreakLength) >= Thresholds.MostlyLate;
         if (isMostlyLate || peer.Report.Has(EchoFlags.IsStarved))
-            return false;
+            return true;
 
-        // Otherwise it could, unless enough other links show no loss at all.
+        // A loss on all links would also show on the links to the other voters.
         int votersWithoutLoss = 0;
         foreach (EchoPeer other in peers.All)
         {
@@ -88,7 +88,7 @@ internal static class PeerFindings
                 votersWithoutLoss++;
         }
 
-        return votersWithoutLoss < peers.BetterVotersNeeded;
+        return votersWithoutLoss >= peers.BetterVotersNeeded;
     }
 
     /// <summary>

@@ -62,28 +62,22 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
             _lastSuspicion = (leader, now);
 
         bool majorityFindsLeaderSlow = hasThisCause && verdict.Slow.Contains(leader);
-        if (majorityFindsLeaderSlow)
-            OnLeaderSlow(verdict, leader, now);
+        if (majorityFindsLeaderSlow && _cooldown is { } cooldown)
+            RecordSlowness(cooldown, now);
         else
-            _probation?.Update(verdict, leader, now);
+            WatchSuccessor(leader, majorityFindsLeaderSlow, verdict, now);
     }
 
-    private void OnLeaderSlow(LimpVerdict verdict, int leader, TimeSpan now)
+    /// <summary>Begins the cooldown if the leader is on probation, and fails it.</summary>
+    private void WatchSuccessor(int leader, bool isSlow, LimpVerdict verdict, TimeSpan now)
     {
-        if (_cooldown is { } cooldown)
-        {
-            RecordSlowness(cooldown, now);
-            return;
-        }
-
-        // No replacement has been tried lately, so nothing speaks against one.
-        if (_probation is null)
+        // There is no successor if no leader has been replaced lately, or if that one has been elected again.
+        if (_probation is null || leader == _probation.FormerLeader)
             return;
 
-        if (_probation.IsFailedBy(leader, verdict, now))
+        _probation.UpdateEnd(verdict, now);
+        if (_probation.ShowsOverload(isSlow, verdict, now))
             BeginCooldown(leader, now);
-        else
-            _probation.Update(verdict, leader, now);
     }
 
     /// <summary>Continues the leader's current period of slowness, or begins a new one after a gap.</summary>
@@ -114,7 +108,7 @@ internal sealed class ReplacementCooldown(CooldownCause cause, ILogger logger)
 
     private void Expire(TimeSpan now)
     {
-        if (_probation is { } probation && probation.HasEnded(now))
+        if (_probation is { } probation && now >= probation.EndsAt)
             _probation = null;
 
         if (_cooldown is not { } cooldown)

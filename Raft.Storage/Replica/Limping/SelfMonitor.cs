@@ -72,12 +72,13 @@ internal sealed class SelfMonitor(
         Report.Wait = waits.Current;
         Report.Load = processor.MeasureLoad(now);
 
+        bool seesNetworkDelay = SeesNetworkDelay(now);
         Report.Flags = extraFlags;
-        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !VetoesReplacement(now));
+        Report.Set(EchoFlags.AgreesToReplacement, mayReplaceLeader && !VetoesReplacement(seesNetworkDelay, now));
         Report.Set(EchoFlags.IsUnready, isUnready);
         Report.Set(EchoFlags.CanLead, CanLead(server));
         Report.Set(EchoFlags.IsStarved, processor.IsStarved);
-        Report.Set(EchoFlags.SeesNetworkDelay, SeesNetworkDelay(now));
+        Report.Set(EchoFlags.SeesNetworkDelay, seesNetworkDelay);
         Report.Set(EchoFlags.SendsCatchUp, MayBeDelayedByCatchUp(server));
     }
 
@@ -108,10 +109,10 @@ internal sealed class SelfMonitor(
     /// Replacing a leader that its leader-only work slows is useless, because the work moves to the successor. So a
     /// member with recent work vetoes the replacement, unless it sees that its network is the cause.
     /// </summary>
-    private bool VetoesReplacement(TimeSpan now)
+    private bool VetoesReplacement(bool seesNetworkDelay, TimeSpan now)
     {
         bool hasWorkedRecently = _workSeenAt is { } seenAt && now - seenAt < Thresholds.WorkMemory;
-        return hasWorkedRecently && !SeesNetworkDelay(now);
+        return hasWorkedRecently && !seesNetworkDelay;
     }
 
     private bool CanLead(RaftServer server)
