@@ -17,6 +17,6 @@ internal static class TestStage
     /// <summary>The set-up of a fixture runs for each of its tests, so all of them must be long.</summary>
     private static bool IsLong(ITest test) => IsMarked(test) || (test.HasChildren && test.Tests.All(IsLong));
 
-    private static bool IsMarked(ITest? test) => test is not null && (test.RunState == RunState.Explicit
-        || test.Properties[PropertyNames.Category].Contains("Long") || IsMarked(test.Parent));
+    private static bool IsMarked(ITest? test) =>
+        test is not null && (test.Properties[PropertyNames.Category].Contains("Long") || IsMarked(test.Parent));
 }
