@@ -8,6 +8,8 @@ namespace Raft.Core;
 internal sealed class InputFinalizer(
     RaftState state,
     LeaderReplication replication,
+    AppendSender sender,
+    CommitIndexSender commitIndex,
     Membership membership,
     LeadershipTransfer transfer,
     LeaderReads leaderReads,
@@ -46,7 +48,7 @@ internal sealed class InputFinalizer(
     /// </summary>
     public void StepDownFor(Peer successor, string reason)
     {
-        replication.SendRemainingEntries(successor);
+        sender.SendRemainingEntries(successor);
         transfer.SendTimeoutNow(successor);
         state.BecomeFollower(state.Term, 0, reason);
     }
@@ -59,20 +61,20 @@ internal sealed class InputFinalizer(
     {
         replication.AdvanceCommit();
         // Witnesses (voters that store no state) get entries at once only if the commit needs their acknowledgement.
-        replication.SendToWitnesses();
+        sender.SendToWitnesses();
         // When a majority has confirmed a heartbeat round, begin the next round for the reads that arrived meanwhile.
         while (leadership.ConfirmRounds() && leaderReads.NeedsRound)
             BeginRound();
 
         leaderReads.AnswerFollowers();
-        replication.SendCommitIndexToReaders();
+        commitIndex.SendToWaitingPeers();
 
         // A follower that forms a majority with the leader may commit an entry as soon as both have synced it. If it
         // waits for news of the leader's sync, send that in a heartbeat now.
         foreach (Peer peer in leadership.Peers)
         {
             if (FollowerCommit.IsDue(state, peer))
-                replication.SendHeartbeat(peer);
+                sender.SendHeartbeat(peer);
         }
 
         if (membership.IsLeaderRemoved)

@@ -19,6 +19,8 @@ public sealed class RaftServer
     private readonly RaftState _state;
     private readonly Election _election;
     private readonly LeaderReplication _replication;
+    private readonly LeaderQuiescence _quiescence;
+    private readonly CommitIndexSender _commitIndex;
     private readonly FollowerAppend _append;
     private readonly SnapshotReceiver _snapshots;
     private readonly LeaderReads _leaderReads;
@@ -57,7 +59,11 @@ public sealed class RaftServer
 
         _state = new RaftState(nodeId, options, log, callbacks, random, restart);
         _election = new Election(_state, restart.GrantedLease);
-        _replication = new LeaderReplication(_state, new SnapshotSender(_state), new WitnessReplication(_state));
+        _quiescence = new LeaderQuiescence(_state);
+        SnapshotSender snapshotSender = new(_state);
+        AppendSender sender = new(_state, snapshotSender, new WitnessReplication(_state), _quiescence);
+        _commitIndex = new CommitIndexSender(_state, sender);
+        _replication = new LeaderReplication(_state, sender, snapshotSender, _commitIndex, _quiescence);
         _followerReads = new FollowerReads(_state);
 
         // The first read request id is random and positive, so it also serves as the run id, by which a leader
@@ -71,7 +77,7 @@ public sealed class RaftServer
         _admission = new Admission(_state, _transfer);
         _compaction = new Compaction(_state);
         _finalizer = new InputFinalizer(
-            _state, _replication, _membership, _transfer, _leaderReads, _followerReads, _feed);
+            _state, _replication, sender, _commitIndex, _membership, _transfer, _leaderReads, _followerReads, _feed);
     }
 
     /// <summary>This server's id.</summary>
@@ -186,7 +192,7 @@ public sealed class RaftServer
             TimeSpan usual = Options.HeartbeatInterval / TicksPerHeartbeat;
             TimeSpan due;
             if (_state.Role == RaftRole.Leader)
-                due = _transfer.IsInProgress ? usual : _replication.UntilDue(usual);
+                due = _transfer.IsInProgress ? usual : _quiescence.UntilNextHeartbeat(usual);
             else
                 due = FollowerNeedsTicks ? usual : TimeSpan.MaxValue;
             return due < UntilCampaign ? due : UntilCampaign;
@@ -373,7 +379,7 @@ public sealed class RaftServer
     {
         BeginInput();
         if (_state.Role == RaftRole.Leader)
-            _replication.SendCommitIndex(nodeId);
+            _commitIndex.SendTo(nodeId);
 
         FinishInput();
     }

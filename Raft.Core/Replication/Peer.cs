@@ -128,6 +128,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// <summary>The number of unacknowledged requests that carry entries.</summary>
     public int InFlight => _inFlight.Count;
 
+    public long EntriesInFlight => Next - 1 - Match;
+
     /// <summary>The payload bytes of the unacknowledged requests.</summary>
     public long BytesInFlight { get; private set; }
 
@@ -141,6 +143,8 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     /// its syncs"), so that it can apply them. That stops at this many unacknowledged bytes; 0 disables it.
     /// </summary>
     public long MaxUnsyncedBytes { get; set; }
+
+    public bool HasSlowDisk => MaxUnsyncedBytes > 0;
 
     /// <summary>The round of the last request sent ahead of the peer's syncs. The next waits for its echo.</summary>
     public long AheadOfSyncRound { get; set; }
@@ -200,12 +204,15 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
         AnsweredRound = Math.Max(AnsweredRound, round);
     }
 
-    /// <summary>Records a reply's lease, and detects a restart of the peer by a change of its run id.</summary>
-    public void RecordLeaseAndRun(in AppendReply reply)
+    public void RecordLease(in AppendReply reply)
     {
         if (reply.Round >= Lease.Round)
             Lease = (reply.Round, reply.Lease);
+    }
 
+    /// <summary>Records the run id and round of an acknowledgement. A new run id shows a restart of the peer.</summary>
+    public void DetectRestart(in AppendReply reply)
+    {
         if (!reply.Success || reply.RunId == 0)
             return;
 
@@ -338,6 +345,20 @@ internal sealed class Peer(Member member, long next, TimeSpan now, EntryId ackno
     }
 
     public void BecomeReplicate() => Enter(PeerState.Replicate);
+
+    /// <summary>Forgets the requests in flight, so that entries are streamed again from an index.</summary>
+    public void ReplicateFrom(long next)
+    {
+        BecomeProbe(next);
+        BecomeReplicate();
+    }
+
+    /// <summary>Holds back all entries until the peer answers a heartbeat, as if a probe were outstanding.</summary>
+    public void PauseUntilReply(long next)
+    {
+        BecomeProbe(next);
+        IsProbeSent = true;
+    }
 
     public void BecomeSnapshot(RaftSnapshot snapshot, TimeSpan time)
     {

@@ -1,0 +1,65 @@
+namespace Raft.Core;
+
+/// <summary>
+/// Sends the leader's commit index ahead of the next heartbeat to the followers whose reads or forwarded proposals wait
+/// for it. A follower that cannot be sent it yet is marked with AwaitsCommitIndex, and is retried after later inputs.
+/// </summary>
+internal sealed class CommitIndexSender(RaftState state, AppendSender sender)
+{
+    private Leadership Leadership => state.Leadership!;
+
+    public void SendTo(int id)
+    {
+        if (Leadership.Find(id) is { } peer)
+            SendTo(peer);
+    }
+
+    public void SendToWaitingPeers()
+    {
+        foreach (Peer peer in Leadership.Peers)
+        {
+            bool wouldReleaseReads = peer.SentCommitIndex < peer.ReadIndex && peer.ReadIndex <= state.Committed;
+            if (wouldReleaseReads || peer.AwaitsCommitIndex)
+                SendTo(peer);
+        }
+    }
+
+    public void SendTo(Peer peer)
+    {
+        if (peer.State != PeerState.Replicate)
+        {
+            peer.AwaitsCommitIndex = true; // the probe or the snapshot transfer must end first
+            return;
+        }
+
+        peer.AwaitsCommitIndex = false;
+
+        // A request cannot commit beyond the entries that the peer was sent, and a slow disk holds those back.
+        if (peer is { HasSlowDisk: true, IsWitness: false, IsWiped: false })
+        {
+            SendAheadOfSync(peer);
+            peer.AwaitsCommitIndex = peer.Next <= state.Committed;
+        }
+
+        // Check the state again, because SendAheadOfSync may have begun a probe or a snapshot.
+        if (peer.State == PeerState.Replicate && peer.SentCommitIndex < Math.Min(state.Committed, peer.Next - 1))
+            sender.SendHeartbeat(peer);
+    }
+
+    /// <summary>
+    /// Lets a peer with a slow disk apply committed entries promptly, by sending them beyond the limit on requests in
+    /// flight. Only one such request is on the link at a time: it has a round number of its own, which the peer echoes
+    /// on receipt, before its sync.
+    /// </summary>
+    private void SendAheadOfSync(Peer peer)
+    {
+        long unsynced = peer.BytesInFlight + (peer.EntriesInFlight * StateMachineFeed.EntryOverhead);
+        bool canTakeCommitted = peer.Next <= state.Committed && unsynced < peer.MaxUnsyncedBytes;
+        bool isLinkFree = peer.AnsweredRound >= peer.AheadOfSyncRound;
+        if (canTakeCommitted && isLinkFree && Leadership.MayMarkRound && state.Log.TryPrefetch(peer.Next))
+        {
+            peer.AheadOfSyncRound = Leadership.MarkRound(state.Now);
+            sender.SendAppend(peer, withEntries: true);
+        }
+    }
+}
