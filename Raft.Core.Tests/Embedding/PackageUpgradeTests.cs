@@ -118,7 +118,7 @@ public sealed class PackageUpgradeTests(string release, string kind, string? ref
         }
 
         string metadata = Path.Combine(directory[$"node-{addresses[2].Split(':')[1]}"], MetadataFile.FileName);
-        await TestCluster.UntilAsync(() => RequiredProtocol(metadata) == NodeCodec.Version);
+        await TestCluster.UntilAsync(() => RequiredProtocol(metadata) == NodeCodec.NewestProtocol);
         if (refusal is null)
         {
             AddAtEachNode();

@@ -151,7 +151,7 @@ internal sealed class CheckedNode : SimulatedRaftNode<long>
         Timeout = Settings.Timeout,
         SnapshotInterval = Settings.SnapshotInterval,
         ScrubInterval = TimeSpan.FromSeconds(1),
-        Version = Id == Settings.Nodes && !_isUpgraded ? Settings.Protocol : options.Version,
+        MaxProtocol = Id == Settings.Nodes && !_isUpgraded ? Settings.Protocol : options.MaxProtocol,
         TimeProvider = new LateTimers(options.TimeProvider, Settings.TimerDelay),
         Raft = options.Raft with
         {

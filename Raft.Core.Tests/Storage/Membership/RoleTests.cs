@@ -118,7 +118,7 @@ public sealed class RoleTests
             await RaftTestCluster.StartAsync(
                 1, _ => new TestCounters(), options => options with { AllowDowngrade = true });
         NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(
-            new(MembershipChange.Join, "other:1", NodeCodec.Version, Role: MemberRole.Learner));
+            new(MembershipChange.Join, "other:1", NodeCodec.NewestProtocol, Role: MemberRole.Learner));
         Assert.That(answer.Text, Does.Contain("AllowDowngrade"));
         Assert.That(cluster[0].Members, Has.Count.EqualTo(1));
     }

@@ -128,7 +128,7 @@ internal sealed class SlowLeaderTests : IDisposable
     public void NoEcho_IsSent_WhileAMemberSpeaksAnEarlierProtocol()
     {
         Start(options => options.Address.StartsWith("10.0.0.3", StringComparison.Ordinal)
-            ? options with { Version = NodeCodec.EchoesVersion - 1 } : options);
+            ? options with { MaxProtocol = NodeCodec.EchoesProtocol - 1 } : options);
         _cluster.Limp(_cluster[1], "delay 100");
 
         Assert.That((BytesBetweenFollowers(8000), Elections), Is.EqualTo((0, 0)));

@@ -22,7 +22,7 @@ public sealed class ClusterProtocolTests
         for (int node = 0; node < 3; node++)
         {
             cluster[node].Member.Upgrades.UpdateProtocol();
-            Assert.That(cluster[node].Member.Protocol.Required, Is.EqualTo(NodeCodec.HeadersVersion));
+            Assert.That(cluster[node].Member.Protocol.Required, Is.EqualTo(NodeCodec.HeadersProtocol));
         }
 
         await cluster.StopAsync(2);
@@ -30,7 +30,8 @@ public sealed class ClusterProtocolTests
         cluster.Options = current;
         await cluster.StartAsync(2);
         await TestCluster.UntilAsync(
-            () => Enumerable.Range(0, 3).All(node => cluster[node].Member.Protocol.Required == NodeCodec.Version));
+            () => Enumerable.Range(0, 3)
+                .All(node => cluster[node].Member.Protocol.Required == NodeCodec.NewestProtocol));
         await cluster.StopAsync(2);
         Assert.That(MetadataFormat(cluster, 2), Is.EqualTo(2), "earlier releases refuse it");
 
@@ -40,7 +41,7 @@ public sealed class ClusterProtocolTests
         NodeAnswer answer =
             await cluster[0].Member.HandleRequestAsync(new(MembershipChange.Join, cluster.Addresses[3], 0));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused));
-        Assert.That(answer.Text, Does.Contain($"requires protocol {NodeCodec.Version}"));
+        Assert.That(answer.Text, Does.Contain($"requires protocol {NodeCodec.NewestProtocol}"));
     }
 
     /// <summary>Release 0.1.0 would pass the headers of proposal ids and tokens to its state machine.</summary>
@@ -55,7 +56,7 @@ public sealed class ClusterProtocolTests
         await cluster[2].ProposeAsync(TestCounters.Add(1, 1));
         await cluster.StopAsync(2);
 
-        cluster.Options = options with { Version = 0 };
+        cluster.Options = options with { MaxProtocol = 0 };
         await cluster.StartAsync(2);
         await log.SeenAsync($"at {cluster.Addresses[2]}: it speaks protocol 0");
         await log.SeenAsync($"Refused a connection from node {cluster[2].NodeId}: it speaks protocol 0");
@@ -70,7 +71,7 @@ public sealed class ClusterProtocolTests
         using (ReplicaFiles files = options.OpenFiles())
         {
             files.SaveIdentity("cluster", 1, isFounding: true);
-            files.RequireProtocol(NodeCodec.Version + 1);
+            files.RequireProtocol(NodeCodec.NewestProtocol + 1);
         }
 
         Assert.That(() => RaftNode.StartAsync(options, new TestCounters()),

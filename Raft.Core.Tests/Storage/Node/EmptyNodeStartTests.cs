@@ -48,7 +48,7 @@ public sealed class EmptyNodeStartTests
         await FailsWithAsync(cluster[2], $"ClusterName is {ClusterNames.Quote(existing)} at {cluster.Addresses[0]}, "
             + $"and {ClusterNames.Quote(joining)} on this node");
         NodeAnswer answer = await cluster[0].Member.HandleRequestAsync(
-            new(MembershipChange.Join, cluster.Addresses[2], NodeCodec.Version, joining));
+            new(MembershipChange.Join, cluster.Addresses[2], NodeCodec.NewestProtocol, joining));
         Assert.That(answer.Reply, Is.EqualTo(NodeReply.Refused), "the leader checks it too");
         Assert.That(cluster[0].Members, Has.Count.EqualTo(2));
         Assert.That(cluster[2].NodeId, Is.Zero);
@@ -130,7 +130,7 @@ public sealed class EmptyNodeStartTests
 
         (string ClusterId, int NodeId) INodeHost.Identity => ("cluster", 2);
 
-        ProtocolRange INodeHost.Protocol => new(NodeCodec.Version, NodeCodec.HeadersVersion);
+        ProtocolRange INodeHost.Protocol => new(NodeCodec.NewestProtocol, NodeCodec.HeadersProtocol);
 
         public void Dispose() => _reception.Dispose();
 

@@ -65,8 +65,8 @@ public sealed class NodeSimulationTests
     public void Proposals_KeepTheirOrderThroughALongOutage([Values(1, 4)] int seed) => Assert.That(
         NodeWorld.Play(new NodeWorldSettings(seed) { FaultInterval = 0, HasLongOutage = true }), Is.Null);
 
-    [TestCase(NodeCodec.FollowerCommitVersion, 1)]
-    [TestCase(NodeCodec.EscapesVersion, 2)]
+    [TestCase(NodeCodec.FollowerCommitProtocol, 1)]
+    [TestCase(NodeCodec.EscapesProtocol, 2)]
     public void AProposalAtAFollower_TakesOneRoundTripOnceAllAreUpgraded(int protocol, int roundTrips)
     {
         const int RoundTrip = 60;

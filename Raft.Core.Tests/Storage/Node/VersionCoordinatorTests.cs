@@ -21,7 +21,7 @@ public sealed class VersionCoordinatorTests
         LoneMember lone = new();
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, own, id => id == 2 ? second : third);
-        return lone.Replica.Read(server => versions.FindNext(server, protocol), -1);
+        return lone.Replica.Read(server => versions.ChooseOrPostpone(server, protocol), -1);
     }
 
     [Test]
@@ -31,7 +31,8 @@ public sealed class VersionCoordinatorTests
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
         lone.Replica.Step(server => versions.OnProposed(server, 2));
-        Assert.That(lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version), -1), Is.Zero);
+        Assert.That(
+            lone.Replica.Read(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol), -1), Is.Zero);
         Assert.That(lone.Replica.Read(versions.RequiredToJoin, -1), Is.EqualTo(2));
     }
 
@@ -48,7 +49,8 @@ public sealed class VersionCoordinatorTests
 
         VersionCoordinator versions = Coordinator(lone, 2, _ => 2);
         Assert.That(lone.Replica.State.Role, Is.EqualTo(RaftRole.Leader));
-        Assert.That(lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version), -1), Is.Zero);
+        Assert.That(
+            lone.Replica.Read(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol), -1), Is.Zero);
     }
 
     [TestCase(2, 2, 2, ExpectedResult = 2)]
@@ -66,9 +68,11 @@ public sealed class VersionCoordinatorTests
             versions.Reports.Receive(2, new VersionReport(second, 0, 0));
             versions.Reports.Receive(3, new VersionReport(third, 0, 0));
         });
-        Assert.That(lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version, isNewCluster: true), -1),
+        Assert.That(
+            lone.Replica.Read(
+                server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol, isNewCluster: true), -1),
             Is.EqualTo(2));
-        return lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version), -1);
+        return lone.Replica.Read(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol), -1);
     }
 
     [Test]
@@ -78,7 +82,7 @@ public sealed class VersionCoordinatorTests
         lone.Lead();
         VersionCoordinator versions = Coordinator(lone, 2, id => id == 2 ? 2 : third);
         versions.Reports.Own = default;
-        lone.Replica.Step(server => versions.FindNext(server, NodeCodec.Version));
+        lone.Replica.Step(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol));
         Assert.That(versions.DefersCalls, Is.EqualTo(third == 2));
     }
 
@@ -87,7 +91,8 @@ public sealed class VersionCoordinatorTests
     {
         LoneMember lone = new();
         lone.Lead();
-        VersionReports reports = new(lone.Options with { ApplicationVersion = offer }, lone, _ => NodeCodec.Version);
+        VersionReports reports =
+            new(lone.Options with { ApplicationVersion = offer }, lone, _ => NodeCodec.NewestProtocol);
         reports.Own = new VersionReport(3, 1, 2);
         lone.Sent.Clear();
         lone.Replica.Step(reports.Send);
@@ -117,7 +122,7 @@ public sealed class VersionCoordinatorTests
     [Test]
     public void AJoin_CarriesItsOffer([Values] MemberRole role, [Values(0, 20270101)] int offer)
     {
-        MembershipFrame join = new(MembershipChange.Join, "new:1", NodeCodec.Version, "größe", role, offer);
+        MembershipFrame join = new(MembershipChange.Join, "new:1", NodeCodec.NewestProtocol, "größe", role, offer);
         LoneDriver.Wire wire = new();
         NodeCodec.Write(wire, join);
         ByteReader reader = PeerCodec.Open(wire.Frames[0]);
@@ -134,7 +139,9 @@ public sealed class VersionCoordinatorTests
         lone.Replica.Step(server => server.Receive(2, new AppendReply(server.Term + 1, false, 0, default, 0, 2)));
         lone.WinElection();
 
-        Assert.That(lone.Replica.Read(server => versions.FindNext(server, NodeCodec.Version), -1), Is.EqualTo(2));
+        Assert.That(
+            lone.Replica.Read(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol), -1),
+            Is.EqualTo(2));
     }
 
     [Test]
@@ -142,7 +149,7 @@ public sealed class VersionCoordinatorTests
     {
         LoneMember lone = new();
         lone.Lead();
-        VersionReports reports = new(lone.Options with { ApplicationVersion = 1 }, lone, _ => NodeCodec.Version);
+        VersionReports reports = new(lone.Options with { ApplicationVersion = 1 }, lone, _ => NodeCodec.NewestProtocol);
         lone.Replica.Step(reports.Send);
         lone.Sent.Clear();
         for (int oldest = 0; oldest <= 1; oldest++)
@@ -159,7 +166,7 @@ public sealed class VersionCoordinatorTests
     {
         LoneMember lone = new();
         lone.Lead();
-        VersionReports reports = new(lone.Options, lone, _ => NodeCodec.Version);
+        VersionReports reports = new(lone.Options, lone, _ => NodeCodec.NewestProtocol);
         VersionRetirement retirement = new(lone.Replica, new(lone.Options, _ => { }, NullLogger.Instance), reports);
         lone.Replica.Step(_ => retirement.Request(3));
         lone.Replica.Step(_ => retirement.Request(2));
@@ -168,8 +175,8 @@ public sealed class VersionCoordinatorTests
     }
 
     [TestCase(0, ExpectedResult = false)]
-    [TestCase(NodeCodec.ReportsVersion - 1, ExpectedResult = true)]
-    [TestCase(NodeCodec.ReportsVersion, ExpectedResult = false)]
+    [TestCase(NodeCodec.ReportsProtocol - 1, ExpectedResult = true)]
+    [TestCase(NodeCodec.ReportsProtocol, ExpectedResult = false)]
     public bool AnEarlierRelease_IsRecognizedOnlyWhileItIsConnected(int protocol)
     {
         LoneMember lone = new();
@@ -184,7 +191,7 @@ public sealed class VersionCoordinatorTests
         lone.Lead();
         using LogLines log = new();
         RaftNodeOptions options = lone.Options with { ApplicationVersion = 2, OldestApplicationVersion = 2 };
-        VersionReports reports = new(options, lone, _ => NodeCodec.Version) { Own = new VersionReport(2, 0, 0) };
+        VersionReports reports = new(options, lone, _ => NodeCodec.NewestProtocol) { Own = new VersionReport(2, 0, 0) };
         VersionState state = new(options, _ => { }, NullLogger.Instance);
         VersionCoordinator versions =
             new(options, state, id => awaitsReplay ? 2 : reports.Of(id).Replayed, reports, log);
@@ -192,8 +199,8 @@ public sealed class VersionCoordinatorTests
 
         for (int member = 2; member <= 3; member++)
         {
-            lone.Replica.Step(server => versions.FindNext(server, NodeCodec.Version));
-            lone.Replica.Step(server => versions.FindNext(server, NodeCodec.Version));
+            lone.Replica.Step(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol));
+            lone.Replica.Step(server => versions.ChooseOrPostpone(server, NodeCodec.NewestProtocol));
             Assert.That(log.Lines, Has.One.Contains($"node {member}"));
             Assert.That(versions.Obstacle, Does.Contain($"node {member}"));
             lone.Replica.Step(_ => reports.Receive(member, reports.Own));
@@ -203,7 +210,8 @@ public sealed class VersionCoordinatorTests
     private static VersionCoordinator Coordinator(LoneMember lone, int own, Func<int, int?> offerOf)
     {
         RaftNodeOptions options = lone.Options with { ApplicationVersion = own };
-        VersionReports reports = new(options, lone, _ => NodeCodec.Version) { Own = new VersionReport(own, 0, 0) };
+        VersionReports reports =
+            new(options, lone, _ => NodeCodec.NewestProtocol) { Own = new VersionReport(own, 0, 0) };
         lone.Replica.Step(_ =>
         {
             for (int member = 2; member <= 3; member++)

@@ -84,13 +84,13 @@ internal sealed class VersionDeployTests
     public void AMemberOfThePreviousRelease_CountsByItsOffer_AndHoldsUpARetirement()
     {
         using SimulatedNodes<long> cluster = SimulatedNodes.Start(3, _ => new Till(), options =>
-            options with { ApplicationVersion = 1, Version = NodeCodec.ApplicationVersionsVersion });
+            options with { ApplicationVersion = 1, MaxProtocol = NodeCodec.ApplicationVersionsProtocol });
         cluster[1].Propose(1);
         Deploy(cluster[1], offer: 2);
         Deploy(cluster[2], offer: 2);
         cluster[3].Stop();
         cluster[3].ConfigureNode =
-            options => options with { ApplicationVersion = 2, Version = NodeCodec.ApplicationVersionsVersion };
+            options => options with { ApplicationVersion = 2, MaxProtocol = NodeCodec.ApplicationVersionsProtocol };
         cluster[3].Start();
         cluster.RunFor(cluster.Settings.ElectionTimeout * 3);
         cluster[1].Call(node => node.HandOverToAsync(node.NodeId));

@@ -33,7 +33,7 @@ public sealed class Release040Tests() : StoredRelease("3c98f16b")
         Bank[] banks = new Bank[3];
         await using RaftTestCluster<(long, string)> cluster =
             await OpenAsync("bank", 23911, node => banks[node] = new());
-        await TestCluster.UntilAsync(() => cluster[0].Member.Protocol.Required == NodeCodec.Version);
+        await TestCluster.UntilAsync(() => cluster[0].Member.Protocol.Required == NodeCodec.NewestProtocol);
         for (int start = 0; start < 2; start++)
         {
             foreach (Bank bank in banks)

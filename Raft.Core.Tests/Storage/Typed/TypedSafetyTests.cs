@@ -56,13 +56,13 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task AValueWithPrivateChildren_WaitsForTheUpgrade([Values(3, 4, 5)] int protocol)
     {
-        _options = _options with { Version = protocol };
+        _options = _options with { MaxProtocol = protocol };
         RaftDictionary<Tree> map = new();
         await using RaftNode<long> node = await StartUpgradedAsync(map);
         Tree tree = new();
         await map.SetAsync("k", tree);
         tree.Grow();
-        if (protocol < NodeCodec.ImagesVersion)
+        if (protocol < NodeCodec.ImagesProtocol)
         {
             Assert.That(() => map.SetAsync("k", tree), Refused("Tree._children"));
             return;
@@ -102,7 +102,7 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task DuringAnUpgrade_ASnapshotIsExactOrWaitsButABackupIsWritten()
     {
-        _options = _options with { Version = NodeCodec.TypedVersion };
+        _options = _options with { MaxProtocol = NodeCodec.TypedProtocol };
         TypedMachine<Aliased, int, int> machine = new(new(), (self, number) =>
         {
             self.Current.Add(number);
@@ -115,7 +115,7 @@ public sealed class TypedSafetyTests
         using MemoryStream backup = new();
         await node.BackupAsync(backup);
 
-        _options = _options with { Disk = new MemoryDisk(), Version = NodeCodec.Version };
+        _options = _options with { Disk = new MemoryDisk(), MaxProtocol = NodeCodec.NewestProtocol };
         await RaftNode.RestoreAsync(_options, backup);
         TypedMachine<Aliased, int, int> restored = new(new(), (_, _) => 0);
         await using RaftNode<int> other = await StartAsync(restored);
@@ -128,7 +128,7 @@ public sealed class TypedSafetyTests
         TypedMachine<int, Tree, int>[] machines = new TypedMachine<int, Tree, int>[3];
         await using RaftTestCluster<int> cluster = await RaftTestCluster.StartAsync(
             3, node => machines[node] = new(0, (self, _) => ++self.Current),
-            options => options.Address == options.Members[2] ? options with { Version = protocol } : options);
+            options => options.Address == options.Members[2] ? options with { MaxProtocol = protocol } : options);
         await TestCluster.UntilAsync(() => !cluster[0].Member.Upgrades.ExpectsImages);
         await cluster.StopAsync(2);
         Tree grown = new();
@@ -140,7 +140,7 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task AnImageThatWasQueuedBeforeAnOlderMemberAppeared_IsConvertedOrRefused()
     {
-        _options = _options with { Version = NodeCodec.TypedVersion };
+        _options = _options with { MaxProtocol = NodeCodec.TypedProtocol };
         TypedMachine<int, Figure, int> machine = new(0, (self, _) => ++self.Current);
         await using RaftNode<int> node = await StartUpgradedAsync(machine);
         byte[] circle = Images.Of(typeof(Figure)).ToBytes(new Circle(1), [TypedEntry.ImageCommand]);
@@ -161,7 +161,7 @@ public sealed class TypedSafetyTests
     [Test]
     public async Task AMixedCluster_TakesOnlyCommandsThatRelease030Reads()
     {
-        _options = _options with { Version = NodeCodec.EscapesVersion };
+        _options = _options with { MaxProtocol = NodeCodec.EscapesProtocol };
         TypedMachine<int, GetOnlySet, int> machine = new(0, (_, command) => command.Items.Count);
         await using RaftNode<int> node = await StartAsync(machine);
         Assert.That(await machine.ProposeAsync(new GetOnlySet()), Is.Zero);
@@ -442,7 +442,7 @@ public sealed class TypedSafetyTests
             options => options with { DigestInterval = TimeSpan.Zero }); // the nodes end with different histories
         int leader = await cluster.LeaderAsync();
         int survivor = (leader + 1) % 3;
-        await TestCluster.UntilAsync(() => cluster[survivor].Member.Protocol.Required == NodeCodec.Version);
+        await TestCluster.UntilAsync(() => cluster[survivor].Member.Protocol.Required == NodeCodec.NewestProtocol);
         cluster.Isolate(survivor);
         long lost = await maps[leader].SetAsync("k", 1);
         await cluster[survivor].RecoverAloneAsync();
@@ -544,7 +544,7 @@ public sealed class TypedSafetyTests
     private async Task<RaftNode<T>> StartUpgradedAsync<T>(IStateMachine<T> machine)
     {
         RaftNode<T> node = await StartAsync(machine);
-        await TestCluster.UntilAsync(() => node.Member.Protocol.Required == _options.Version);
+        await TestCluster.UntilAsync(() => node.Member.Protocol.Required == _options.MaxProtocol);
         return node;
     }
 

@@ -91,51 +91,51 @@ internal static class NodeCodec
     /// <see cref="ClusterProtocol"/> decides which versions are accepted. Each constant below is the first protocol
     /// version with a feature. The application version is unrelated: it numbers the embedding program's logic.
     /// </summary>
-    public const int Version = ReportsVersion;
+    public const int NewestProtocol = ReportsProtocol;
 
     /// <summary>
     /// Release 0.2.0: entry headers (proposal ids and tokens), extra connections for long frames, and
     /// <see cref="PeerFrame.Address"/>.
     /// </summary>
-    public const int HeadersVersion = 2;
+    public const int HeadersProtocol = 2;
 
     /// <summary>
     /// Release 0.3.0: escaping of payloads that look like an entry header, cluster names, and a minimum protocol
     /// version that a cluster can require.
     /// </summary>
-    public const int EscapesVersion = 3;
+    public const int EscapesProtocol = 3;
 
     /// <summary>
     /// Release 0.3.0: the frames with which members compare hashes of their state (<see cref="StateDigests"/>).
     /// </summary>
-    public const int DigestsVersion = 3;
+    public const int DigestsProtocol = 3;
 
     /// <summary>Release 0.3.0: <see cref="PeerFrame.ChangeRequest"/>, and with it learners and witnesses.</summary>
-    public const int RolesVersion = 3;
+    public const int RolesProtocol = 3;
 
     /// <summary>Release 0.4.0: new kinds of <see cref="Typed.TypedEntry"/>, and <see cref="RestoredTerms"/>.</summary>
-    public const int TypedVersion = 4;
+    public const int TypedProtocol = 4;
 
     /// <summary>Release 0.4.0: <see cref="AppendRequest.Announced"/>.</summary>
-    public const int FollowerCommitVersion = 4;
+    public const int FollowerCommitProtocol = 4;
 
     /// <summary>Release 0.5.0: typed entries, values and snapshots in the <see cref="Typed.ImageFormat"/>.</summary>
-    public const int ImagesVersion = 5;
+    public const int ImagesProtocol = 5;
 
     /// <summary>
     /// Release 0.6.0: images hold the elements of F# collections, the JSON of classes from packages, and the content of
     /// nested static instances.
     /// </summary>
-    public const int ContentVersion = 6;
+    public const int ContentProtocol = 6;
 
     /// <summary>Release 0.7.0: the application version in handshakes, entries and snapshots.</summary>
-    public const int ApplicationVersionsVersion = 7;
+    public const int ApplicationVersionsProtocol = 7;
 
     /// <summary>Release 0.8.0: <see cref="PeerFrame.VersionReport"/>.</summary>
-    public const int ReportsVersion = 8;
+    public const int ReportsProtocol = 8;
 
     /// <summary>Release 0.8.0: <see cref="PeerFrame.Echo"/>, with which members find a slow one.</summary>
-    public const int EchoesVersion = 8;
+    public const int EchoesProtocol = 8;
 
     // The magic number "RFNODE01", which tells this protocol from others.
     private const long Magic = 0x3130_4544_4F4E_4652;
@@ -208,7 +208,7 @@ internal static class NodeCodec
     public static int ProtocolOf(byte[] firstFrame) => PeerCodec.Kind(firstFrame) switch
     {
         PeerFrame.ProtocolSpoken => PeerCodec.Open(firstFrame).Int(),
-        PeerFrame.Address => HeadersVersion,
+        PeerFrame.Address => HeadersProtocol,
         _ => 0,
     };
 

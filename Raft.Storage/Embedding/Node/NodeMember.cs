@@ -13,14 +13,15 @@ namespace Raft.Storage.Node;
 /// <remarks>
 /// A step is one input to Raft, which runs under the consensus lock. A waiter is the request of a caller on this node.
 /// A request can be withdrawn until TryBegin is called. Refuse tells it that it had no effect, and Lose that its
-/// outcome is unknown. Protocol.Required is the version of the library's wire protocol that all members speak, and so
-/// decides which features may be used. The "application version" instead numbers the embedding program's logic. During
-/// a rolling upgrade, Upgrades raises both, and may defer reads and proposals meanwhile.
+/// outcome is unknown.
 /// </remarks>
 internal sealed class NodeMember
     : IReplicaHost<Request>, IProposalAdmission<Request>, IFrameHandler, INodeHost, IDisposable
 {
     private const int FirstSegmentBytes = 256 * 1024;
+
+    // Callers retry a deferred proposal just as they do when there is no leader.
+    private const ProposeResult RetryLater = ProposeResult.NotLeader;
 
     // The largest entry that is copied into a pooled block. A larger one would leave much of a block unused.
     private const int MaxCopiedBytes = PayloadBlock.StandardCapacity / 4;
@@ -67,7 +68,8 @@ internal sealed class NodeMember
         RaftTracing tracing = new(
             () => logger.IsEnabled(LogLevel.Trace) ? RaftTrace.All : RaftTrace.Off, logger);
         _network = new NodeNetwork(options, this, tracing, logger);
-        Upgrades = new NodeUpgrades(this, options, logger);
+        Upgrades = new ProtocolUpgrades(this, options, logger);
+        ApplicationUpgrades = new ApplicationUpgrades(this, Upgrades, options.ApplicationVersion);
         ReplicaOptions settings = new()
         {
             ProposalHeader = Header,
@@ -75,7 +77,7 @@ internal sealed class NodeMember
             IsolatesPayloads = Platform.IsSimulated, // so that using a released payload throws
             ConfigureLog = static log => log with { SharesThreads = true, FirstSegmentBytes = FirstSegmentBytes },
             SharesClock = true,
-            AllowsEchoes = () => Protocol.Required >= NodeCodec.EchoesVersion, // echo frames detect slow members
+            AllowsEchoes = () => Protocol.Required >= NodeCodec.EchoesProtocol, // echo frames detect slow members
             DigestSource = digests,
             TimeProvider = options.TimeProvider,
             Logger = logger,
@@ -88,7 +90,7 @@ internal sealed class NodeMember
         Replica = new RaftReplica<Request>(settings, this, this, loop, snapshots, _network);
         Replica.Scrubber.Interval = options.ScrubInterval;
         Replica.Housekeeping += Upgrades.UpdateProtocol;
-        Replica.Housekeeping += Upgrades.UpdateVersion;
+        Replica.Housekeeping += ApplicationUpgrades.ReportAndRaiseVersion;
         Replica.StateChanged += _ => UpdateLeadership();
         _driver = Replica.Driver;
 
@@ -105,8 +107,13 @@ internal sealed class NodeMember
     /// <summary>Answers other nodes' requests about membership. Set before the node listens.</summary>
     public Func<MembershipFrame, Task<NodeAnswer>>? MembershipHandler { get; set; }
 
-    public NodeUpgrades Upgrades { get; }
+    /// <summary>Raises the version of the library's protocol during a rolling upgrade.</summary>
+    public ProtocolUpgrades Upgrades { get; }
 
+    /// <summary>Raises the version of the embedding program's logic, and may defer requests meanwhile.</summary>
+    public ApplicationUpgrades ApplicationUpgrades { get; }
+
+    /// <summary>All members speak Protocol.Required, which therefore decides which features may be used.</summary>
     public ProtocolRange Protocol => Upgrades.Protocol;
 
     /// <inheritdoc cref="RaftNodeOptions.ApplicationVersion"/>
@@ -116,7 +123,7 @@ internal sealed class NodeMember
     /// Whether the state is as recent as before the restart or, on a new member, as the cluster's when it joined. A
     /// node starts from its snapshot, and applies its log only when a leader has sent the commit index.
     /// </summary>
-    public bool HasRecovered => _hasRecovered || Inspect(CheckRecovery, false);
+    public bool HasRecovered => _hasRecovered || Inspect(DetectEndOfReplay, otherwise: false);
 
     /// <summary>
     /// Whether pending calls can still get their answers: committed entries wait for the state machine, or this node is
@@ -210,9 +217,7 @@ internal sealed class NodeMember
 
     /// <summary>
     /// Proposes through the current or the next leader. An accepted request is answered later. Called within
-    /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>. The result NotLeader means
-    /// "retry later". It is returned while this node awaits a snapshot or an application version. It is also returned
-    /// for an entry whose form the cluster's protocol does not allow yet.
+    /// <see cref="Step"/>, whose callback must end with <see cref="RaftServer.Replicate"/>.
     /// </summary>
     /// <param name="server">The server that the callback was given.</param>
     /// <param name="payload">The entry. Unless the node <see cref="Copies"/> it, it must never change.</param>
@@ -223,16 +228,15 @@ internal sealed class NodeMember
             return ProposeResult.TooLarge;
 
         // If the awaited snapshot covered the entry, its result would be lost.
-        if (server.NeedsSnapshot || Upgrades.DefersProposals)
-            return ProposeResult.NotLeader;
+        if (server.NeedsSnapshot || ApplicationUpgrades.DefersProposals)
+            return RetryLater;
 
-        // Fit checks whether the entry's form is too new for the cluster's protocol.
-        return Upgrades.Fit(server, payload, request) switch
+        return Upgrades.FitToProtocol(server, payload, request) switch
         {
             EntryFit.Allowed => AppendOrForward(server, payload, request),
             EntryFit.Converted => Propose(server, request.Entry, request), // request.Entry now has an older form
-            EntryFit.AwaitsUpgrade => ProposeResult.NotLeader,
-            _ => ProposeResult.Accepted, // Fit has answered the request, so the caller only dequeues it
+            EntryFit.AwaitsUpgrade => RetryLater,
+            _ => ProposeResult.Accepted, // the request has been failed, so the caller only dequeues it
         };
     }
 
@@ -242,9 +246,9 @@ internal sealed class NodeMember
     /// <summary>Accepts proposals from now on, in the newest protocol of all members. Called within a step.</summary>
     public void CompleteBootstrap(RaftServer server)
     {
-        Upgrades.ChooseFirstProtocol(server);
+        Upgrades.UpdateAfterBootstrap(server);
         IsBootstrapping = false;
-        Upgrades.RaiseVersion(server, isNewCluster: true); // before the first command
+        ApplicationUpgrades.RaiseVersion(server, isNewCluster: true); // before the first command
     }
 
     /// <summary>
@@ -253,7 +257,7 @@ internal sealed class NodeMember
     /// </summary>
     public void Read(RaftServer server, Queue<Request> reads)
     {
-        if (Upgrades.DefersReads)
+        if (ApplicationUpgrades.DefersReads)
             return;
 
         _driver.Steps.AdvanceTime(server); // a lease must be checked against the current time
@@ -288,7 +292,7 @@ internal sealed class NodeMember
 
     public void Dispose()
     {
-        Fail(null);
+        Fail(exception: null);
         Leadership.Dispose();
     }
 
@@ -298,14 +302,14 @@ internal sealed class NodeMember
 
     TimeSpan IReplicaHost.RequestTimeout => _options.Timeout;
 
-    bool IReplicaHost.AllowsFollowerCommit => Protocol.Required >= NodeCodec.FollowerCommitVersion;
+    bool IReplicaHost.AllowsFollowerCommit => Protocol.Required >= NodeCodec.FollowerCommitProtocol;
 
-    void IReplicaHost.OnBecameLeader(RaftServer server) => Upgrades.RaiseVersion(server);
+    void IReplicaHost.OnBecameLeader(RaftServer server) => ApplicationUpgrades.RaiseVersion(server);
 
     void IReplicaHost.OnStepCompleted(RaftServer server)
     {
         PublishView(server);
-        Upgrades.OnStepCompleted(server);
+        ApplicationUpgrades.OnStepCompleted(server);
     }
 
     void IReplicaHost<Request>.OnCommitted(in LogEntry entry, ProposalId id, in Request waiter)
@@ -344,8 +348,16 @@ internal sealed class NodeMember
             case PeerFrame.Proposal:
                 AppendWithoutId(server, from, ref reader, scratch.MayKeepFrame);
                 return true;
+            case PeerFrame.ProtocolSpoken:
+                return true; // checked when the connection was accepted
+            case PeerFrame.ProtocolRequired:
+                Upgrades.OnProtocolRequired(reader.Int());
+                return true;
+            case PeerFrame.VersionReport:
+                ApplicationUpgrades.OnReport(server, from, NodeCodec.ReadVersionReport(ref reader));
+                return true;
             default:
-                return Upgrades.TryHandle(server, from, kind, ref reader);
+                return false;
         }
     }
 
@@ -360,7 +372,7 @@ internal sealed class NodeMember
     // The leader's check of a forwarded or queued proposal, from any member.
     ProposalRefusal IProposalAdmission<Request>.Admit(
         RaftServer server, RaftLog log, IProposalCondition? condition, ReadOnlySpan<byte> payload) =>
-        Upgrades.DefersProposals ? ProposalRefusal.Deferred : CheckAdmission(payload.Length);
+        ApplicationUpgrades.DefersProposals ? ProposalRefusal.Deferred : CheckAdmission(payload.Length);
 
     // Follows that check for the leader's own queued proposal: begins the request, unless it was withdrawn.
     ProposalRefusal IProposalAdmission<Request>.Admit(RaftServer server, RaftLog log, in Request waiter) =>
@@ -422,12 +434,12 @@ internal sealed class NodeMember
         {
             ProposalRefusal.None => server.Propose(payload, out id),
             ProposalRefusal.DiskIsFull => ProposeResult.NoRoom,
-            _ => ProposeResult.NotLeader, // deferred: the caller may retry, as when there is no leader
+            _ => RetryLater,
         };
     }
 
     /// <summary>Updates and returns <see cref="HasRecovered"/>, for a caller within a step.</summary>
-    public bool CheckRecovery(RaftServer server)
+    public bool DetectEndOfReplay(RaftServer server)
     {
         if (_hasRecovered)
             return true;

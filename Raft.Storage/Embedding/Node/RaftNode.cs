@@ -152,7 +152,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         // after the fields are assigned.
         StateMachineDigests<TResult> digests = new(
             _stateMachine, () => _loop.Snapshots.BlockedReason,
-            () => _member!.Protocol.Required >= NodeCodec.DigestsVersion,
+            () => _member!.Protocol.Required >= NodeCodec.DigestsProtocol,
             options, _logger);
         _member = new NodeMember(
             options, _loop, _loop.Snapshots, _logger, digests, poolsPayloads: !_stateMachine.KeepsPayloads);
@@ -216,7 +216,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// may drop the code of all versions below it. It rises with the members' snapshots, and at once with
     /// <see cref="RetireVersionsBeforeAsync"/>. It is 0 until this node has heard from every member with data.
     /// </summary>
-    public int OldestVersionInUse => _member.Inspect(_member.Upgrades.Retirement!.FindOldest, default).Version;
+    public int OldestVersionInUse =>
+        _member.Inspect(_member.ApplicationUpgrades.Retirement!.FindOldest, default).Version;
 
     internal NodeMember Member => _member;
 
@@ -611,8 +612,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         VersionReports reports = new(_options, _member.Network, _member.Network.ProtocolOf);
         VersionRetirement retirement = new(_member.Replica, _loop.Version, reports);
-        _member.Upgrades.Retirement = retirement;
-        _member.Upgrades.Versions =
+        _member.ApplicationUpgrades.Retirement = retirement;
+        _member.ApplicationUpgrades.Coordinator =
             new VersionCoordinator(_options, _loop.Version, _member.Network.OfferOf, reports, _logger);
         _member.Replica.Snapshots.IsRequested = () => retirement.NeedsSnapshot;
         _member.Replica.Snapshots.Reported = retirement.OnSnapshot;
@@ -738,7 +739,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         if (!TokenEntry.NeedsEscape(payload))
             return null;
-        if (_member.Upgrades.ForbidsEscapes)
+        if (_member.Upgrades.IsBlockedBelow(NodeCodec.EscapesProtocol))
         {
             throw new ArgumentException(
                 "The payload begins with the marker of a token header, which release 0.2.0 would remove. It is "

@@ -219,11 +219,11 @@ public sealed record RaftNodeOptions
     /// The protocol version up to which the node lets its cluster upgrade; a test may set that of an earlier release.
     /// AllowDowngrade lowers it to that of release 0.2.0. The node still speaks any that its cluster already requires.
     /// </summary>
-    internal int Version
+    internal int MaxProtocol
     {
-        get => AllowDowngrade ? Math.Min(field, NodeCodec.HeadersVersion) : field;
+        get => AllowDowngrade ? Math.Min(field, NodeCodec.HeadersProtocol) : field;
         init;
-    } = NodeCodec.Version;
+    } = NodeCodec.NewestProtocol;
 
     /// <summary>Where the files are; null for the system's disk.</summary>
     internal IDisk? Disk { get; init; }

@@ -44,14 +44,14 @@ internal static class TypedEntry
     /// <summary>The protocol that all members must speak before such an entry is proposed; 0 if it is plain.</summary>
     public static int ProtocolOf(ReadOnlySpan<byte> payload) => payload switch
     {
-        [ImageCommand or ImageTick, ..] => NodeCodec.ImagesVersion,
-        [Command or Tick, ..] => NodeCodec.TypedVersion,
+        [ImageCommand or ImageTick, ..] => NodeCodec.ImagesProtocol,
+        [Command or Tick, ..] => NodeCodec.TypedProtocol,
         _ => 0,
     };
 
     public static byte TickFor(int protocol) =>
-        protocol >= NodeCodec.ImagesVersion ? ImageTick
-        : protocol >= NodeCodec.TypedVersion ? Tick
+        protocol >= NodeCodec.ImagesProtocol ? ImageTick
+        : protocol >= NodeCodec.TypedProtocol ? Tick
         : PlainTick;
 }
 
@@ -85,7 +85,7 @@ internal sealed class CommandCodec<TCommand>(
     /// <exception cref="SerializationException">A member with this protocol would not read all of it.</exception>
     public byte[] EncodeForUpgrade(TCommand command, int protocol)
     {
-        bool isPlain = protocol < NodeCodec.TypedVersion;
+        bool isPlain = protocol < NodeCodec.TypedProtocol;
         return _codec.EncodeForUpgrade(
             command, [isPlain ? TypedEntry.PlainCommand : TypedEntry.Command], protocol, isPlain);
     }
@@ -103,7 +103,7 @@ internal sealed class CommandCodec<TCommand>(
     {
         try
         {
-            return UsesJson && TypedEntry.ProtocolOf(entry) < NodeCodec.ImagesVersion
+            return UsesJson && TypedEntry.ProtocolOf(entry) < NodeCodec.ImagesProtocol
                 ? EncodeLegacyTimer(name, command, TypedEntry.ProtocolOf(entry), protocol)
                 : EncodeImageOrCustomTimer(command);
         }
@@ -201,12 +201,12 @@ internal sealed class CommandCodec<TCommand>(
     {
         LegacyFormat legacy = _codec.Legacy!;
         byte[] bytes = legacy.WriteTimer(command, serializer, out string? loss);
-        if (loss is not null && entryProtocol >= NodeCodec.TypedVersion)
+        if (loss is not null && entryProtocol >= NodeCodec.TypedProtocol)
             throw new SerializationException(loss);
 
         try
         {
-            _codec.EnsureRead(command, bytes, clusterProtocol >= NodeCodec.TypedVersion ? legacy : serializer);
+            _codec.EnsureRead(command, bytes, clusterProtocol >= NodeCodec.TypedProtocol ? legacy : serializer);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {

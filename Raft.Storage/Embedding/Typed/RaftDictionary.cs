@@ -185,7 +185,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     // With JSON options, a value is stored as an "image" of its object graph, which releases before 0.5.0 cannot read.
     // While a cluster may have such members, EncodeForUpgrade writes their form instead.
     int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) =>
-        _values.IsImage(payload[DictionaryState.ValueOffset(payload)..]) ? NodeCodec.ImagesVersion : 0;
+        _values.IsImage(payload[DictionaryState.ValueOffset(payload)..]) ? NodeCodec.ImagesProtocol : 0;
 
     byte[] IVersionedEntries.Downgrade(ReadOnlyMemory<byte> payload, int protocol)
     {
@@ -222,7 +222,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         ?? throw new RaftWatchEndedException(
             $"the changes after version {version} are no longer kept, or that version was lost in a restore");
 
-    private bool MayMemberRunRelease05() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
+    private bool MayMemberRunRelease05() => _node?.Member.Protocol.Required == NodeCodec.ImagesProtocol;
 
     private Task<DictionaryState> ReadStateAsync(CancellationToken cancellation) =>
         Node.ReadAsync(() => _state, cancellation);

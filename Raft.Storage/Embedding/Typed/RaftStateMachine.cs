@@ -20,50 +20,28 @@ namespace Raft.Storage;
 public abstract class RaftStateMachine<TState, TCommand, TResult>
     : IStateMachine<TResult>, IResultFormat<TResult>, INodeBound<TResult>
 {
-    // Three kinds of version appear in this class:
-    //   application version   numbers the program's logic (ActiveVersion)
-    //   protocol              numbers the library's formats, and rises once all members have a newer library
-    //   digest version        tells which nodes compute their digests alike, and so can be compared
-    //
-    // An entry is either a command or a "tick": a single byte that the leader proposes to fire the earliest due timer.
-    // The first byte (TypedEntry) also gives the entry's generation, which decides the JSON format of commands:
-    //   first byte                needs protocol      format
-    //   PlainCommand, PlainTick   any                 System.Text.Json with the program's options
-    //   Command, Tick             4 (TypedVersion)    the same, as LegacyFormat extends it
-    //   ImageCommand, ImageTick   5 (ImagesVersion)   an "image": a field-by-field copy of the objects (ImageFormat)
-
-    // A digest is a hash of the state, which nodes compare to detect divergence. Serializing a mutable state for a
-    // digest blocks all requests, so a mutable state that exceeds this size gets no digest. Serializing this many bytes
-    // takes a few milliseconds.
-    private const int MaxMutableDigestBytes = 1024 * 1024;
-
-    private readonly IRaftSerializer _serializer;
+    // An entry is either a command or a tick, which the leader proposes to fire the earliest due timer. Its first byte
+    // tells which, and which protocol is needed to read it. The protocol numbers this library's formats, and rises once
+    // all members have a newer release.
     private readonly StateCodec<TState> _states;
     private readonly CommandCodec<TCommand> _commands;
     private readonly ResultCodec<TResult> _results;
     private readonly ReplicatedTimers _timers = new();
+    private readonly TypedDigests<TState, TCommand> _digests;
     private volatile RaftNode<TResult>? _node;
-    private bool _areTimersRunning;
+    private bool _isTimerLoopStarted;
     private LogEntry? _entry; // null outside Apply
     private FiredTimer? _fired; // the timer that the latest entry has fired, if any
     private bool _hasLeftInitialState;
     private volatile int _activeVersion;
 
-    // Why the latest digest was not taken, once that has been logged.
-    private string? _digestObstacle;
-
     // The highest protocol that an applied entry or a restored snapshot has needed. It can show that the cluster was
     // upgraded before the node's own record of the cluster's protocol (Member.Protocol.Required) does.
     private int _newestSeenProtocol;
 
-    // The latest failure to read a committed command. It must stop this node and not just fail the proposal, because
-    // another build has read the command.
-    private Exception? _unreadable;
-
-    // A refusal is an exception from Apply that fails only the current proposal, instead of stopping the node. This
-    // field holds the latest refusal that this base class itself has thrown. That exception is treated as a refusal
-    // even if an override of IsRefusal returns false for it.
-    private Exception? _ownRefusal;
+    // The latest exceptions of these two kinds, which IsRefusal recognizes by their identity.
+    private Exception? _unreadableCommandError;
+    private Exception? _noTimerDueError;
 
     /// <summary>Creates a state machine whose values are stored field by field, as JSON.</summary>
     /// <param name="initial">The state before the first command; the same on all nodes.</param>
@@ -82,14 +60,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     {
         ArgumentNullException.ThrowIfNull(serializer);
         State = initial;
-        _serializer = serializer;
         _states = new StateCodec<TState>(serializer, GetType(), () => State, () => Logger, HasOlderReaders);
         _commands = new CommandCodec<TCommand>(serializer, GetType(), () => Logger, HasOlderReaders);
         _results = new ResultCodec<TResult>(serializer, GetType(), () => Logger, HasOlderReaders);
-
-        // While the cluster's protocol is exactly ImagesVersion, a member may run release 0.5.0, which reads images but
-        // not the later additions to their format.
-        bool HasOlderReaders() => _node?.Member.Protocol.Required == NodeCodec.ImagesVersion;
+        _digests = new TypedDigests<TState, TCommand>(serializer, _states, _commands, _timers, () => _node?.Logger);
     }
 
     /// <summary>
@@ -115,11 +89,11 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         get
         {
             // The program may keep the payload, so pooled memory, which exposes no array, is copied first.
-            LogEntry entry = Current;
+            LogEntry entry = RequireCurrentEntry();
             if (!MemoryMarshal.TryGetArray(entry.Payload, out _))
                 _entry = entry with { Payload = entry.Payload.ToArray() };
 
-            return Current;
+            return RequireCurrentEntry();
         }
     }
 
@@ -136,9 +110,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     protected virtual long DigestVersion =>
         (31 * IStateMachine<TResult>.BuildOf(GetType())) + IStateMachine<TResult>.BuildOf(typeof(TState));
 
-    // Releases of the library differ in how they digest JSON, even for the same build of the program. DigestProtocol
-    // identifies the method, and mixing it into the top byte keeps unlike digests from being compared.
-    long IStateMachine<TResult>.DigestVersion => DigestVersion ^ ((long)_states.DigestProtocol << 56);
+    long IStateMachine<TResult>.DigestVersion => _digests.CombineWithLibraryVersion(DigestVersion);
 
     bool IStateMachine<TResult>.KeepsPayloads => false;
 
@@ -149,13 +121,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     FiredTimer? INodeBound<TResult>.Fired => _fired;
 
-    private LogEntry Current =>
-        _entry ?? throw new InvalidOperationException("The entry and the timers are available only within Apply.");
-
     private ILogger Logger => _node?.Logger ?? NullLogger.Instance;
 
     /// <summary>The protocol version that every member can read.</summary>
-    private int Protocol => Math.Max(_newestSeenProtocol, _node?.Member.Protocol.Required ?? NodeCodec.Version);
+    private int Protocol => Math.Max(_newestSeenProtocol, _node?.Member.Protocol.Required ?? NodeCodec.NewestProtocol);
 
     private RaftNode<TResult> Node => _node ?? throw NodeBinding.Unbound(this);
 
@@ -238,25 +207,14 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// </returns>
     protected Action<Stream>? CaptureJsonDigest()
     {
-        if (_serializer is not JsonRaftSerializer { HasNoReferences: true })
-            return GiveUpDigest("it has a serializer of its own, or a reference handler");
-
-        TState state = State;
-        if (IsStateImmutable)
+        if (!_digests.SupportsJson)
         {
-            return digest =>
-            {
-                Action<Stream> writeState = _states.TryCaptureDigest(state, long.MaxValue)
-                    ?? throw new SerializationException("The state cannot be written for a digest.");
-                writeState(digest);
-            };
+            _digests.WarnOfNoDigest("it has a serializer of its own, or a reference handler");
+            return null;
         }
 
-        if (_states.TryCaptureDigest(state, MaxMutableDigestBytes) is not { } write)
-            return GiveUpDigest("it is mutable and takes over 1 MiB as JSON, or cannot be written");
-
-        _digestObstacle = null;
-        return write;
+        TState state = State;
+        return IsStateImmutable ? _digests.CaptureImmutable(state) : _digests.CaptureMutable(state);
     }
 
     /// <summary>
@@ -270,16 +228,16 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <exception cref="SerializationException">The command would not be read back as it is.</exception>
     protected void SetTimer(string name, TimeSpan delay, TCommand command)
     {
-        long now = Current.Time;
+        LogEntry entry = RequireCurrentEntry();
         ArgumentOutOfRangeException.ThrowIfLessThan(delay, TimeSpan.Zero);
         ArgumentNullException.ThrowIfNull(command);
         _ = StrictUtf8.Encoding.GetByteCount(name); // throws if a snapshot could not restore the name
 
-        // The timer is replicated state, but members learn of a new protocol at different times. The generation of the
+        // The timer is replicated state, but members learn of a new protocol at different times. The format of the
         // current entry is the same for all of them, so the payload's first byte chooses the command's format.
-        byte[] bytes = _commands.EncodeTimer(name, command, Current.Payload.Span, Protocol);
-        _timers.Set(name, now, (long)Math.Ceiling(delay.TotalMilliseconds), bytes);
-        RunTimers();
+        byte[] bytes = _commands.EncodeTimer(name, command, entry.Payload.Span, Protocol);
+        _timers.Set(name, entry.Time, (long)Math.Ceiling(delay.TotalMilliseconds), bytes);
+        StartTimerLoopIfNeeded();
     }
 
     /// <summary>Cancels a timer, from within <see cref="Apply"/>.</summary>
@@ -287,7 +245,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// <returns>Whether the timer was still pending.</returns>
     protected bool CancelTimer(string name)
     {
-        _ = Current; // throws outside Apply
+        RequireCurrentEntry();
         return _timers.Cancel(name);
     }
 
@@ -295,7 +253,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     void INodeBound<TResult>.Bind(RaftNode<TResult> node)
     {
         _node = node;
-        _areTimersRunning = false;
+        _isTimerLoopStarted = false;
     }
 
     void INodeBound<TResult>.Reset()
@@ -325,7 +283,6 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     // Rejects bytes that are proposed directly to the node, if they cannot be decoded and so would stop it.
     void INodeBound<TResult>.CheckPayload(ReadOnlyMemory<byte> payload)
     {
-        // A tick is an entry that fires a timer. It holds no command.
         if (!TypedEntry.IsTick(payload.Span))
             _commands.Decode(payload);
     }
@@ -339,12 +296,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     void INodeBound<TResult>.OnSkipped(in LogEntry entry)
     {
-        // The operator has chosen to skip this entry. If it is a tick, Fire removes its timer without running the
-        // command. A skipped PlainTick leaves the timer set, because a member with release 0.3.0 does the same.
-        if (entry.Payload.Span is not [TypedEntry.Tick or TypedEntry.ImageTick])
-            return;
-
-        if (_timers.Fire(entry.Time) is { } timer)
+        // The operator has chosen to skip this entry. A skipped tick removes its timer without running the command. The
+        // oldest format of tick (PlainTick) is exempt, because members with release 0.3.0 leave its timer set.
+        bool dropsTimer = entry.Payload.Span is [TypedEntry.Tick or TypedEntry.ImageTick];
+        if (dropsTimer && _timers.Fire(entry.Time) is { } timer)
             Logger.LogWarning("The timer '{Timer}' is dropped with entry {Entry}", timer.Name, entry.Id);
     }
 
@@ -355,7 +310,11 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
 
     TResult IStateMachine<TResult>.Apply(in LogEntry entry)
     {
-        TCommand command = Decode(entry, out string? timer);
+        _fired = null;
+        if (TypedEntry.IsTick(entry.Payload.Span))
+            _fired = FireDueTimer(entry.Time);
+
+        TCommand command = DecodeForApply(entry, _fired);
         _entry = entry;
         _hasLeftInitialState = true;
         _newestSeenProtocol = Math.Max(_newestSeenProtocol, TypedEntry.ProtocolOf(entry.Payload.Span));
@@ -365,7 +324,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
             _states.OnApplied(State); // occasionally tries out a snapshot, to report a loss early
             return result;
         }
-        catch (Exception exception) when (timer is not null)
+        catch (Exception exception) when (_fired is { Name: string timer })
         {
             // No proposer gets this exception.
             Logger.LogWarning(exception, "The command of the timer '{Timer}' failed at entry {Entry}", timer, entry.Id);
@@ -377,36 +336,29 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         }
     }
 
-    bool IStateMachine<TResult>.IsRefusal(Exception exception) =>
-        exception == _ownRefusal || (exception != _unreadable && IsRefusal(exception));
+    // A refusal is an exception that fails only the current proposal, instead of stopping the node.
+    bool IStateMachine<TResult>.IsRefusal(Exception exception)
+    {
+        if (exception == _noTimerDueError)
+            return true;
+
+        // Another build has read the command, so this node would diverge if it continued.
+        if (exception == _unreadableCommandError)
+            return false;
+
+        return IsRefusal(exception);
+    }
 
     // Null makes the node call Save on the apply loop, instead of writing the snapshot in the background.
     Action<Stream>? IStateMachine<TResult>.Capture() => IsStateImmutable ? CaptureSnapshot() : null;
 
-    // The next three methods capture digests for different comparisons. In each, + combines two functions into one,
-    // which writes the timers and then the state.
-    //
-    // The regular digest, which running nodes compare: the timers, and what the program's CaptureDigest supplies.
     Action<Stream>? IStateMachine<TResult>.CaptureDigest() =>
-        CaptureDigest() is { } writeState ? _timers.Capture(_commands.DigestOf) + writeState : null;
+        CaptureDigest() is { } writeState ? _digests.WithTimers(writeState) : null;
 
-    // The test cluster compares its nodes by this digest if the program supplies none. It covers the timers and the
-    // state's public members, because private ones may be caches that differ between nodes.
-    Action<Stream>? INodeBound<TResult>.CaptureTestDigest() =>
-        _serializer is JsonRaftSerializer { HasNoReferences: true } && _states.TryWritePublic(State) is { } json
-            ? _timers.Capture(_commands.DigestOf) + (digest => JsonDigest.Write(json, digest)) : null;
+    Action<Stream>? INodeBound<TResult>.CaptureTestDigest() => _digests.CaptureForTest(State);
 
-    // With this digest, the test cluster compares a state restored from an earlier build's snapshot with a replay of
-    // the log by the new build. With JSON, coversAllFields asks for the state as CaptureJsonDigest sees it, without the
-    // timers. Null makes the test cluster use one of the two digests above.
-    Action<Stream>? INodeBound<TResult>.CaptureDeployDigest(bool coversAllFields)
-    {
-        if (_serializer is JsonRaftSerializer)
-            return coversAllFields ? _states.TryCaptureDigest(State, long.MaxValue) : null;
-
-        // Leave out the timers' commands, because they are still encoded as the earlier build wrote them.
-        return CaptureDigest() is { } writeState ? _timers.Capture(static _ => []) + writeState : null;
-    }
+    Action<Stream>? INodeBound<TResult>.CaptureDeployDigest(bool coversAllFields) =>
+        _digests.CaptureForDeploy(State, CaptureDigest, coversAllFields);
 
     Action<Stream> INodeBound<TResult>.CaptureBackup() => CaptureSnapshot(isBackup: true);
 
@@ -416,8 +368,10 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     {
         _hasLeftInitialState = true;
         State = _states.Read(snapshot, _timers, out bool isImage);
-        _newestSeenProtocol = Math.Max(_newestSeenProtocol, isImage ? NodeCodec.ImagesVersion : 0);
-        RunTimers();
+        if (isImage)
+            _newestSeenProtocol = Math.Max(_newestSeenProtocol, NodeCodec.ImagesProtocol);
+
+        StartTimerLoopIfNeeded();
     }
 
     byte[] IResultFormat<TResult>.Write(TResult result) => _results.Write(result, Protocol);
@@ -431,9 +385,7 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     private AppliedCommand<TCommand, TResult> ToAppliedCommand(AppliedEntry<TResult> applied, FiredTimer? timer)
     {
         LogEntry entry = applied.Entry;
-        TCommand command = timer is { } fired
-            ? _commands.Decode(entry.Payload.Span, fired.Command) : _commands.Decode(entry.Payload);
-        return new(command, applied.Result, entry.Id, entry.Time, timer?.Name);
+        return new(Decode(entry, timer), applied.Result, entry.Id, entry.Time, timer?.Name);
     }
 
     private Task<TResult> ProposeCommandAsync(TCommand command, Guid? token, CancellationToken cancellation)
@@ -448,50 +400,43 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
         }
     }
 
-    /// <summary>
-    /// Reads an entry's command. For a tick, it removes the due timer and reads the command stored in that timer. The
-    /// tick's payload is passed along because its generation decides how to read a command that is not an image.
-    /// </summary>
-    private TCommand Decode(in LogEntry entry, out string? timer)
+    private LogEntry RequireCurrentEntry() =>
+        _entry ?? throw new InvalidOperationException("The entry and the timers are available only within Apply.");
+
+    private FiredTimer FireDueTimer(long now)
     {
-        timer = null;
-        _fired = null;
+        if (_timers.Fire(now) is (string name, byte[] command))
+            return new FiredTimer(name, command);
+
+        _noTimerDueError = new InvalidOperationException("No timer is due.");
+        throw _noTimerDueError;
+    }
+
+    private TCommand DecodeForApply(in LogEntry entry, FiredTimer? timer)
+    {
         try
         {
-            if (!TypedEntry.IsTick(entry.Payload.Span))
-                return _commands.Decode(entry.Payload);
-
-            (timer, byte[] command) =
-                _timers.Fire(entry.Time) ?? throw Refuse(new InvalidOperationException("No timer is due."));
-            _fired = new FiredTimer(timer, command);
-            return _commands.Decode(entry.Payload.Span, command);
+            return Decode(entry, timer);
         }
         catch (SerializationException exception)
         {
-            _unreadable = exception;
+            _unreadableCommandError = exception;
             throw;
         }
     }
 
-    private Action<Stream>? GiveUpDigest(string reason)
-    {
-        if (_node is not null && _digestObstacle != reason)
-        {
-            _digestObstacle = reason;
-            Logger.LogWarning(
-                "CaptureJsonDigest gives no digest of the state, because {Reason}. The nodes are not compared until "
-                + "CaptureDigest returns one", reason);
-        }
+    /// <summary>Reads an entry's command, or that of the timer which it has fired.</summary>
+    private TCommand Decode(in LogEntry entry, FiredTimer? timer) =>
+        timer is { } fired ? _commands.Decode(entry.Payload.Span, fired.Command) : _commands.Decode(entry.Payload);
 
-        return null;
-    }
-
-    private Exception Refuse(Exception exception) => _ownRefusal = exception;
+    // Values are stored as images, which are field-by-field copies. While the cluster is at the first protocol with
+    // images, a member may be unable to read the later additions to their format.
+    private bool HasOlderReaders() => _node?.Member.Protocol.Required == NodeCodec.ImagesProtocol;
 
     private Action<Stream> CaptureSnapshot(bool isBackup = false)
     {
         TState state = State;
-        bool needsLegacyJson = Protocol < NodeCodec.ImagesVersion;
+        bool needsLegacyJson = Protocol < NodeCodec.ImagesProtocol;
         Action<Stream> writeTimers = _timers.Capture();
         return snapshot => _states.Write(state, writeTimers, snapshot, needsLegacyJson, isBackup);
     }
@@ -501,11 +446,11 @@ public abstract class RaftStateMachine<TState, TCommand, TResult>
     /// .NET generic host opens on its first call. Starting the loop earlier could therefore open the node before the
     /// generic host is ready.
     /// </summary>
-    private void RunTimers()
+    private void StartTimerLoopIfNeeded()
     {
-        if (!_areTimersRunning && _timers.Count > 0 && _node is { } node)
+        if (!_isTimerLoopStarted && _timers.Count > 0 && _node is { } node)
         {
-            _areTimersRunning = true;
+            _isTimerLoopStarted = true;
             _ = Platform.Run(() => _timers.RunAsync(node));
         }
     }

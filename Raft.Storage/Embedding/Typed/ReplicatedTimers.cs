@@ -164,7 +164,7 @@ internal sealed class ReplicatedTimers
     {
         // Check for a protocol upgrade now. A timer whose command stops the nodes fires right after each election,
         // before the periodic check can run.
-        if (member.Protocol.Required < NodeCodec.Version)
+        if (member.Protocol.Required < NodeCodec.NewestProtocol)
             member.Upgrades.UpdateProtocol();
 
         return TypedEntry.TickFor(member.Protocol.Required);

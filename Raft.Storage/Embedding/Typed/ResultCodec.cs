@@ -13,7 +13,7 @@ namespace Raft.Storage.Typed;
 /// </summary>
 /// <remarks>
 /// With JSON options, a result is stored as an "image", the exact JSON of its object graph. Until the cluster uses the
-/// protocol of release 0.5.0 (ImagesVersion), it is stored as the JSON of release 0.4.0 (TypedVersion). The owner is
+/// protocol of release 0.5.0 (ImagesProtocol), it is stored as the JSON of release 0.4.0 (TypedProtocol). The owner is
 /// the state machine's class, and hasOlderReaders tells whether images must be limited to the features of release
 /// 0.5.0.
 /// </remarks>
@@ -23,7 +23,7 @@ internal sealed class ResultCodec<TResult>(
     private readonly ValueCodec<TResult> _codec = new(serializer, owner, logger, hasOlderReaders);
     private readonly ConcurrentDictionary<(Type?, string), bool> _reported = new();
 
-    // Stored in place of a result that cannot be serialized, and followed by the reason. Known since TypedVersion.
+    // Stored in place of a result that cannot be serialized, and followed by the reason. Known since TypedProtocol.
     private static ReadOnlySpan<byte> LostMarker => "\0RFTLOST\u0001"u8;
 
     // A custom serializer need not support results, so copies are then made with the built-in JSON options.
@@ -56,15 +56,15 @@ internal sealed class ResultCodec<TResult>(
     {
         try
         {
-            return protocol >= NodeCodec.ImagesVersion
-                ? _codec.Encode(result) : _codec.EncodeForUpgrade(result, [], NodeCodec.TypedVersion);
+            return protocol >= NodeCodec.ImagesProtocol
+                ? _codec.Encode(result) : _codec.EncodeForUpgrade(result, [], NodeCodec.TypedProtocol);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
             WarnCannotBe(result, "stored, so a retry with the same token does not get it", exception);
 
             // Release 0.3.0 does not know the marker, so it gets the serializer's output unchecked.
-            return protocol >= NodeCodec.TypedVersion
+            return protocol >= NodeCodec.TypedProtocol
                 ? [.. LostMarker, .. Encoding.UTF8.GetBytes(exception.Message)] : serializer.ToBytes(result);
         }
     }

@@ -29,8 +29,8 @@ internal sealed class StateCodec<TState>(
     private const byte ImageFormatTag = 2; // since protocol 5
 
     // The versions of the protocol between nodes in releases 0.6.0 and 0.7.0, both of which changed the digests.
-    private const int ProtocolOfRelease06 = NodeCodec.ContentVersion;
-    private const int ProtocolOfRelease07 = NodeCodec.ApplicationVersionsVersion;
+    private const int ProtocolOfRelease06 = NodeCodec.ContentProtocol;
+    private const int ProtocolOfRelease07 = NodeCodec.ApplicationVersionsProtocol;
 
     private const int FirstTrials = 32;
     private const int MaxTrialBytes = 256 * 1024;

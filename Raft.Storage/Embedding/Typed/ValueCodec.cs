@@ -92,8 +92,8 @@ internal sealed class ValueCodec<T>(
             byte[] bytes = writer.ToBytes(value, header);
             EnsureRead(value, bytes.AsMemory(header.Length), writer);
 
-            // A node of release 0.3.0 (before TypedVersion) will read these legacy bytes as plain ones.
-            if (!isPlain && protocol < NodeCodec.TypedVersion)
+            // A node of release 0.3.0 (before TypedProtocol) will read these legacy bytes as plain ones.
+            if (!isPlain && protocol < NodeCodec.TypedProtocol)
                 EnsureRead(value, bytes.AsMemory(header.Length), Plain);
 
             return bytes;

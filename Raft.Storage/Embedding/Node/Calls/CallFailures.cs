@@ -62,7 +62,7 @@ internal sealed class CallFailures<TResult>(
             return $"This node is not ready: {obstacle}.";
         if (loop.Watchdog.Description is { } activity)
             return $"The state machine of this node is still {activity}.";
-        return member.Upgrades.Versions?.Obstacle
+        return member.ApplicationUpgrades.Coordinator?.Obstacle
             ?? $"Is a majority of the members up, and reachable from {options.Address}?";
     }
 }

@@ -17,7 +17,7 @@ internal static class TokenEntry
 
     /// <summary>
     /// The reserved token of an escaped entry, which means "no token". Supported since
-    /// <see cref="NodeCodec.EscapesVersion"/>.
+    /// <see cref="NodeCodec.EscapesProtocol"/>.
     /// </summary>
     public static readonly Guid NoToken = new("5d0f3c7a-91be-0e42-36a8-c4d7720be91f");
 

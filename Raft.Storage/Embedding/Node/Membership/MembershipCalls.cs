@@ -156,7 +156,7 @@ internal sealed class MembershipCalls<TResult>(
 
         // After the read, this node knows all members that have joined so far.
         await node.ReadAsync(static () => true, cancellationToken).ConfigureAwait(false);
-        VersionRetirement retirement = member.Upgrades.Retirement!;
+        VersionRetirement retirement = member.ApplicationUpgrades.Retirement!;
         using Deadline deadline = new(options, cancellationToken);
         (int Version, int Member) oldest = default; // the oldest version in use, and a member that still needs it
         do

@@ -224,7 +224,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
         if (clusterId.Length == 0)
             return new(NodeReply.NoCluster);
 
-        return question.Role != MemberRole.Voter && protocol.Required < NodeCodec.RolesVersion
+        return question.Role != MemberRole.Voter && protocol.Required < NodeCodec.RolesProtocol
             ? new(NodeReply.Retry, "learners and witnesses can be added once all members run this release, without "
                 + nameof(RaftNodeOptions.AllowDowngrade))
             : null;
@@ -240,16 +240,16 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
                 ClusterNames.Mismatch(options.SettingNames, options.ClusterName, question.ClusterName));
         }
 
-        // Releases 0.1.0 and 0.2.0 both send version 0, so assume the protocol of 0.2.0 (HeadersVersion). A node of
+        // Releases 0.1.0 and 0.2.0 both send version 0, so assume the protocol of 0.2.0 (HeadersProtocol). A node of
         // 0.1.0 is refused later, when it connects as a peer.
-        int joinerProtocol = Math.Max(question.JoinerProtocol, NodeCodec.HeadersVersion);
+        int joinerProtocol = Math.Max(question.JoinerProtocol, NodeCodec.HeadersProtocol);
         if (protocol.GetRefusalReason(joinerProtocol) is { } reason)
             return new(NodeReply.Refused, $"the joining node is refused: {reason}");
 
         // The application version numbers the embedding program's logic, and Offer is the newest that the joining node
         // can apply. Offer is 0 in its first request, which it repeats with the real value after VersionRequired.
         int minApplicationVersion =
-            member.Inspect(server => member.Upgrades.Versions?.RequiredToJoin(server) ?? 0, otherwise: 0);
+            member.Inspect(server => member.ApplicationUpgrades.Coordinator?.RequiredToJoin(server) ?? 0, otherwise: 0);
         if (question.Offer < minApplicationVersion && question.Role != MemberRole.Witness)
             return new(NodeReply.VersionRequired, Number: minApplicationVersion);
 
@@ -266,7 +266,7 @@ internal sealed class NodeMembershipProtocol(NodeDialer dialer, NodeMember membe
             return senderClusterId != ownClusterId;
 
         // Only old releases send no cluster id. The sender is foreign if this cluster has no such members.
-        return protocol.Required > NodeCodec.HeadersVersion;
+        return protocol.Required > NodeCodec.HeadersProtocol;
     }
 
     private Task<NodeAnswer> AskAsync(string address, MembershipFrame question, CancellationToken cancellation) =>

@@ -23,7 +23,7 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
     /// <summary>
     /// Whether a peer with this protocol version accepts a second connection (a lane) for large frames.
     /// </summary>
-    public bool HasLanes(int version) => version >= NodeCodec.HeadersVersion;
+    public bool HasLanes(int version) => version >= NodeCodec.HeadersProtocol;
 
     public void OnRemoved() => host.OnRemoved();
 
@@ -59,10 +59,10 @@ internal sealed class NodeDialer(RaftNodeOptions options, INodeTransport transpo
             // Send this node's protocol version and its address. Each has its own frame, which is sent only if both
             // sides support that kind of frame.
             int negotiated = Math.Min(protocol.Announced, answer.Number);
-            if (negotiated >= NodeCodec.EscapesVersion)
+            if (negotiated >= NodeCodec.EscapesProtocol)
                 NodeCodec.WriteProtocol(connection.Queue, PeerFrame.ProtocolSpoken, protocol.Announced);
 
-            if (negotiated >= NodeCodec.HeadersVersion)
+            if (negotiated >= NodeCodec.HeadersProtocol)
             {
                 NodeCodec.WriteAddress(connection.Queue, options.Address);
                 await connection.FlushAsync(limit.Token).ConfigureAwait(false);

@@ -10,6 +10,7 @@ namespace Raft.Storage.Node;
 internal static class NodeBackup
 {
     private const int BufferSize = 64 * 1024;
+    private const int FirstNodeId = 1;
 
     /// <summary>
     /// Runs <paramref name="write"/> against a pipe, and copies the pipe to the destination. The callback has no access
@@ -68,60 +69,60 @@ internal static class NodeBackup
     }
 
     /// <summary>Writes the backup's state as a snapshot with a new cluster id, term and membership.</summary>
-    /// <remarks>
-    /// Three kinds of version occur here:
-    /// <code>
-    /// version of         meaning                            in the code
-    /// the application    its commands and state; 0 if none  version (the backup's), ApplicationVersion (this build's)
-    /// the protocol       this library's formats and rules   options.Version (the upgrade limit), NodeCodec's constants
-    /// a RaftDictionary   a number that each change raises   FirstVersion (the lowest for a change in a given term)
-    /// </code>
-    /// </remarks>
     private static void Restore(RaftNodeOptions options, Stream backup)
     {
         using ReplicaFiles files = options.OpenFiles();
         if (files.IsMember || files.Snapshots.Exists)
             throw new InvalidOperationException($"'{options.Directory}' is in use: restore into an empty directory.");
 
-        RaftSnapshot taken = NodeSnapshot.Read(
+        RaftSnapshot original = NodeSnapshot.Read(
             backup, "the backup", clusterId: null, out Stream state, out NodeSnapshotContent content);
-        int version = NodeSnapshot.ReadVersion(state, content);
-        if (version > options.ApplicationVersion)
-            throw new StorageException(VersionState.Refusal("the backup", version, options.ApplicationVersion));
+        int applicationVersion = NodeSnapshot.ReadVersion(state, content);
+        if (applicationVersion > options.ApplicationVersion)
+        {
+            throw new StorageException(
+                VersionState.Refusal("the backup", applicationVersion, options.ApplicationVersion));
+        }
 
         state.Position = 0;
-
-        // The new cluster starts at the backup's index, with this node as node 1 and its only voter. Programs use terms
-        // as fencing tokens, so its term must exceed those that the old cluster reached after the backup. They are
-        // unknown, so the term comes from the wall clock, which outruns elections. If the clock is too far behind, or
-        // options.Version is below TypedVersion, a large margin is added to the backup's term instead.
         string clusterId = ReplicaFiles.NewClusterId();
-        EntryId last = new(
-            RestoredTerms.After(taken.Id.Last.Term, options.TimeProvider, options.Version), taken.Id.Last.Index);
-        ClusterConfiguration alone = ClusterConfiguration.Empty.With(
-            new Member(1, true, options.Address, files.Identity.StoreId));
+
+        // Programs use terms as fencing tokens, so the new term must exceed those that the old cluster reached after
+        // the backup. They are unknown, so it normally comes from the wall clock, which outruns elections.
+        long term = RestoredTerms.After(original.Id.Last.Term, options.TimeProvider, options.MaxProtocol);
+        EntryId last = new(term, original.Id.Last.Index);
+        ClusterConfiguration onlyThisNode = ClusterConfiguration.Empty.With(
+            new Member(FirstNodeId, IsVoter: true, options.Address, files.Identity.StoreId));
         using (SnapshotStream file = files.Snapshots.Create(last))
         {
-            file.Commit(NodeSnapshot.Write(
-                file, clusterId, new StateCopy(last, taken.Time, alone, content, state.CopyTo)));
+            StateCopy restored = new(last, original.Time, onlyThisNode, content, state.CopyTo);
+            ulong checksum = NodeSnapshot.Write(file, clusterId, restored);
+            file.Commit(checksum);
         }
 
-        files.MetadataFile.Update(saved => saved with { Term = last.Term });
-
-        // Require a protocol that keeps out the releases which would misread this state. From TypedVersion (0.4.0) on,
-        // a term taken from the clock also raises dictionary versions above the lost ones. An earlier release would
-        // number the same changes differently, and diverge. ApplicationVersionsVersion (0.7.0) includes TypedVersion.
-        if (version > 0)
-        {
-            files.RequireProtocol(NodeCodec.ApplicationVersionsVersion);
-            VersionState.FileOf(files).Write(version);
-        }
-        else if (RestoredTerms.FirstVersion(last.Term) > 0) // the term was derived from the time of a restore
-        {
-            files.RequireProtocol(NodeCodec.TypedVersion);
-        }
+        files.MetadataFile.Update(saved => saved with { Term = term });
+        ExcludeOlderBuilds(files, applicationVersion, term);
 
         // Save the identity last, so that an interrupted restore does not look like a member's directory.
-        files.SaveIdentity(clusterId, nodeId: 1, isFounding: true);
+        files.SaveIdentity(clusterId, FirstNodeId, isFounding: true);
+    }
+
+    /// <summary>
+    /// Keeps out the builds that would misread the restored state. Requiring a protocol excludes all releases of this
+    /// library before it, so only the newest protocol that the state needs is stored.
+    /// </summary>
+    private static void ExcludeOlderBuilds(ReplicaFiles files, int applicationVersion, long term)
+    {
+        bool usesApplicationVersions = applicationVersion > 0;
+        if (usesApplicationVersions)
+        {
+            files.RequireProtocol(NodeCodec.ApplicationVersionsProtocol);
+            VersionState.FileOf(files).Write(applicationVersion);
+        }
+        else if (RestoredTerms.IsFromWallClock(term))
+        {
+            // A RaftDictionary numbers its changes from such a term. An earlier release does not, and would diverge.
+            files.RequireProtocol(NodeCodec.TypedProtocol);
+        }
     }
 }

@@ -25,12 +25,15 @@ internal static class RestoredTerms
     public static long After(long term, TimeProvider time, int protocol)
     {
         long now = Math.Max(Lowest, time.GetUtcNow().ToUnixTimeMilliseconds() * PerMillisecond);
-        return now > term && protocol >= NodeCodec.TypedVersion ? now : term + Margin;
+        return now > term && protocol >= NodeCodec.TypedProtocol ? now : term + Margin;
     }
 
     /// <summary>
     /// The lowest dictionary version of a change in this term; 0 if the cluster was never restored. It is rounded down,
     /// so that it does not move with each election.
     /// </summary>
-    public static long FirstVersion(long term) => term < Lowest ? 0 : term - (term % PerMillisecond);
+    public static long FirstVersion(long term) => IsFromWallClock(term) ? term - (term % PerMillisecond) : 0;
+
+    /// <summary>Whether a term continues from one that a restore took from the clock.</summary>
+    public static bool IsFromWallClock(long term) => term >= Lowest;
 }

@@ -5,9 +5,9 @@ using Raft.Storage.Links;
 namespace Raft.Storage.Node;
 
 /// <summary>
-/// Decides which protocol version (<see cref="NodeCodec.Version"/>) a node must speak to take part in the cluster. A
-/// node of an older release does not know newer entry headers. It would pass them to its state machine as data, and
-/// diverge without noticing.
+/// Decides which version of the library's protocol a node must speak to take part in the cluster. A node of an older
+/// release does not know newer entry headers. It would pass them to its state machine as data, and diverge without
+/// noticing.
 /// </summary>
 /// <remarks>
 /// Once the leader is connected to all members, it makes the newest version that all of them speak the required one,
@@ -15,54 +15,46 @@ namespace Raft.Storage.Node;
 /// version in its metadata file, which an older release then refuses to open, and rejects connections of older peers.
 /// Methods are called under the consensus lock; properties may be read by any thread.
 /// </remarks>
-/// <param name="offered">The version up to which this node lets the cluster upgrade.</param>
+/// <param name="maxProtocol">The version up to which this node lets the cluster upgrade.</param>
 /// <param name="network">Reaches the other members.</param>
+/// <param name="wait">Needs the members' versions, to decide whether proposals wait for an upgrade.</param>
 /// <param name="logger">Reports the upgrade.</param>
-internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger logger)
+internal sealed class ClusterProtocol(int maxProtocol, NodeNetwork network, UpgradeWait wait, ILogger logger)
 {
-    // In order: HeadersVersion (2) added entry headers, EscapesVersion (3) is the first version that a cluster can
-    // require, and ContentVersion (6) is the last that changed the form of commands.
-    private const int FirstRequirableVersion = NodeCodec.EscapesVersion;
-    private const int NewestCommandsVersion = NodeCodec.ContentVersion;
+    // Releases before this protocol cannot store a required version.
+    private const int FirstRequirable = NodeCodec.EscapesProtocol;
     private const int NotConnected = 0; // in place of a member's version
-
-    // How long a leader may take to hear from all members, and to announce the upgrade.
-    private static readonly TimeSpan UpgradeDelay = TimeSpan.FromSeconds(1);
-
-    // For each member, its version when it was last connected, which IsUpgradeImminent needs while the member is down.
-    private readonly Dictionary<int, int> _lastSpoken = [];
 
     // For each member, the connection on which the required version was last sent.
     private readonly Dictionary<int, IFrameQueue> _notified = [];
     private ReplicaFiles? _files;
-    private long? _upgradeAwaitedSince;
     private volatile int _required; // 0 until the cluster's first upgrade
 
-    /// <summary>
-    /// The version that this node speaks, and the oldest that it accepts from a peer (Range.Required). The latter
-    /// equals the cluster's required version only after the first upgrade. Before that, the cluster requires none, but
-    /// a node that speaks entry headers already refuses peers that do not.
-    /// </summary>
     public ProtocolRange Range => new(
-        Announced: Math.Max(_required, offered),
-        Required: Math.Max(_required, Math.Min(offered, NodeCodec.HeadersVersion)));
+        Announced: Math.Max(_required, maxProtocol), Required: Math.Max(_required, OldestAcceptedBeforeUpgrade));
+
+    /// <summary>Whether the cluster has had its first upgrade, and so requires a version.</summary>
+    public bool HasUpgraded => _required != 0;
 
     /// <summary>
     /// Whether all members understand escaped payloads. A payload is escaped if its first bytes could be mistaken for
     /// an entry header (<see cref="TokenEntry.NoToken"/>).
     /// </summary>
-    public bool AllowsEscapes => _required >= NodeCodec.EscapesVersion;
+    public bool AllowsEscapes => _required >= NodeCodec.EscapesProtocol;
+
+    // A node that writes entry headers refuses peers that cannot read them, even if the cluster requires nothing yet.
+    private int OldestAcceptedBeforeUpgrade => Math.Min(maxProtocol, NodeCodec.HeadersProtocol);
 
     /// <summary>Loads the required version.</summary>
     /// <exception cref="StorageException">The required version is newer than this release supports.</exception>
     public void Start(ReplicaFiles files)
     {
         int required = files.Identity.RequiredProtocol;
-        if (required > NodeCodec.Version)
+        if (required > NodeCodec.NewestProtocol)
         {
             throw new StorageException(
                 $"This node's cluster was upgraded to protocol {required}; this release of Raft.Storage speaks "
-                + $"{NodeCodec.Version}. Start the newer release.");
+                + $"{NodeCodec.NewestProtocol}. Start the newer release.");
         }
 
         _files = files;
@@ -73,46 +65,6 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     public bool IsUpgradeBlocked(ClusterConfiguration members, int version) =>
         Range.Announced < version || members.Members.Any(member => IsConnectedBelow(member.Id, version));
 
-    /// <summary>
-    /// Whether the cluster may be about to adopt the newest form of commands, so that a proposal should wait for it.
-    /// This is not a pure query: it records the members' versions, and the first call that gets to the last step starts
-    /// a wait of UpgradeDelay. That wait happens only once in the life of a node.
-    /// </summary>
-    /// <param name="server">This node's server.</param>
-    /// <param name="isBootstrapping">Whether this node waits for the cluster's initial members.</param>
-    /// <param name="initialVoters">The number of initial members, if this node has just joined; otherwise 0.</param>
-    public bool IsUpgradeImminent(RaftServer server, bool isBootstrapping, int initialVoters)
-    {
-        Member[] others = [.. server.Configuration.Members.Where(member => member.Id != server.NodeId)];
-        bool isAnyKnownToBeTooOld = offered < NewestCommandsVersion
-            || others.Any(member => RefreshVersionOf(member.Id) is > 0 and < NewestCommandsVersion);
-        if (isAnyKnownToBeTooOld)
-            return false;
-
-        // Only a leader can upgrade, and only after the bootstrap, so wait for that.
-        if (server.Leader == 0 || isBootstrapping)
-            return true;
-
-        // A new cluster chooses its protocol once its initial members have joined.
-        if (_required == 0 && server.Configuration.Members.Count(member => member.IsVoter) < initialVoters)
-            return true;
-
-        // In a cluster that has upgraded before, a member that is down prevents the next upgrade, whichever version it
-        // last spoke. Before the first upgrade, such a member gets the wait below to connect.
-        if (_required > 0 && others.Any(member => network.ProtocolOf(member.Id) == NotConnected))
-            return false;
-
-        // Nothing is known to prevent the upgrade, so give the leader time to announce it.
-        return StartOrContinueWait();
-    }
-
-    /// <summary>Returns true until UpgradeDelay has passed since the first call.</summary>
-    private bool StartOrContinueWait()
-    {
-        _upgradeAwaitedSince ??= Platform.Time.GetTimestamp();
-        return Platform.Time.GetElapsedTime(_upgradeAwaitedSince.Value) < UpgradeDelay;
-    }
-
     /// <summary>Upgrades the cluster if that has become possible, and notifies members on new connections.</summary>
     /// <param name="server">This node's server.</param>
     /// <param name="isBootstrapping">
@@ -121,41 +73,16 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     public void Update(RaftServer server, bool isBootstrapping)
     {
         Affinity.Require(ThreadRole.Consensus);
-        bool hasFormerMembers = Math.Max(_lastSpoken.Count, _notified.Count) > server.Configuration.Members.Count;
-        if (hasFormerMembers)
+        ForgetFormerMembers(server.Configuration);
+        if (_required < maxProtocol)
         {
-            _lastSpoken.ForgetRemoved(server.Configuration);
-            _notified.ForgetRemoved(server.Configuration);
+            wait.RecordProtocols(server.Configuration);
+            if (server.Role == RaftRole.Leader && !isBootstrapping)
+                RequireCommonVersion(server);
         }
 
-        if (_required < offered)
-        {
-            foreach (Member member in server.Configuration.Members)
-                RefreshVersionOf(member.Id);
-        }
-
-        if (_required < offered && server.Role == RaftRole.Leader && !isBootstrapping)
-        {
-            int common = CommonVersion(server);
-            if (common >= FirstRequirableVersion)
-                Require(common);
-        }
-
-        if (_required != 0)
+        if (HasUpgraded)
             SendRequiredVersion(server);
-    }
-
-    /// <summary>Sends the required version on each connection that has not carried it yet.</summary>
-    private void SendRequiredVersion(RaftServer server)
-    {
-        foreach (Member member in server.Configuration.Members)
-        {
-            if (network.LinkTo(member.Id)?.Queue is { } queue && _notified.GetValueOrDefault(member.Id) != queue)
-            {
-                NodeCodec.WriteProtocol(queue, PeerFrame.ProtocolRequired, _required);
-                _notified[member.Id] = queue;
-            }
-        }
     }
 
     /// <summary>Makes a version the required one, durably.</summary>
@@ -163,7 +90,7 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
     public void Require(int version)
     {
         Affinity.Require(ThreadRole.Consensus);
-        if (version > NodeCodec.Version)
+        if (version > NodeCodec.NewestProtocol)
             throw new FormatException($"The peer requires protocol {version}, which this release does not speak.");
 
         if (version <= _required)
@@ -181,20 +108,38 @@ internal sealed class ClusterProtocol(int offered, NodeNetwork network, ILogger 
         return spoken > NotConnected && spoken < version;
     }
 
-    /// <summary>Records a connected member's version. Returns the last one recorded; 0 if there is none.</summary>
-    private int RefreshVersionOf(int member)
+    private void ForgetFormerMembers(ClusterConfiguration members)
     {
-        int spoken = network.ProtocolOf(member);
-        if (spoken > NotConnected)
-            _lastSpoken[member] = spoken;
-
-        return _lastSpoken.GetValueOrDefault(member);
+        bool hasFormerMembers = Math.Max(wait.RecordedMembers, _notified.Count) > members.Members.Count;
+        if (hasFormerMembers)
+        {
+            wait.ForgetRemoved(members);
+            _notified.ForgetRemoved(members);
+        }
     }
 
-    /// <summary>The newest version that all members speak; 0 if one of them is not connected.</summary>
-    private int CommonVersion(RaftServer server) => server.Configuration.Members
-        .Where(member => member.Id != server.NodeId).Select(member => network.ProtocolOf(member.Id))
-        .Append(offered).Min();
+    /// <summary>Requires the newest version that all members speak. One that is NotConnected prevents that.</summary>
+    private void RequireCommonVersion(RaftServer server)
+    {
+        int common = server.Configuration.Members
+            .Where(member => member.Id != server.NodeId).Select(member => network.ProtocolOf(member.Id))
+            .Append(maxProtocol).Min();
+        if (common >= FirstRequirable)
+            Require(common);
+    }
+
+    /// <summary>Sends the required version on each connection that has not carried it yet.</summary>
+    private void SendRequiredVersion(RaftServer server)
+    {
+        foreach (Member member in server.Configuration.Members)
+        {
+            if (network.LinkTo(member.Id)?.Queue is { } queue && _notified.GetValueOrDefault(member.Id) != queue)
+            {
+                NodeCodec.WriteProtocol(queue, PeerFrame.ProtocolRequired, _required);
+                _notified[member.Id] = queue;
+            }
+        }
+    }
 }
 
 /// <summary>The protocol versions of a node.</summary>

@@ -10,13 +10,6 @@ namespace Raft.Storage.Node;
 /// and 2, an active version of 1 rises to 2. Used under the consensus lock.
 /// </summary>
 /// <remarks>
-/// <code>
-/// options.ApplicationVersion         this node's offer
-/// options.OldestApplicationVersion   the oldest version whose code this build still has
-/// ProposedIn(server)                 appended by this leader, but perhaps not committed yet
-/// state.Required                     known to be committed, even from before a restart
-/// state.Active                       applied; below Required while a restarted node replays its log
-/// </code>
 /// A member names its offer in the handshake, and the offer counts only while that connection is open and the member
 /// replies. A member that is down therefore holds the version back, because it may return with any build. One that
 /// restarts with a lower offer just as the entry is appended stops when it reaches the entry.
@@ -26,23 +19,28 @@ namespace Raft.Storage.Node;
 /// </para>
 /// </remarks>
 /// <param name="options">The node's settings.</param>
-/// <param name="state">This node's committed and applied versions.</param>
+/// <param name="state">This node's committed (Required) and applied (Active) versions.</param>
 /// <param name="offerOf">What a member offers; null while this node has no connection to it.</param>
 /// <param name="reports">Tell which members have replayed their logs.</param>
 /// <param name="logger">Gets the reason why the version cannot be raised yet.</param>
 internal sealed class VersionCoordinator(
     RaftNodeOptions options, VersionState state, Func<int, int?> offerOf, VersionReports reports, ILogger logger)
 {
-    // Takes the place of a member's id if the obstacle is the cluster's protocol.
-    private const int NoMember = 0;
+    public const int NoVersion = 0;
 
     private (long Term, int Version) _proposed;
-
-    // What was last logged as holding the version back.
-    private (int Member, int? Offer)? _loggedObstacle;
+    private Blocker? _loggedBlocker;
     private volatile string? _waitReason;
     private long? _awaitsReplaysSince;
     private bool _hasReleasedCalls;
+
+    private enum Cause
+    {
+        OldProtocol,
+        Unreachable,
+        LowOffer,
+        Replaying,
+    }
 
     public VersionReports Reports => reports;
 
@@ -51,7 +49,7 @@ internal sealed class VersionCoordinator(
     /// elected and raise the version. When all nodes are restarted at once, the leader's first call thus sees the new
     /// version. The wait ends once the offer is applied, or at ReleaseCalls.
     /// </summary>
-    public bool DefersCalls => !_hasReleasedCalls && options.ApplicationVersion > state.Required;
+    public bool DefersCalls => !_hasReleasedCalls && OwnOffer > state.Required;
 
     /// <summary>Whether proposals wait. They also wait while this build lacks the code of the active version.</summary>
     public bool DefersProposals => DefersCalls || LacksActiveVersion;
@@ -61,131 +59,157 @@ internal sealed class VersionCoordinator(
         ? $"This build applies no version before {options.OldestApplicationVersion}, which waits until {reason}."
         : null;
 
-    private bool LacksActiveVersion => state.Required < options.OldestApplicationVersion;
+    public bool OffersNewVersion => OwnOffer > state.Active;
 
-    /// <summary>Whether this build offers more than is active.</summary>
-    public bool IsPending => options.ApplicationVersion > state.Active;
+    private int OwnOffer => options.ApplicationVersion;
+
+    private bool LacksActiveVersion => state.Required < options.OldestApplicationVersion;
 
     /// <summary>What a joining node must offer. That includes a version that this leader has just appended.</summary>
     public int RequiredToJoin(RaftServer server) => Math.Max(state.Required, ProposedIn(server));
 
-    /// <summary>
-    /// On a leader: the version to append now; 0 if there is none. This is not a pure query: if a member holds the
-    /// version back, it logs why and calls ReleaseCalls, at once or after a short wait for that member's replay.
-    /// </summary>
+    /// <summary>On a leader, chooses the version to append now, or postpones it and logs why.</summary>
     /// <param name="server">This node's server.</param>
     /// <param name="protocol">The version of the library's wire protocol that all members speak.</param>
     /// <param name="isNewCluster">Whether the log has no command yet, so that there is nothing to replay.</param>
-    public int FindNext(RaftServer server, int protocol, bool isNewCluster = false)
+    /// <returns>The version, or <see cref="NoVersion"/>.</returns>
+    public int ChooseOrPostpone(RaftServer server, int protocol, bool isNewCluster = false)
     {
         Affinity.Require(ThreadRole.Consensus);
         int current = Math.Max(state.Active, ProposedIn(server));
-        int common = options.ApplicationVersion;
-        if (common <= current)
-            return 0;
+        if (OwnOffer <= current)
+            return NoVersion;
 
-        if (protocol < NodeCodec.ApplicationVersionsVersion)
-            return Postpone(NoMember, offer: null);
-
-        foreach (Member member in server.Configuration.Members)
+        if (protocol < NodeCodec.ApplicationVersionsProtocol)
         {
-            if (member.Id == server.NodeId || member.Role == MemberRole.Witness)
-                continue;
-
-            int? offer = offerOf(member.Id);
-            if (offer is not { } offered || offered <= current)
-                return Postpone(member.Id, offer);
-
-            common = Math.Min(common, offered);
+            Postpone(new Blocker(Cause.OldProtocol));
+            return NoVersion;
         }
 
-        // A silent member's offer does not count: the connection to a machine without power stays open for a while.
+        Blocker? blocker = FindPeerWithoutNewOffer(server, current, out int lowestOffer) ?? FindSilentPeer(server);
+        if (blocker is not null)
+        {
+            Postpone(blocker.Value);
+            return NoVersion;
+        }
+
+        if (isNewCluster)
+            return lowestOffer;
+
+        if (!reports.Own.HasReplayed)
+            return NoVersion;
+
+        if (FindReplayingPeer(server, lowestOffer) is { } replaying)
+        {
+            PostponeForReplay(replaying, server.Options.ElectionTimeout);
+            return NoVersion;
+        }
+
+        return lowestOffer;
+    }
+
+    /// <summary>Ends <see cref="DefersCalls"/> for good, because this node will not raise the version soon.</summary>
+    public void ReleaseCalls() => _hasReleasedCalls = true;
+
+    /// <summary>Records that the chosen version was appended, so that this term does not repeat it.</summary>
+    public void OnProposed(RaftServer server, int version)
+    {
+        _proposed = (server.Term, version);
+        _loggedBlocker = null;
+    }
+
+    /// <summary>The version that this node has appended as the leader of the current term, if any.</summary>
+    private int ProposedIn(RaftServer server) =>
+        server.Role == RaftRole.Leader && server.Term == _proposed.Term ? _proposed.Version : NoVersion;
+
+    private static bool IsPeerWithData(RaftServer server, Member member) =>
+        member.Id != server.NodeId && member.Role != MemberRole.Witness;
+
+    private Blocker? FindPeerWithoutNewOffer(RaftServer server, int current, out int lowestOffer)
+    {
+        lowestOffer = OwnOffer;
+        foreach (Member member in server.Configuration.Members)
+        {
+            if (!IsPeerWithData(server, member))
+                continue;
+
+            if (offerOf(member.Id) is not { } offer)
+                return new Blocker(Cause.Unreachable, member.Id);
+
+            if (offer <= current)
+                return new Blocker(Cause.LowOffer, member.Id, offer);
+
+            lowestOffer = Math.Min(lowestOffer, offer);
+        }
+
+        return null;
+    }
+
+    // A silent member's offer does not count: the connection to a machine without power stays open for a while.
+    private static Blocker? FindSilentPeer(RaftServer server)
+    {
         TimeSpan limit = server.Options.ElectionTimeout + server.Options.IdleHeartbeatInterval;
         foreach (PeerStatus peer in server.Status().Peers)
         {
             if (peer.Silence > limit && server.Configuration.Find(peer.Id) is { Role: not MemberRole.Witness })
-                return Postpone(peer.Id, offer: null);
+                return new Blocker(Cause.Unreachable, peer.Id);
         }
 
-        bool mayRaise = isNewCluster || HaveAllReplayed(server, common);
-        return mayRaise ? common : 0;
+        return null;
     }
 
-    /// <summary>
-    /// Ends <see cref="DefersCalls"/> for good, because this node will not raise the version soon. On a follower,
-    /// NodeUpgrades calls this as soon as a leader is known.
-    /// </summary>
-    public void ReleaseCalls() => _hasReleasedCalls = true;
-
-    /// <summary>Records that the result of FindNext was appended, so that this term does not repeat it.</summary>
-    public void OnProposed(RaftServer server, int version)
+    /// <summary>Finds a peer that has yet to replay its log with a build that offers the version.</summary>
+    private Blocker? FindReplayingPeer(RaftServer server, int version)
     {
-        _proposed = (server.Term, version);
-        _loggedObstacle = null;
-    }
-
-    /// <summary>The version that this node has appended as the leader of the current term; 0 if none.</summary>
-    private int ProposedIn(RaftServer server) =>
-        server.Role == RaftRole.Leader && server.Term == _proposed.Term ? _proposed.Version : 0;
-
-    /// <summary>
-    /// Whether all members with data have replayed their logs with a build that offers the version. An earlier release
-    /// sends no report, and is not awaited. If a peer lags, this logs it, and in time releases the deferred calls.
-    /// </summary>
-    private bool HaveAllReplayed(RaftServer server, int version)
-    {
-        // Replayed is 0 until a member has replayed its log, and then the version that it offers.
-        if (reports.Own.Replayed == 0)
-            return false;
-
         foreach (Member member in server.Configuration.Members)
         {
-            if (member.Id == server.NodeId || member.Role == MemberRole.Witness)
-                continue;
-
-            if (reports.Of(member.Id).Replayed >= version || reports.IsEarlierRelease(member.Id))
-                continue;
-
-            // Members that were restarted together end their replays at about the same time. Calls wait for a slower
-            // member for at most an election timeout.
-            _awaitsReplaysSince ??= Platform.Timestamp;
-            if (Platform.ElapsedSince(_awaitsReplaysSince.Value) > server.Options.ElectionTimeout)
-                ReleaseCalls();
-
-            if (_loggedObstacle != (member.Id, version))
-                LogWait(member.Id, version, $"node {member.Id} has replayed its log");
-
-            return false;
+            // An earlier release of the library sends no report, and is not awaited.
+            if (IsPeerWithData(server, member)
+                && reports.Of(member.Id).Replayed < version && !reports.IsEarlierRelease(member.Id))
+            {
+                return new Blocker(Cause.Replaying, member.Id, version);
+            }
         }
 
-        return true;
+        return null;
     }
 
-    /// <summary>Releases the deferred calls, and logs a new obstacle. Returns 0: no version to append.</summary>
-    private int Postpone(int member, int? offer)
+    private void Postpone(Blocker blocker)
     {
         ReleaseCalls();
-        if (_loggedObstacle != (member, offer))
-            LogWait(member, offer, DescribeAwaited(member, offer));
-
-        return 0;
+        ReportOnce(blocker);
     }
 
-    private static string DescribeAwaited(int member, int? offer)
+    // Members that were restarted together end their replays at about the same time, so calls stay deferred briefly.
+    private void PostponeForReplay(Blocker blocker, TimeSpan maxDeferral)
     {
-        if (member == NoMember)
-        {
-            return "all members have run this release of Raft.Storage without "
-                + nameof(RaftNodeOptions.AllowDowngrade);
-        }
+        _awaitsReplaysSince ??= Platform.Timestamp;
+        if (Platform.ElapsedSince(_awaitsReplaysSince.Value) > maxDeferral)
+            ReleaseCalls();
 
-        return offer is null ? $"node {member} answers" : $"node {member} offers more than {offer}";
+        ReportOnce(blocker);
     }
 
-    private void LogWait(int member, int? offer, string reason)
+    private void ReportOnce(Blocker blocker)
     {
-        _loggedObstacle = (member, offer);
+        if (_loggedBlocker is { } logged && logged.NodeId == blocker.NodeId && logged.Version == blocker.Version)
+            return;
+
+        string reason = blocker.DescribeAwaited();
+        _loggedBlocker = blocker;
         _waitReason = reason;
-        logger.LogInformation("Application version {Version} waits until {Reason}", options.ApplicationVersion, reason);
+        logger.LogInformation("Application version {Version} waits until {Reason}", OwnOffer, reason);
+    }
+
+    /// <summary>What holds the next version back, and the member and version concerned, if any.</summary>
+    private readonly record struct Blocker(Cause Cause, int NodeId = 0, int? Version = null)
+    {
+        public string DescribeAwaited() => Cause switch
+        {
+            Cause.Unreachable => $"node {NodeId} answers",
+            Cause.LowOffer => $"node {NodeId} offers more than {Version}",
+            Cause.Replaying => $"node {NodeId} has replayed its log",
+            _ => "all members have run this release of Raft.Storage without " + nameof(RaftNodeOptions.AllowDowngrade),
+        };
     }
 }

@@ -7,7 +7,10 @@ namespace Raft.Storage.Node;
 /// <param name="Replayed">The member's ApplicationVersion, once it has replayed its log; until then 0.</param>
 /// <param name="Oldest">The oldest version under which it may still apply an entry, or send one to a new node.</param>
 /// <param name="RetiresBefore">The versions below this one are to be retired on all members.</param>
-internal readonly record struct VersionReport(int Replayed, int Oldest, int RetiresBefore);
+internal readonly record struct VersionReport(int Replayed, int Oldest, int RetiresBefore)
+{
+    internal bool HasReplayed => Replayed != 0;
+}
 
 /// <summary>
 /// Exchanges each member's <see cref="VersionReport"/>. A report is sent when it changes, and on each new connection.
@@ -25,14 +28,13 @@ internal sealed class VersionReports(RaftNodeOptions options, IPeerLinks links, 
     public VersionReport Of(int member) => _received.GetValueOrDefault(member);
 
     /// <summary>Whether a member is connected, and runs a release that sends no reports.</summary>
-    public bool IsEarlierRelease(int member) => protocolOf(member) is > 0 and < NodeCodec.ReportsVersion;
+    public bool IsEarlierRelease(int member) => protocolOf(member) is > 0 and < NodeCodec.ReportsProtocol;
 
     public void Send(RaftServer server)
     {
         Affinity.Require(ThreadRole.Consensus);
-        // options.Version is the protocol version of this node, and not a version of the application.
         if (options.ApplicationVersion == 0 || options.Role == MemberRole.Witness
-            || options.Version < NodeCodec.ReportsVersion)
+            || options.MaxProtocol < NodeCodec.ReportsProtocol)
         {
             return;
         }
@@ -47,7 +49,7 @@ internal sealed class VersionReports(RaftNodeOptions options, IPeerLinks links, 
 
         foreach (Member member in server.Configuration.Members)
         {
-            if (protocolOf(member.Id) >= NodeCodec.ReportsVersion
+            if (protocolOf(member.Id) >= NodeCodec.ReportsProtocol
                 && links.LinkTo(member.Id)?.Queue is { } queue && _sent.GetValueOrDefault(member.Id) != (queue, Own))
             {
                 NodeCodec.Write(queue, Own);
