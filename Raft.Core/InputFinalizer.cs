@@ -50,7 +50,7 @@ internal sealed class InputFinalizer(
     {
         sender.SendRemainingEntries(successor);
         transfer.SendTimeoutNow(successor);
-        state.BecomeFollower(state.Term, 0, reason);
+        state.BecomeFollower(state.Term, leader: 0, reason);
     }
 
     /// <summary>
@@ -99,7 +99,7 @@ internal sealed class InputFinalizer(
         if (transfer.MostUpToDate() is { } successor)
             StepDownFor(successor, reason);
         else
-            state.BecomeFollower(state.Term, 0, reason);
+            state.BecomeFollower(state.Term, leader: 0, reason);
     }
 
     /// <summary>

@@ -534,7 +534,7 @@ public sealed class RaftServer
         if (_state.Role == RaftRole.Leader && _transfer.MostUpToDate() is { } successor)
             _finalizer.StepDownFor(successor, reason);
         else if (_state.Role is RaftRole.PreCandidate or RaftRole.Candidate)
-            _state.BecomeFollower(_state.Term, 0, reason);
+            _state.BecomeFollower(_state.Term, leader: 0, reason);
 
         FinishInput();
     }
@@ -755,7 +755,7 @@ public sealed class RaftServer
         if (_state.Role == RaftRole.Leader && _transfer.MostUpToDate() is { } successor)
             _finalizer.StepDownFor(successor, reason);
         else if (_state.Role != RaftRole.Follower) // unlike in DiskStalled, even a leader without a successor
-            _state.BecomeFollower(_state.Term, 0, reason);
+            _state.BecomeFollower(_state.Term, leader: 0, reason);
 
         FinishInput();
     }

@@ -70,13 +70,15 @@ internal sealed class Election
     /// <summary>Whether this server refuses votes, unless the request overrides stickiness.</summary>
     private bool IsSticky => _state.HasLeaderContact || IsBoundByEarlierRun;
 
+    private bool HasAnyRefusal => _currentReplies.ContainsValue(false);
+
     public void Periodic()
     {
         if (_state.Now < _state.ElectionDeadline)
             return;
 
         // A campaign that times out without any refusal may have met slow voters, so the next one waits longer.
-        if (_state.Role == RaftRole.Candidate && !_currentReplies.ContainsValue(false))
+        if (_state.Role == RaftRole.Candidate && !HasAnyRefusal)
             _state.TimedOutCampaigns = Math.Min(_state.TimedOutCampaigns + 1, MaxExtraTimeouts);
 
         string reason = _state.Leader == 0 ? "no leader was heard" : "the leader fell silent";
@@ -89,7 +91,7 @@ internal sealed class Election
         }
         else
         {
-            _state.BecomeFollower(_state.Term, 0, reason);
+            _state.BecomeFollower(_state.Term, leader: 0, reason);
             _state.RestartElectionTimer();
         }
     }
@@ -224,7 +226,7 @@ internal sealed class Election
             }
 
             if (isNewTerm)
-                _state.BecomeFollower(request.Term, 0, "another server campaigns");
+                _state.BecomeFollower(request.Term, leader: 0, "another server campaigns");
 
             if (granted)
                 _state.RestartElectionTimer();
@@ -257,8 +259,9 @@ internal sealed class Election
         {
             // The reply may belong to a campaign that has ended. If this server is by now a follower in contact with a
             // leader, it does not adopt the later term, because that leader may hold a lease.
-            if (_state.Role != RaftRole.Follower || !_state.HasLeaderContact)
-                _state.BecomeFollower(reply.Term, 0, "a voter is in a later term");
+            bool followsLiveLeader = _state.Role == RaftRole.Follower && _state.HasLeaderContact;
+            if (!followsLiveLeader)
+                _state.BecomeFollower(reply.Term, leader: 0, "a voter is in a later term");
 
             return;
         }
@@ -340,7 +343,7 @@ internal sealed class Election
                 RetryWithBackoff();
                 break;
             case VoteOutcome.Open when _state.Role == RaftRole.Candidate && !_isSplitVoteRetryScheduled
-                && _currentReplies.ContainsValue(false):
+                && HasAnyRefusal:
                 // A voter has refused, and the outcome is still open. The vote is probably split, and only the failed
                 // leader could break the tie. Retry early instead of waiting for its reply.
                 _isSplitVoteRetryScheduled = true;
@@ -434,7 +437,7 @@ internal sealed class Election
             return;
 
         bool suspected = _state.LeaderSuspected;
-        _state.BecomeFollower(_state.Term, 0, "another server asks, too");
+        _state.BecomeFollower(_state.Term, leader: 0, "another server asks, too");
         _state.LeaderSuspected = suspected;
         ScheduleCampaignAfterOther();
     }

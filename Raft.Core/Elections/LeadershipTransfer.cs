@@ -6,19 +6,20 @@ namespace Raft.Core;
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
-    // The node id of the successor; 0 if no transfer is in progress.
-    private int _target;
+    private const int AnyVoter = 0;
+    private const int NoTarget = 0;
 
+    private int _target; // the node id of the successor
     private TimeSpan _deadline;
     private TimeSpan? _timeoutNowSent;
 
-    public bool IsInProgress => _target != 0;
+    public bool IsInProgress => _target != NoTarget;
 
     private bool IsTimeoutNowDue =>
         _timeoutNowSent is null || state.Now - _timeoutNowSent >= state.Options.HeartbeatInterval;
 
     /// <summary>
-    /// Starts a transfer to a voter, or to the most up-to-date one if <paramref name="target"/> is 0.
+    /// Starts a transfer to a voter, or to the most up-to-date one if <paramref name="target"/> is AnyVoter.
     /// </summary>
     /// <returns>
     /// False if there is no such voter, or if it cannot lead: it is unresponsive, has lost its disk (IsWiped), or
@@ -26,10 +27,10 @@ internal sealed class LeadershipTransfer(RaftState state)
     /// </returns>
     public bool Begin(int target)
     {
-        if (target == 0 && IsInProgress)
+        if (target == AnyVoter && IsInProgress)
             return true;
 
-        Peer? peer = target == 0 ? MostUpToDate() : state.Leadership!.Find(target);
+        Peer? peer = target == AnyVoter ? MostUpToDate() : state.Leadership!.Find(target);
         if (peer is not { IsVoter: true, IsWiped: false, IsWitness: false } || !IsResponsive(peer))
             return false;
 
@@ -65,7 +66,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         }
     }
 
-    public void Clear() => _target = 0;
+    public void Clear() => _target = NoTarget;
 
     /// <summary>Returns the best successor: the responsive voter with the highest match index, if any.</summary>
     public Peer? MostUpToDate()

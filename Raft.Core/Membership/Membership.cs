@@ -32,7 +32,7 @@ internal sealed class Membership(RaftState state)
     public void Bootstrap(string address)
     {
         ThrowIfInCluster();
-        state.AdoptTerm(state.Term + 1, 0);
+        state.AdoptTerm(state.Term + 1, votedFor: 0);
         Append(ClusterConfiguration.Empty.With(new Member(state.NodeId, IsVoter: true, address, state.StoreId)));
     }
 
@@ -52,7 +52,7 @@ internal sealed class Membership(RaftState state)
 
         ThrowIfInCluster();
         if (state.Term == 0)
-            state.AdoptTerm(first.Term, 0);
+            state.AdoptTerm(first.Term, votedFor: 0);
 
         state.Append(new LogEntry(first, EntryType.Configuration, Time: 0, payload));
     }
@@ -87,7 +87,7 @@ internal sealed class Membership(RaftState state)
         foreach (Member member in state.Configuration.Members)
             alone = alone.Without(member.Id);
 
-        state.BecomeFollower(Math.Max(state.Term + 1, minTerm), 0, "forced recovery as the only member");
+        state.BecomeFollower(Math.Max(state.Term + 1, minTerm), leader: 0, "forced recovery as the only member");
         Append(alone.With(new Member(state.NodeId, IsVoter: true, address, state.StoreId)));
     }
 

@@ -19,20 +19,20 @@ internal sealed class FollowerReads(RaftState state)
     /// Id of the latest request. It starts at a random value, so that a reply to a request from before a restart is not
     /// mistaken for a current one.
     /// </summary>
-    private long _requestId = state.Random.NextInt64(long.MaxValue / 2);
+    private long _lastRequestId = state.Random.NextInt64(long.MaxValue / 2);
 
     // Read ids ascend. The next three fields hold the highest id that was registered, the highest id that a sent
     // request covers, and the highest id that has a read index.
-    private long _lastRegistered;
-    private long _lastSent;
-    private long _lastConfirmed;
+    private long _lastRegisteredRead;
+    private long _lastSentRead;
+    private long _lastConfirmedRead;
     private TimeSpan _sentAt;
     // Set when this follower learns that it is "wiped": its disk was replaced, so it has lost entries that it had
     // acknowledged. The next tick then fails the reads.
     private bool _mustFail;
 
     /// <summary>Whether a request is outstanding.</summary>
-    public bool IsRequestPending => _lastSent > _lastConfirmed;
+    public bool IsRequestPending => _lastSentRead > _lastConfirmedRead;
 
     /// <summary>
     /// How many requests are worth sending to the leader per round trip (see <see cref="Pipelining"/>). Below 2, a new
@@ -41,7 +41,7 @@ internal sealed class FollowerReads(RaftState state)
     public int Depth { get; set; }
 
     /// <summary>The id of the next request. It is positive, and differs between the runs of a server.</summary>
-    public long NextRequestId => _requestId + 1;
+    public long NextRequestId => _lastRequestId + 1;
 
     /// <summary>
     /// Whether this server is a voter under the id of another disk (StoreId), according to the configuration at the
@@ -50,9 +50,9 @@ internal sealed class FollowerReads(RaftState state)
     private bool IsWiped => state.Configurations.At(state.Delivered).Find(state.NodeId) is { IsVoter: true } voter
         && voter.StoreId != state.StoreId;
 
-    private bool HasPending => _lastRegistered > _lastConfirmed || _confirmed.Count > 0;
+    private bool HasPending => _lastRegisteredRead > _lastConfirmedRead || _confirmed.Count > 0;
 
-    public void Register(long readId) => _lastRegistered = readId;
+    public void Register(long readId) => _lastRegisteredRead = readId;
 
     /// <summary>
     /// Requests a read index for the waiting reads, unless they must wait for a reply. An idle leader sends fewer
@@ -60,16 +60,16 @@ internal sealed class FollowerReads(RaftState state)
     /// </summary>
     public void RequestReadIndex()
     {
-        if (_lastRegistered <= _lastSent)
+        if (_lastRegisteredRead <= _lastSentRead)
             return;
 
-        long readsInFlight = _lastSent - _lastConfirmed;
-        long waitingReads = _lastRegistered - _lastSent;
+        long readsInFlight = _lastSentRead - _lastConfirmedRead;
+        long waitingReads = _lastRegisteredRead - _lastSentRead;
         if (!IsRequestPending || Pipelining.Allows(Depth, _requests.Count, readsInFlight, waitingReads))
         {
-            _lastSent = _lastRegistered;
-            _requestId++;
-            _requests.Add((_requestId, _lastSent));
+            _lastSentRead = _lastRegisteredRead;
+            _lastRequestId++;
+            _requests.Add((_lastRequestId, _lastSentRead));
             state.ProbeIdleLeader(); // a read must not wait out the idle timeout of a dead leader
             Send();
         }
@@ -97,30 +97,30 @@ internal sealed class FollowerReads(RaftState state)
 
     public void Receive(int from, in ReadIndexReply reply)
     {
-        // In a reply, ReadId is the id of the request that it answers, and not the id of a read.
-        bool isAwaited = _requests.Count > 0 && reply.ReadId >= _requests[0].Id && reply.ReadId <= _requestId;
+        long requestId = reply.ReadId; // the reply names a request, and not a read
+        bool isAwaited = _requests.Count > 0 && requestId >= _requests[0].Id && requestId <= _lastRequestId;
 
         // A negative index confirms nothing. Wiped means that this server has lost its disk; after any other negative
         // value the request is resent.
         bool isReportedWiped = reply.Index == ReadIndexReply.Wiped && from == state.Leader;
 
         // The latest request counts even if it was answered before, because Periodic repeats it to get this report.
-        if (isReportedWiped && (isAwaited || reply.ReadId == _requestId))
+        if (isReportedWiped && (isAwaited || requestId == _lastRequestId))
             _mustFail = true;
 
         if (isAwaited && CarriesValidIndex(from, reply))
         {
             // The reply also serves earlier requests, whose own replies may be lost. It never serves a later one.
-            while (_requests.Count > 0 && _requests[0].Id <= reply.ReadId)
-                _lastConfirmed = _requests.Take().ReadId;
+            while (_requests.Count > 0 && _requests[0].Id <= requestId)
+                _lastConfirmedRead = _requests.Take().ReadId;
 
-            _confirmed.Add((_lastConfirmed, reply.Index, reply.ReadId));
+            _confirmed.Add((_lastConfirmedRead, reply.Index, requestId));
             RequestReadIndex();
         }
 
         // A reply that is no longer awaited may still lower the index of reads that wait for their entries.
-        if (reply.ReadId <= _requestId && CarriesValidIndex(from, reply))
-            LowerIndexes(reply);
+        if (requestId <= _lastRequestId && CarriesValidIndex(from, reply))
+            LowerIndexes(requestId, reply.Index);
     }
 
     private bool CarriesValidIndex(int from, in ReadIndexReply reply) =>
@@ -152,7 +152,7 @@ internal sealed class FollowerReads(RaftState state)
         _confirmed.Clear();
         _requests.Clear();
         Depth = 0;
-        _lastSent = _lastConfirmed = _lastRegistered;
+        _lastSentRead = _lastConfirmedRead = _lastRegisteredRead;
         return any;
     }
 
@@ -160,16 +160,16 @@ internal sealed class FollowerReads(RaftState state)
     /// Handles a second reply with a lower read index. The first index may cover entries that the leader had not yet
     /// committed (see FollowerCommit). The leader replies again if it finds that the reads need not wait for them.
     /// </summary>
-    private void LowerIndexes(in ReadIndexReply reply)
+    private void LowerIndexes(long requestId, long index)
     {
-        for (int i = 0; i < _confirmed.Count && _confirmed[i].RequestId <= reply.ReadId; i++)
-            _confirmed[i].Index = Math.Min(_confirmed[i].Index, reply.Index);
+        for (int i = 0; i < _confirmed.Count && _confirmed[i].RequestId <= requestId; i++)
+            _confirmed[i].Index = Math.Min(_confirmed[i].Index, index);
     }
 
     /// <summary>Sends or repeats the latest request, whose reply serves the earlier ones too.</summary>
     private void Send()
     {
         _sentAt = state.Now;
-        state.Callbacks.Send(state.Leader, new ReadIndexRequest(state.Term, _requestId));
+        state.Callbacks.Send(state.Leader, new ReadIndexRequest(state.Term, _lastRequestId));
     }
 }

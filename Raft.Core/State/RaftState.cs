@@ -211,7 +211,7 @@ internal sealed class RaftState
     public void BecomeFollower(long term, int leader, string reason)
     {
         if (term > Term)
-            AdoptTerm(term, 0);
+            AdoptTerm(term, votedFor: 0);
 
         if (Role == RaftRole.Leader)
             RestartElectionTimer();
@@ -219,12 +219,12 @@ internal sealed class RaftState
         Enter(RaftRole.Follower, leader, reason);
     }
 
-    public void BecomePreCandidate(string reason) => Enter(RaftRole.PreCandidate, 0, reason);
+    public void BecomePreCandidate(string reason) => Enter(RaftRole.PreCandidate, leader: 0, reason);
 
     public void BecomeCandidate(string reason)
     {
         AdoptTerm(Term + 1, NodeId);
-        Enter(RaftRole.Candidate, 0, reason);
+        Enter(RaftRole.Candidate, leader: 0, reason);
         IsCampaignOpen = true;
     }
 
