@@ -1,0 +1,172 @@
+using Raft.Core;
+
+namespace Raft.Storage.Testing;
+
+/// <summary>The state of a stopped node. Index is its applied index.</summary>
+internal sealed record FinalState<TResult>(
+    int Node, TestBuild<TResult> Build, RaftNodeOptions Options, long Index, int ActiveVersion, long DigestVersion,
+    UInt128 Digest)
+{
+    /// <summary>The state as its own build has saved it; null unless a deploy has followed.</summary>
+    public byte[]? Snapshot { get; set; }
+
+    public string? SaveFailure { get; set; }
+}
+
+/// <summary>
+/// Replays a test cluster's log in a new state machine, and compares its digest (a hash of the state) with that of each
+/// stopped node.
+/// </summary>
+/// <remarks>
+/// A deploy restarts a node with another build. The digests of two builds cannot be compared if their assemblies
+/// (DigestVersion) or their types of state (DigestSalt) differ. The newest build then restores a snapshot of the other
+/// build's state, as a real node would, and computes the digest itself.
+/// </remarks>
+/// <param name="entries">The applied entries by index, each with its application version.</param>
+/// <param name="gaps">Receives the reasons why something could not be compared.</param>
+internal sealed class ReplayComparison<TResult>(
+    SortedDictionary<long, (LogEntry Entry, int ActiveVersion)> entries, SortedSet<string> gaps)
+{
+    /// <summary>Lets the newest build among some states replay the log, and returns the first difference.</summary>
+    public string? Replay(List<FinalState<TResult>> states)
+    {
+        // Only the newest build can apply every entry, apart from those of "retired" versions: it has dropped the code
+        // of the versions below its OldestApplicationVersion. lastRetiredIndex is 0 if there is no such entry.
+        FinalState<TResult> newest = states.MaxBy(state => (state.Options.ApplicationVersion, state.Build.Number))!;
+        int oldest = newest.Options.OldestApplicationVersion;
+        long lastRetiredIndex = entries.LastOrDefault(entry => entry.Value.ActiveVersion < oldest).Key;
+        if (lastRetiredIndex == 0)
+            return ApplyAndCompare(states, newest, newest.Build.Create(newest.Node), after: 0);
+
+        // The earlier builds check the retired entries. The newest one continues from a state saved after those.
+        List<FinalState<TResult>> earlier = states.FindAll(state => state.Options.OldestApplicationVersion < oldest);
+        if (earlier.Count > 0 && Replay(earlier) is { } failure)
+            return failure;
+
+        FinalState<TResult>? start =
+            states.Where(state => state.Index >= lastRetiredIndex && state.Snapshot is not null)
+            .MinBy(state => state.Index);
+        if (start is null)
+        {
+            gaps.Add($"no state was saved from which a build without the versions before {oldest} could replay");
+            return null;
+        }
+
+        IStateMachine<TResult>? restored = TryRestore(newest, start);
+        return restored is null ? null : ApplyAndCompare(states, newest, restored, after: start.Index);
+    }
+
+    /// <summary>
+    /// Applies the entries after an index, and compares with each final state on the way. Then checks that a snapshot
+    /// restores the result. Returns the first difference, or null.
+    /// </summary>
+    private string? ApplyAndCompare(
+        List<FinalState<TResult>> states, FinalState<TResult> newest, IStateMachine<TResult> replayed, long after)
+    {
+        Queue<(LogEntry Entry, int ActiveVersion)> pending = new(entries.Values.Where(one => one.Entry.Index > after));
+        foreach (FinalState<TResult> state in states.Where(state => state.Index >= after).OrderBy(state => state.Index))
+        {
+            while (pending.Count > 0 && pending.Peek().Entry.Index <= state.Index)
+            {
+                (LogEntry entry, int activeVersion) = pending.Dequeue();
+                SetVersion(replayed, activeVersion);
+                Apply(replayed, entry);
+                if (replayed.LatestLoss() is { } loss)
+                    return loss;
+            }
+
+            SetVersion(replayed, state.ActiveVersion);
+            if (Differs(state, newest, replayed))
+                return $"at entry {state.Index} the state of node {state.Node} differs from a replay of the log";
+        }
+
+        IStateMachine<TResult> restored =
+            Restore(newest, replayed.SaveToArray(), states.Max(state => state.ActiveVersion));
+        return restored.Digest() == replayed.Digest() ? null : "a restored state differs from the one that was saved";
+    }
+
+    /// <summary>
+    /// True if a node's final state differs from the replay. False if they match, and also if they could not be
+    /// compared. A failure to save, restore or digest another build's state is recorded as a gap.
+    /// </summary>
+    private bool Differs(FinalState<TResult> state, FinalState<TResult> newest, IStateMachine<TResult> replayed)
+    {
+        bool isComparable =
+            state.DigestVersion == replayed.DigestVersion && state.Options.DigestSalt == newest.Options.DigestSalt;
+        if (isComparable && replayed.Digest() is { } digest && digest != state.Digest)
+            return true;
+
+        // Another build's state is also restored, if its digest was not comparable or left out the private fields. The
+        // latter is true of the fallback for a machine without a digest of its own.
+        bool omitsPrivateFields = replayed.CaptureDigest() is null;
+        bool needsRestore = state.Build != newest.Build && (!isComparable || omitsPrivateFields);
+        if (!needsRestore || TryRestore(newest, state) is not { } restored)
+            return false;
+
+        if (restored.DeployDigest() is not { } ofRestored || replayed.DeployDigest() is not { } ofReplayed)
+        {
+            gaps.Add("the newest build gives no digest of its state");
+            return false;
+        }
+
+        if (omitsPrivateFields)
+            AddGapIfPrivateFieldsDiffer(restored, replayed);
+
+        return ofRestored != ofReplayed;
+    }
+
+    /// <summary>Private fields may be caches that reads have filled, so a difference in them is no failure.</summary>
+    private void AddGapIfPrivateFieldsDiffer(IStateMachine<TResult> restored, IStateMachine<TResult> replayed)
+    {
+        if (restored.DeployDigest(coversAllFields: true) != replayed.DeployDigest(coversAllFields: true))
+            gaps.Add("private fields differ, which count only if CaptureDigest returns CaptureJsonDigest()");
+    }
+
+    /// <summary>Restores the final state of a node in the newest build; null if that is impossible.</summary>
+    private IStateMachine<TResult>? TryRestore(FinalState<TResult> newest, FinalState<TResult> state)
+    {
+        if (state.SaveFailure is { } failure)
+            gaps.Add($"a build cannot save its state ({failure})");
+
+        try
+        {
+            // A state has no snapshot if its node was restarted with the same build. The node's later state is checked
+            // instead.
+            return state.Snapshot is { } snapshot ? Restore(newest, snapshot, state.ActiveVersion) : null;
+        }
+        catch (Exception exception)
+        {
+            gaps.Add($"the newest build cannot restore the snapshot of another ({exception.Message})");
+            return null;
+        }
+    }
+
+    private static void Apply(IStateMachine<TResult> machine, in LogEntry entry)
+    {
+        try
+        {
+            machine.Apply(entry);
+        }
+        catch (Exception exception) when (machine.IsRefusal(exception))
+        {
+            // The nodes have refused the entry too.
+        }
+    }
+
+    /// <summary>Sets the active version. As on a real node, the setter is not called for version 0.</summary>
+    private static void SetVersion(IStateMachine<TResult> machine, int version)
+    {
+        if (version > 0)
+            machine.ActiveVersion = version;
+    }
+
+    /// <summary>Restores a snapshot in a new instance of the build that a node has run.</summary>
+    private static IStateMachine<TResult> Restore(FinalState<TResult> reader, byte[] snapshot, int version)
+    {
+        IStateMachine<TResult> restored = reader.Build.Create(reader.Node);
+        SetVersion(restored, version);
+        using MemoryStream saved = new(snapshot, writable: false);
+        restored.Restore(saved);
+        return restored;
+    }
+}
