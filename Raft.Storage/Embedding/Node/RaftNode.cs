@@ -123,7 +123,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly CancellationTokenSource _catchUpCancellation = new();
     private readonly Lock _openLock = new();
     private readonly NodeMembership _membership;
-    private readonly MembershipCalls<TResult> _calls;
+    private readonly MembershipCalls<TResult> _membershipCalls;
     private readonly CallFailures<TResult> _failures;
     private readonly TaskCompletionSource _firstCall = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Watchers<TResult> _watchers = new();
@@ -136,7 +136,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     private readonly CancellationToken _stopping; // of _stop, and usable after its disposal
     private readonly Task _afterStop;
     private readonly Completion _disposalFinished = new();
-    private int _isDisposed; // 1 once disposal has begun
+    private bool _hasDisposalBegun;
 
     internal RaftNode(RaftNodeOptions options, IStateMachine<TResult> stateMachine)
     {
@@ -164,8 +164,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _drain = new CallDrain(_member, _requests, options.Timeout);
         _membership = new NodeMembership(options, _member, _member.Network, StartRaft, CatchUpAsync, _logger);
         _stopping = _stop.Token;
-        _failures = new(options, _member, _membership.Cluster, _loop, () => _isDisposed != 0);
-        _calls = new(this, options, _member, _membership.Cluster, _requests, _drain, _failures, _stopping);
+        _failures = new(options, _member, _membership.Cluster, _loop, () => _hasDisposalBegun);
+        _membershipCalls = new(this, options, _member, _membership.Cluster, _requests, _drain, _failures, _stopping);
         _idleHeartbeats = new IdleHeartbeats(options);
         _member.Replica.Housekeeping += _idleHeartbeats.Update;
         _member.Replica.StartClock();
@@ -202,7 +202,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <summary>
     /// Role, term, log indexes and members; null before the node has joined and after it has stopped.
     /// </summary>
-    public RaftStatus? Status => _member.Inspect<RaftStatus?>(server => server.Status(), null);
+    public RaftStatus? Status => _member.Inspect<RaftStatus?>(server => server.Status(), otherwise: null);
 
     /// <summary>
     /// The application version in force after the last entry that this node has applied
@@ -337,7 +337,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// 1,024 events misses the oldest, and the next one that it gets has the flags of all that differs.</returns>
     public IAsyncEnumerable<ClusterEvent> WatchClusterAsync(CancellationToken cancellationToken = default)
     {
-        ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
+        ObjectDisposedException.ThrowIf(_hasDisposalBegun, this);
         return _member.Events.ReadAllAsync(cancellationToken);
     }
 
@@ -349,22 +349,24 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <returns>The leadership, which may already have ended.</returns>
     /// <exception cref="RaftUnavailableException">This node has stopped.</exception>
     public Task<RaftLeadership> LeadAsync(CancellationToken cancellationToken = default) =>
-        _calls.LeadAsync(cancellationToken).OnThreadPool();
+        _membershipCalls.LeadAsync(cancellationToken).OnThreadPool();
 
     /// <summary>Transfers leadership to another member. Returns once this node is not the leader.</summary>
     /// <param name="cancellationToken">Cancels the wait, but not a transfer that has begun.</param>
     /// <exception cref="RaftUnavailableException">No member took over within <see cref="RaftNodeOptions.Timeout"/>, or
     /// this node has stopped.</exception>
-    public Task HandOverAsync(CancellationToken cancellationToken = default) => _calls.HandOverAsync(cancellationToken);
+    public Task HandOverAsync(CancellationToken cancellationToken = default) =>
+        _membershipCalls.HandOverAsync(cancellationToken);
 
     /// <summary>Makes a member the leader. It can be called on any node, and returns once that member leads.</summary>
     /// <param name="nodeId">The id of a voter (<see cref="Members"/>).</param>
     /// <param name="cancellationToken">Ends the wait, but not a transfer that has begun.</param>
     /// <exception cref="RaftUnavailableException">The member cannot lead, or did not take over in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The transfer was requested, but not confirmed in time.</exception>
-    public Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) => _calls.ChangeAsync(
-        new(MembershipChange.TransferLeadership, nodeId), $"The transfer of leadership to node {nodeId}",
-        cancellationToken);
+    public Task HandOverToAsync(int nodeId, CancellationToken cancellationToken = default) =>
+        _membershipCalls.ChangeAsync(
+            new(MembershipChange.TransferLeadership, nodeId), $"The transfer of leadership to node {nodeId}",
+            cancellationToken);
 
     /// <summary>
     /// Makes a learner a voter, or a voter a learner. A new voter gets its vote later, once it has caught up. A member
@@ -378,7 +380,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftOutcomeUnknownException">The change was begun, but not confirmed in time.</exception>
     public Task ChangeRoleAsync(int nodeId, MemberRole role, CancellationToken cancellationToken = default) =>
         Enum.IsDefined(role)
-            ? _calls.ChangeAsync(
+            ? _membershipCalls.ChangeAsync(
                 new(MembershipChange.SetRole, nodeId) { Role = role }, $"The role change of node {nodeId}",
                 cancellationToken)
             : throw new ArgumentOutOfRangeException(nameof(role));
@@ -390,7 +392,8 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">This node is the only voter or has stopped, no responsive majority
     /// would remain, or no leader accepted the removal in time.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time.</exception>
-    public Task LeaveAsync(CancellationToken cancellationToken = default) => _calls.LeaveAsync(cancellationToken);
+    public Task LeaveAsync(CancellationToken cancellationToken = default) =>
+        _membershipCalls.LeaveAsync(cancellationToken);
 
     /// <summary>Removes a member permanently, such as one whose machine is lost.</summary>
     /// <param name="nodeId">The id of the member (<see cref="Members"/>).</param>
@@ -400,7 +403,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftOutcomeUnknownException">The removal was begun, but not confirmed in time. It is safe to
     /// call this again.</exception>
     public Task RemoveAsync(int nodeId, CancellationToken cancellationToken = default) =>
-        _calls.RemoveAsync(nodeId, cancellationToken);
+        _membershipCalls.RemoveAsync(nodeId, cancellationToken);
 
     /// <summary>
     /// Makes this node the only member, after the majority is permanently lost. Its whole log becomes committed, and
@@ -413,7 +416,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// <exception cref="RaftUnavailableException">This node has stopped, or belongs to no cluster.</exception>
     /// <exception cref="RaftOutcomeUnknownException">The recovery was begun, but has not finished in time.</exception>
     public Task RecoverAloneAsync(CancellationToken cancellationToken = default) =>
-        _calls.RecoverAloneAsync(cancellationToken);
+        _membershipCalls.RecoverAloneAsync(cancellationToken);
 
     /// <summary>
     /// Writes a backup for <see cref="RaftNode.RestoreAsync"/>, with every entry acknowledged before this call. The
@@ -513,7 +516,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     {
         ArgumentOutOfRangeException.ThrowIfNegative(version);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(version, _options.ApplicationVersion);
-        return _calls.RetireVersionsAsync(version, cancellationToken);
+        return _membershipCalls.RetireVersionsAsync(version, cancellationToken);
     }
 
     /// <summary>
@@ -547,7 +550,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         _member.Leadership.Work.ExemptCaller(); // the work itself may be stopping the node, and cannot wait for itself
         await _member.Leadership.Work.PauseAsync().ConfigureAwait(false);
         _member.Leadership.Dispose();
-        if (Interlocked.Exchange(ref _isDisposed, 1) != 0)
+        if (Interlocked.Exchange(ref _hasDisposalBegun, true))
         {
             await _disposalFinished.Task.ConfigureAwait(false);
             return;
@@ -590,7 +593,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         // The .NET generic host may dispose of the node while it is being opened.
         lock (_openLock)
         {
-            ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
+            ObjectDisposedException.ThrowIf(_hasDisposalBegun, this);
             ReplicaFiles files = _options.OpenFiles();
             _member.Replica.Open(files);
 
@@ -628,7 +631,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
         await Platform.Share(Completion).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
         // During disposal, the watches end later, after the apply loop has stopped (see Close).
-        if (_isDisposed == 0)
+        if (!_hasDisposalBegun)
             _watchers.Close("the node has stopped");
 
         _membership.Dispose();
@@ -828,7 +831,7 @@ public sealed class RaftNode<TResult> : IRaftNode<TResult>, IAsyncDisposable
     /// </summary>
     internal void EnsureRunning()
     {
-        ObjectDisposedException.ThrowIf(_isDisposed != 0, this);
+        ObjectDisposedException.ThrowIf(_hasDisposalBegun, this);
         if (!FirstCall.IsCompleted)
             _firstCall.TrySetResult();
 

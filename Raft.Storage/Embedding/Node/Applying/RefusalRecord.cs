@@ -10,14 +10,15 @@ namespace Raft.Storage.Node;
 /// run such an entry, because Apply may have changed the state before it threw.
 /// </summary>
 /// <remarks>
-/// Only refused entries, and those that the operator has skipped, are listed. For example, _through = 9 and _refused =
-/// {4, -7} mean that entry 4 was refused, 7 was skipped, and all others up to 9 were applied. The file has two parts:
+/// Only refused entries, and those that the operator has skipped, are listed. For example, _knownThrough = 9 and
+/// _listed = {4, -7} mean that entry 4 was refused, 7 was skipped, and all others up to 9 were applied. The file has
+/// two parts:
 /// <code>
-/// written as a whole    CRC-32C, id of the data directory (store id), _through, the listed indexes
+/// written as a whole    CRC-32C, id of the data directory (store id), _knownThrough, the listed indexes
 /// appended later        an index and a check value for each further refusal
 /// </code>
-/// _through advances only when the node stops, so accepted entries cost no write. Nothing is synced, so after a crash
-/// the file may cover fewer entries, but what it records is still true. Used by the apply loop, and by the node's
+/// _knownThrough advances only when the node stops, so accepted entries cost no write. Nothing is synced, so after a
+/// crash the file may cover fewer entries, but what it records is still true. Used by the apply loop, and by the node's
 /// disposal once the loop has stopped.
 /// </remarks>
 internal sealed class RefusalRecord
@@ -29,13 +30,14 @@ internal sealed class RefusalRecord
     private const int HeaderSize = sizeof(uint) + (2 * sizeof(long));
     private const int AppendedSize = 2 * sizeof(long);
     private const int MinPruneCount = 1024;
+    private const long NeedsRewrite = 0;
     private const long CheckMagic = 0x5246_5452_4546_5553; // "RFTREFUS"
 
-    private readonly HashSet<long> _refused = []; // also holds the negated indexes of skipped entries
+    private readonly HashSet<long> _listed = [];
     private readonly ReplicaFiles _files;
     private readonly ILogger _logger;
-    private long _through; // up to this index, an entry that is not listed was applied
-    private long _length; // of the file; 0 if it must be written anew
+    private long _knownThrough; // up to this index, an entry that is not listed was applied
+    private long _fileLength; // or NeedsRewrite
     private int _pruneAt = MinPruneCount; // at this many indexes, those that a snapshot covers are dropped
     private bool _hasWarned;
 
@@ -62,11 +64,11 @@ internal sealed class RefusalRecord
         if (!IsIntact(bytes) || LongAt(bytes[StoreIdAt..]) != files.Identity.StoreId)
             return;
 
-        _through = LongAt(bytes[AppliedIndexAt..]);
-        _length = file.Length;
-        _refused.UnionWith(appended);
+        _knownThrough = LongAt(bytes[AppliedIndexAt..]);
+        _fileLength = file.Length;
+        _listed.UnionWith(appended);
         for (bytes = bytes[HeaderSize..]; bytes.Length >= sizeof(long); bytes = bytes[sizeof(long)..])
-            _refused.Add(LongAt(bytes));
+            _listed.Add(LongAt(bytes));
     }
 
     private string Path => _files.Directory.PathOf(FileName);
@@ -76,7 +78,7 @@ internal sealed class RefusalRecord
     public void OnAccepted(long index)
     {
         Affinity.Require(ThreadRole.Apply);
-        if (_refused.Contains(index))
+        if (WasRefused(index))
         {
             throw new InvalidOperationException(
                 "The entry was refused before the restart, but is now applied. Keep refusing it, list it in "
@@ -98,11 +100,11 @@ internal sealed class RefusalRecord
                 $"The entry was applied before the restart, but is now refused: {refusal.Message}", refusal);
         }
 
-        bool isNew = _refused.Add(index);
+        bool isNew = _listed.Add(index);
         if (!isNew || !mayWrite)
             return;
 
-        if (_length == 0 || _refused.Count >= _pruneAt)
+        if (_fileLength == NeedsRewrite || _listed.Count >= _pruneAt)
         {
             WriteAll();
             return;
@@ -110,7 +112,7 @@ internal sealed class RefusalRecord
 
         Span<byte> bytes = stackalloc byte[AppendedSize];
         new ByteWriter(bytes).Put(index).Put(CheckValueOf(index)).End();
-        Write(bytes, _length);
+        Write(bytes, _fileLength);
     }
 
     /// <summary>
@@ -122,21 +124,21 @@ internal sealed class RefusalRecord
         Affinity.Require(ThreadRole.Apply);
         if (WasApplied(index))
         {
-            _through = index;
-            _length = 0;
-            _refused.RemoveWhere(later => later > index);
+            _knownThrough = index;
+            _fileLength = NeedsRewrite;
+            _listed.RemoveWhere(later => later > index);
         }
 
-        _refused.Add(-index);
+        _listed.Add(AsSkipped(index));
     }
 
     /// <summary>Called when the node stops. Records that all unlisted entries up to the index were applied.</summary>
     public void Save(long appliedIndex)
     {
-        if (appliedIndex <= _through)
+        if (appliedIndex <= _knownThrough)
             return;
 
-        _through = appliedIndex;
+        _knownThrough = appliedIndex;
         WriteAll();
     }
 
@@ -159,22 +161,28 @@ internal sealed class RefusalRecord
     /// <summary>The value that marks an appended index, and ties it to this directory.</summary>
     private long CheckValueOf(long index) => ~(index ^ _files.Identity.StoreId) ^ CheckMagic;
 
-    private bool WasApplied(long index) => index <= _through && !_refused.Contains(index) && !_refused.Contains(-index);
+    private static long AsSkipped(long index) => -index;
+
+    private bool WasRefused(long index) => _listed.Contains(index);
+
+    private bool WasSkipped(long index) => _listed.Contains(AsSkipped(index));
+
+    private bool WasApplied(long index) => index <= _knownThrough && !WasRefused(index) && !WasSkipped(index);
 
     /// <summary>Rewrites the file. Drops the indexes that the snapshot covers, which are never replayed.</summary>
     private void WriteAll()
     {
         long compacted = _files.Snapshots.Id.Last.Index;
-        _refused.RemoveWhere(index => Math.Abs(index) <= compacted);
-        _pruneAt = Math.Max(MinPruneCount, 2 * _refused.Count);
+        _listed.RemoveWhere(index => Math.Abs(index) <= compacted);
+        _pruneAt = Math.Max(MinPruneCount, 2 * _listed.Count);
 
-        Span<byte> bytes = new byte[HeaderSize + (_refused.Count * sizeof(long))];
-        new ByteWriter(bytes[StoreIdAt..HeaderSize]).Put(_files.Identity.StoreId).Put(_through).End();
-        foreach ((int position, long index) in _refused.Index())
+        Span<byte> bytes = new byte[HeaderSize + (_listed.Count * sizeof(long))];
+        new ByteWriter(bytes[StoreIdAt..HeaderSize]).Put(_files.Identity.StoreId).Put(_knownThrough).End();
+        foreach ((int position, long index) in _listed.Index())
             BinaryPrimitives.WriteInt64LittleEndian(bytes[(HeaderSize + (position * sizeof(long)))..], index);
 
         BinaryPrimitives.WriteUInt32LittleEndian(bytes, Crc32C.Of(bytes[StoreIdAt..]));
-        Write(bytes, 0);
+        Write(bytes, position: 0);
     }
 
     private void Write(ReadOnlySpan<byte> bytes, long position)
@@ -184,7 +192,7 @@ internal sealed class RefusalRecord
             DiskOpen mode = position == 0 ? DiskOpen.Create : DiskOpen.ReadWrite;
             using IDiskFile file = _files.Directory.Disk.Open(Path, mode);
             file.Write(bytes, position);
-            _length = position + bytes.Length;
+            _fileLength = position + bytes.Length;
         }
         catch (Exception exception)
         {

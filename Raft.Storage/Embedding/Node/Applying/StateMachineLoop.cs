@@ -15,7 +15,9 @@ internal readonly record struct StateMachineWork(LogEntry Entry, ProposalId Id, 
 
     public bool IsRead => Entry.Index == 0 && Action is null;
 
-    public static StateMachineWork Read(Request read) => new(default, default, read);
+    public static StateMachineWork Read(Request read) => new(Entry: default, Id: default, read);
+
+    public static StateMachineWork Run(Action action) => new(Entry: default, Id: default, Request: null, action);
 }
 
 /// <summary>
@@ -125,7 +127,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     public void SetStopTimeout(TimeSpan limit) =>
         _stopTimeout = TimeSpan.FromMilliseconds(Math.Clamp(limit.TotalMilliseconds, 1000, int.MaxValue));
 
-    public override void Enqueue(Action action) => Enqueue(new StateMachineWork(default, default, null, action));
+    public override void Enqueue(Action action) => Enqueue(StateMachineWork.Run(action));
 
     /// <summary>Runs a read after the work that is queued so far, without confirmation by a leader.</summary>
     public void ReadLocally(Request read)
@@ -159,8 +161,13 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     }
 
     /// <summary>Only a token without a stored result shows that a proposal has not taken effect.</summary>
-    private bool MayHaveTakenEffect(Request proposal) =>
-        !proposal.HasToken || !TokenEntry.TryRead(proposal.Entry, out Guid token, out _) || _results.Contains(token);
+    private bool MayHaveTakenEffect(Request proposal)
+    {
+        if (proposal.HasToken && TokenEntry.TryRead(proposal.Entry, out Guid token, out _))
+            return _results.Contains(token);
+
+        return true;
+    }
 
     /// <summary>Runs the reads that TryDeferSignal has left to the thread pool.</summary>
     void IThreadPoolWorkItem.Execute()
@@ -283,9 +290,8 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         _durable?.Commit(LastApplied); // the read must see every applied entry in the database
         Watchdog.Enter(StateMachineActivity.Reading);
 
-        // TryRead runs the caller's function. It returns false if no result is left to deliver, as after an exception.
-        bool isAnswered = read.TryRead();
-        if (!isAnswered)
+        bool hasResultToDeliver = read.TryRead();
+        if (!hasResultToDeliver)
             return;
 
         if (isInline)
@@ -332,29 +338,39 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
         }
         else if (Gate.IsSkipped(entry.Index))
         {
-            _logger.LogWarning("Entry {Entry} is skipped", entry.Id);
-            _typed?.OnSkipped(entry);
-            _refusals?.OnSkipped(entry.Index);
-            SetApplied(entry.Id, entry.Time);
-            waiter?.Lose();
+            Skip(entry, waiter);
         }
         else
         {
-            Version.EnsureNotRetired(entry.Index); // throws if this build has dropped the active version's code
-            try
-            {
-                ApplyByMachine(entry, waiter);
-            }
-            catch (LostResultException exception)
-            {
-                // The entry is a retry whose first result is not available. Only its caller fails.
-                SetApplied(entry.Id, entry.Time);
-                waiter?.Fail(exception);
-            }
-            catch (Exception exception)
-            {
-                throw new RaftEntryFailedException(entry.Index, exception);
-            }
+            ApplyCommand(entry, waiter);
+        }
+    }
+
+    private void Skip(in LogEntry entry, Request<TResult>? waiter)
+    {
+        _logger.LogWarning("Entry {Entry} is skipped", entry.Id);
+        _typed?.OnSkipped(entry);
+        _refusals?.OnSkipped(entry.Index);
+        SetApplied(entry.Id, entry.Time);
+        waiter?.Lose();
+    }
+
+    private void ApplyCommand(in LogEntry entry, Request<TResult>? waiter)
+    {
+        Version.EnsureNotRetired(entry.Index); // throws if this build has dropped the active version's code
+        try
+        {
+            ApplyOnce(entry, waiter);
+        }
+        catch (LostResultException exception)
+        {
+            // The entry is a retry whose first result is not available. Only its caller fails.
+            SetApplied(entry.Id, entry.Time);
+            waiter?.Fail(exception);
+        }
+        catch (Exception exception)
+        {
+            throw new RaftEntryFailedException(entry.Index, exception);
         }
     }
 
@@ -379,7 +395,7 @@ internal sealed class StateMachineLoop<TResult> : ApplyLoop<StateMachineWork>, I
     /// Passes an entry to the state machine. If the state machine throws an exception that it declares to be a refusal
     /// of the command, only the request fails. Any other exception stops the node.
     /// </summary>
-    private void ApplyByMachine(in LogEntry entry, Request<TResult>? waiter)
+    private void ApplyOnce(in LogEntry entry, Request<TResult>? waiter)
     {
         Affinity.Require(ThreadRole.Apply);
         TResult? result;

@@ -44,15 +44,17 @@ internal enum Verdict
 /// </remarks>
 internal abstract class Request : IThreadPoolWorkItem
 {
-    // The values of _phase.
-    private const int Waiting = 0;
-    private const int Begun = 1;
-    private const int Withdrawn = 2;
-
-    private int _phase;
+    private Phase _phase;
     private Verdict _verdict;
 
     protected Request() => DeadlineNode = new LinkedListNode<Request>(this);
+
+    private enum Phase
+    {
+        Waiting,
+        Begun,
+        Withdrawn,
+    }
 
     public Verdict Verdict => _verdict;
 
@@ -101,12 +103,12 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>
     /// Marks the request as about to take effect. Returns false if it was withdrawn, and so must not be executed.
     /// </summary>
-    public bool TryBegin() => Interlocked.CompareExchange(ref _phase, Begun, Waiting) != Withdrawn;
+    public bool TryBegin() => Interlocked.CompareExchange(ref _phase, Phase.Begun, Phase.Waiting) != Phase.Withdrawn;
 
     /// <summary>
     /// Prevents the request from taking effect, but does not answer it. False if it has already begun.
     /// </summary>
-    public bool TryWithdraw() => Interlocked.CompareExchange(ref _phase, Withdrawn, Waiting) != Begun;
+    public bool TryWithdraw() => Interlocked.CompareExchange(ref _phase, Phase.Withdrawn, Phase.Waiting) != Phase.Begun;
 
     /// <summary>
     /// Called before a proposal that may have been applied already is resent to the leader. Sets MayBeApplied, and
@@ -147,7 +149,7 @@ internal abstract class Request : IThreadPoolWorkItem
     /// <summary>Prepares an answered request for another attempt, or for another call.</summary>
     public void Reset()
     {
-        _phase = Waiting;
+        _phase = Phase.Waiting;
         Interlocked.Exchange(ref _verdict, Verdict.Pending);
     }
 
