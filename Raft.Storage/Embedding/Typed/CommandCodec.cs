@@ -86,8 +86,9 @@ internal sealed class CommandCodec<TCommand>(
     public byte[] EncodeForUpgrade(TCommand command, int protocol)
     {
         bool isPlain = protocol < NodeCodec.TypedProtocol;
-        return _codec.EncodeForUpgrade(
-            command, [isPlain ? TypedEntry.PlainCommand : TypedEntry.Command], protocol, isPlain);
+        return isPlain
+            ? _codec.EncodePlain(command, [TypedEntry.PlainCommand])
+            : _codec.EncodeLegacy(command, [TypedEntry.Command], protocol);
     }
 
     /// <summary>
@@ -141,7 +142,7 @@ internal sealed class CommandCodec<TCommand>(
     {
         try
         {
-            return _codec.Decode(command, isPlain: IsPlain(entry))
+            return (IsPlain(entry) ? _codec.DecodePlain(command) : _codec.Decode(command))
                 ?? throw new InvalidDataException("It is null.");
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
@@ -206,7 +207,7 @@ internal sealed class CommandCodec<TCommand>(
 
         try
         {
-            _codec.EnsureRead(command, bytes, clusterProtocol >= NodeCodec.TypedProtocol ? legacy : serializer);
+            _codec.VerifyRoundTrip(command, bytes, clusterProtocol >= NodeCodec.TypedProtocol ? legacy : serializer);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {

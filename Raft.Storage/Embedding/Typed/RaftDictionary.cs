@@ -183,14 +183,14 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
     void INodeBound<long>.CheckPayload(ReadOnlyMemory<byte> payload) => DictionaryState.KeyOf(payload.Span, out _);
 
     // With JSON options, a value is stored as an "image" of its object graph, which releases before 0.5.0 cannot read.
-    // While a cluster may have such members, EncodeForUpgrade writes their form instead.
+    // While a cluster may have such members, EncodeLegacy writes their form instead.
     int IVersionedEntries.ProtocolOf(ReadOnlySpan<byte> payload) =>
         _values.IsImage(payload[DictionaryState.ValueOffset(payload)..]) ? NodeCodec.ImagesProtocol : 0;
 
     byte[] IVersionedEntries.Downgrade(ReadOnlyMemory<byte> payload, int protocol)
     {
         int offset = DictionaryState.ValueOffset(payload.Span);
-        return _values.EncodeForUpgrade(_values.Decode(payload[offset..]), payload.Span[..offset], protocol);
+        return _values.EncodeLegacy(_values.Decode(payload[offset..]), payload.Span[..offset], protocol);
     }
 
     bool IStateMachine<long>.KeepsPayloads => false;
@@ -235,7 +235,7 @@ public sealed class RaftDictionary<TValue> : IStateMachine<long>, INodeBound<lon
         {
             byte[] entry = Node.Member.Upgrades.ExpectsImages
                 ? _values.Encode(value, header)
-                : _values.EncodeForUpgrade(value, header, Node.Member.Protocol.Required);
+                : _values.EncodeLegacy(value, header, Node.Member.Protocol.Required);
             return Node.ProposeEntryAsync(entry, token: null, cancellation);
         }
         catch (SerializationException exception)

@@ -57,7 +57,7 @@ internal sealed class ResultCodec<TResult>(
         try
         {
             return protocol >= NodeCodec.ImagesProtocol
-                ? _codec.Encode(result) : _codec.EncodeForUpgrade(result, [], NodeCodec.TypedProtocol);
+                ? _codec.Encode(result) : _codec.EncodeLegacy(result, [], NodeCodec.TypedProtocol);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {

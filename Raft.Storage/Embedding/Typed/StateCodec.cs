@@ -37,8 +37,8 @@ internal sealed class StateCodec<TState>(
 
     private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
     private byte[]? _initialBytes;
-    private long _commands;
-    private bool _isLarge; // a trial has exceeded MaxTrialBytes, so OnApplied runs no more
+    private long _appliedCommands;
+    private bool _isTooLargeForTrials;
     private volatile string? _loss;
 
     /// <summary>What the latest snapshot or trial would have lost; null if nothing. Read by any thread.</summary>
@@ -58,12 +58,11 @@ internal sealed class StateCodec<TState>(
             if (_json is null)
                 return 0;
 
-            // A program keeps the rules of the library release that it was compiled for. The range below means 0.5.x
-            // (Images is 0.5, and Inference 0.6). Release 0.6.0 digested the private fields of such programs, and
-            // release 0.7.0 stopped that. For all other programs, the last change was in 0.6.0.
+            // Release 0.7.0 stopped digesting the private fields of programs that were compiled for 0.5.x. For all
+            // other programs, the last change was in 0.6.0.
             var release = _json.CompiledFor(owner);
-            bool digestedPrivateFields = release >= Releases.Images && release < Releases.Inference;
-            return digestedPrivateFields ? ProtocolOfRelease07 : ProtocolOfRelease06;
+            bool isCompiledForRelease05 = release >= Releases.Images && release < Releases.Inference;
+            return isCompiledForRelease05 ? ProtocolOfRelease07 : ProtocolOfRelease06;
         }
     }
 
@@ -124,19 +123,22 @@ internal sealed class StateCodec<TState>(
     {
         try
         {
-            // This throws if a small state would not be restored. For a large one it gives up and returns false,
-            // which is no failure: reading that back would take a second copy of it.
+            // This throws if a small state would not be restored. A large one is not tried, to avoid a second copy.
             Image?.TryOut(state, MaxTrialBytes);
 
-            using ChunkStream? verified = BufferUnlessImage(state, needsLegacyJson, isBackup);
-            bool isImage = verified is null;
-            snapshot.WriteByte(isImage ? ImageFormatTag : SerializerFormatTag);
+            using ChunkStream? buffered = BufferUnlessImage(state, needsLegacyJson, isBackup);
+            snapshot.WriteByte(buffered is null ? ImageFormatTag : SerializerFormatTag);
             writeTimers(snapshot);
-            if (isImage)
+            if (buffered is null)
+            {
                 Image!.WriteRestorable(snapshot, state);
+            }
+            else
+            {
+                buffered.Seek(0, SeekOrigin.Begin);
+                buffered.CopyTo(snapshot);
+            }
 
-            verified?.Seek(0, SeekOrigin.Begin);
-            verified?.CopyTo(snapshot);
             SetAndLogLoss(null);
         }
         catch (SerializationException exception)
@@ -148,10 +150,21 @@ internal sealed class StateCodec<TState>(
 
     // The output of a custom serializer, or the JSON for an earlier release, is buffered and read back first. Returns
     // null if the state is to be written as an image, straight to the snapshot.
-    private ChunkStream? BufferUnlessImage(TState state, bool needsLegacyJson, bool isBackup) =>
-        Image is null ? WriteCustom(state)
-        : needsLegacyJson ? WriteLegacyJson(state, mayUseImage: isBackup)
-        : null;
+    private ChunkStream? BufferUnlessImage(TState state, bool needsLegacyJson, bool isBackup)
+    {
+        if (Image is null)
+            return WriteCustom(state, new ChunkStream());
+
+        if (!needsLegacyJson)
+            return null;
+
+        if (TryWriteLegacyJson(state, out string? loss) is { } json)
+            return json;
+
+        return isBackup ? null : throw new SerializationException(
+            $"An earlier release would lose a part of it: {loss} Snapshots resume once all members are upgraded and "
+            + $"{nameof(RaftNodeOptions.AllowDowngrade)} is off.");
+    }
 
     /// <exception cref="SerializationException">This build has no place for a part of the state.</exception>
     public TState Read(Stream snapshot, ReplicatedTimers timers, out bool isImage)
@@ -183,30 +196,37 @@ internal sealed class StateCodec<TState>(
     /// <summary>Runs a trial after each of the first commands, and then at doubling intervals.</summary>
     public void OnApplied(TState state)
     {
-        if (_isLarge)
+        if (_isTooLargeForTrials)
             return;
 
-        _commands++;
-        if (_commands > FirstTrials && !BitOperations.IsPow2(_commands))
+        _appliedCommands++;
+        if (_appliedCommands > FirstTrials && !BitOperations.IsPow2(_appliedCommands))
             return;
 
-        string? loss = RunTrial(state, MaxTrialBytes, out _isLarge);
-        if (!_isLarge)
-            SetAndLogLoss(loss);
+        Trial trial = RunTrial(state, MaxTrialBytes);
+        _isTooLargeForTrials = trial.ExceedsLimit;
+        if (!trial.ExceedsLimit)
+            SetAndLogLoss(trial.Loss);
     }
 
     /// <summary>Describes what a snapshot would lose now; null if nothing.</summary>
-    public string? FindLoss(TState state) => RunTrial(state, long.MaxValue, out _);
+    public string? FindLoss(TState state) => RunTrial(state, long.MaxValue).Loss;
 
     /// <summary>A function that writes the digest; null if the JSON exceeds the limit, or cannot be written.</summary>
     public Action<Stream>? TryCaptureDigest(TState state, long limit)
     {
-        // Infers means that the program was compiled for release 0.6.0 or later. Its private fields are digested too.
-        if (Image!.Catalog.Infers)
-            return DigestWriter.TryCapture(Image, state, limit);
+        bool isCompiledForRelease06OrLater = Image!.Catalog.Infers;
+        return isCompiledForRelease06OrLater
+            ? DigestWriter.TryCapture(Image, state, limit)
+            : TryCaptureJsonDigest(state, limit);
+    }
 
-        // A program that was compiled before release 0.6.0 has not marked its private caches, which differ between
-        // nodes. So only what its own JSON options write is digested.
+    /// <summary>
+    /// Digests only what the program's own JSON options write. A program that was compiled before release 0.6.0 has not
+    /// marked its private caches, which differ between nodes.
+    /// </summary>
+    private Action<Stream>? TryCaptureJsonDigest(TState state, long limit)
+    {
         using ChunkStream json = new(limit);
         try
         {
@@ -239,27 +259,20 @@ internal sealed class StateCodec<TState>(
         }
     }
 
-    /// <summary>
-    /// Runs a trial. Returns what a snapshot would lose, or null; that counts only if the state is within the limit.
-    /// </summary>
-    private string? RunTrial(TState state, long limit, out bool isLarge)
+    private Trial RunTrial(TState state, long limit)
     {
         using ChunkStream written = new(limit);
         try
         {
-            // An image reports an exceeded limit by returning false. A custom serializer overflows `written`, and
-            // throws.
-            bool? isImageWithinLimit = Image?.TryOut(state, limit);
-            isLarge = isImageWithinLimit == false;
-            if (Image is null)
-                WriteCustom(state, written);
+            if (Image is { } image)
+                return new Trial(ExceedsLimit: !image.TryOut(state, limit), Loss: null);
 
-            return null;
+            WriteCustom(state, written);
+            return new Trial(ExceedsLimit: false, Loss: null);
         }
         catch (SerializationException exception)
         {
-            isLarge = written.HasOverflowed;
-            return exception.Message;
+            return new Trial(ExceedsLimit: written.HasOverflowed, Loss: exception.Message);
         }
     }
 
@@ -277,9 +290,8 @@ internal sealed class StateCodec<TState>(
         return image;
     }
 
-    private ChunkStream WriteCustom(TState state, ChunkStream? written = null)
+    private ChunkStream WriteCustom(TState state, ChunkStream written)
     {
-        written ??= new ChunkStream();
         try
         {
             serializer.Serialize(written, state);
@@ -294,13 +306,10 @@ internal sealed class StateCodec<TState>(
         return written;
     }
 
-    /// <summary>
-    /// Writes the legacy JSON, if the reader of release 0.4.0 restores the state from it. Otherwise returns null if
-    /// the caller may write an image instead, and throws if it may not.
-    /// </summary>
-    private ChunkStream? WriteLegacyJson(TState state, bool mayUseImage)
+    /// <summary>Returns the legacy JSON, or null if the reader of release 0.4.0 would not restore the state.</summary>
+    private ChunkStream? TryWriteLegacyJson(TState state, out string? loss)
     {
-        string loss;
+        loss = null;
         try
         {
             ChunkStream written = new();
@@ -316,9 +325,7 @@ internal sealed class StateCodec<TState>(
             loss = exception.Message;
         }
 
-        return mayUseImage ? null : throw new SerializationException(
-            $"An earlier release would lose a part of it: {loss} Snapshots resume once all members are upgraded and "
-            + $"{nameof(RaftNodeOptions.AllowDowngrade)} is off.");
+        return null;
     }
 
     private void SetAndLogLoss(string? loss)
@@ -330,4 +337,8 @@ internal sealed class StateCodec<TState>(
                 "A snapshot would not restore the state, so the node takes none and its log grows: {Loss}", loss);
         }
     }
+
+    /// <param name="ExceedsLimit">Whether the state was too large for the trial, which then proves nothing.</param>
+    /// <param name="Loss">What a snapshot would lose; null if nothing.</param>
+    private readonly record struct Trial(bool ExceedsLimit, string? Loss);
 }

@@ -10,20 +10,17 @@ namespace Raft.Storage.Typed;
 /// upgrade of this library.
 /// </summary>
 /// <remarks>
-/// The first three forms apply if the application has passed JSON options, and the fourth if it has its own serializer.
+/// If the application has passed JSON options, there are three forms:
 /// <code>
-/// form     since release   written by                      content
-/// image    0.5.0           Encode                          ImageMarker, then the exact object graph as JSON
-/// legacy   0.4.0           EncodeForUpgrade                plain, plus the fields that seem to hold data
-/// plain    0.3.0           EncodeForUpgrade with isPlain   what System.Text.Json writes with those options
-/// custom   any             both methods                    what the application's serializer writes
+/// form     since release   written by     read by               content
+/// image    0.5.0           Encode         Decode, DecodePlain   ImageMarker, then the exact object graph as JSON
+/// legacy   0.4.0           EncodeLegacy   Decode                plain, plus the fields that seem to hold data
+/// plain    0.3.0           EncodePlain    DecodePlain           what System.Text.Json writes with those options
 /// </code>
-/// Plain and legacy JSON have no marker, so the caller passes isPlain. That is true only for a command whose log entry
-/// has the format of release 0.3.0. A custom form is checked only for being readable, because its serializer may omit
-/// data on purpose.
+/// If it has a custom serializer instead, all of these methods use that serializer.
 /// </remarks>
-/// <param name="serializer">The program's serializer.</param>
-/// <param name="owner">The class of the state machine.</param>
+/// <param name="serializer">The application's serializer.</param>
+/// <param name="owner">The class of the state machine, which shows for which release it was compiled.</param>
 /// <param name="logger">Gets warnings.</param>
 /// <param name="hasOlderReaders">Whether a node may run release 0.5.0, whose images have fewer features.</param>
 internal sealed class ValueCodec<T>(
@@ -33,26 +30,29 @@ internal sealed class ValueCodec<T>(
     public const byte ImageMarker = TypedEntry.ImageCommand;
 
     private readonly JsonRaftSerializer? _json = serializer as JsonRaftSerializer;
-    private bool _skipsUnknownMemberCheck;
+    private bool _checksUnknownMembers = true;
+
+    private enum OlderForm
+    {
+        Plain,
+        Legacy,
+
+        /// <summary>The legacy form, while a node of release 0.3.0 may read it as if it were plain.</summary>
+        LegacyReadableAsPlain,
+    }
 
     /// <summary>Writes and reads images; null for a custom serializer.</summary>
-    public ImageFormat? Image => field ??= _json is null ? null
-        : new ImageFormat(_json.Describe(typeof(T), owner, ImagePurpose.Value), typeof(T), logger)
-        {
-            // A program compiled for release 0.4.0 or earlier may cast an object member to JsonElement, and would stop
-            // all nodes if it got the original type.
-            HasUntypedObjects = _json.IsEarlierProgram(owner),
-            HasOlderReaders = hasOlderReaders,
-        };
+    public ImageFormat? Image => field ??= _json is null ? null : CreateImageFormat(_json);
 
     /// <summary>Writes and reads the legacy form; null for a custom serializer.</summary>
     public LegacyFormat? Legacy => field ??= _json?.Extend(typeof(T), initial: null);
 
-    /// <summary>Writes and reads the plain form, or the custom one.</summary>
-    public IRaftSerializer Plain => serializer;
+    private bool HasCustomSerializer => Image is null;
+
+    private bool IsCompiledForImages => Image is { Catalog.EarlierRelease: null };
 
     // Like Legacy, but throws if the JSON has data for a property or field that the type lacks.
-    private LegacyFormat Strict => field ??= _json!.Extend(typeof(T), initial: null, isStrict: true);
+    private LegacyFormat StrictLegacy => field ??= _json!.Extend(typeof(T), initial: null, isStrict: true);
 
     public bool IsImage(ReadOnlySpan<byte> bytes) => _json is not null && bytes is [ImageMarker, ..];
 
@@ -62,12 +62,7 @@ internal sealed class ValueCodec<T>(
     {
         try
         {
-            if (Image is { } image)
-                return image.ToBytes(value, header.IsEmpty ? [ImageMarker] : [.. header, ImageMarker]);
-
-            byte[] bytes = serializer.ToBytes(value, header);
-            serializer.ReadBack(new MemoryStream(bytes, header.Length, bytes.Length - header.Length), value);
-            return bytes;
+            return HasCustomSerializer ? EncodeCustom(value, header) : EncodeImage(value, header);
         }
         catch (SerializationException exception)
         {
@@ -75,44 +70,24 @@ internal sealed class ValueCodec<T>(
         }
     }
 
-    /// <summary>Returns the header, followed by the value in a form that releases before 0.5.0 can read.</summary>
-    /// <param name="value">The value.</param>
-    /// <param name="header">Precedes it.</param>
-    /// <param name="protocol">The protocol version of the oldest node.</param>
-    /// <param name="isPlain">Whether to write the plain form instead of the legacy one.</param>
-    /// <exception cref="SerializationException">There is no such form.</exception>
-    public byte[] EncodeForUpgrade(T value, ReadOnlySpan<byte> header, int protocol, bool isPlain = false)
+    /// <summary>Returns the header, followed by the value in the legacy form.</summary>
+    /// <exception cref="SerializationException">A node with the oldest protocol version would lose data.</exception>
+    public byte[] EncodeLegacy(T value, ReadOnlySpan<byte> header, int oldestProtocol)
     {
-        if (Image is null)
-            return Encode(value, header);
-
-        try
-        {
-            IRaftSerializer writer = isPlain ? Plain : Legacy!;
-            byte[] bytes = writer.ToBytes(value, header);
-            EnsureRead(value, bytes.AsMemory(header.Length), writer);
-
-            // A node of release 0.3.0 (before TypedProtocol) will read these legacy bytes as plain ones.
-            if (!isPlain && protocol < NodeCodec.TypedProtocol)
-                EnsureRead(value, bytes.AsMemory(header.Length), Plain);
-
-            return bytes;
-        }
-        catch (Exception exception) when (exception is not OutOfMemoryException)
-        {
-            Encode(value); // if even an image cannot store the value, throw that error instead
-            throw new SerializationException(
-                $"An earlier release would lose a part of the value: {exception.Message} It is accepted as it is once "
-                + $"all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.", exception);
-        }
+        bool allNodesReadLegacy = oldestProtocol >= NodeCodec.TypedProtocol;
+        return EncodeOlder(value, header, allNodesReadLegacy ? OlderForm.Legacy : OlderForm.LegacyReadableAsPlain);
     }
+
+    /// <summary>Returns the header, followed by the value in the plain form.</summary>
+    /// <exception cref="SerializationException">That form would lose data.</exception>
+    public byte[] EncodePlain(T value, ReadOnlySpan<byte> header) => EncodeOlder(value, header, OlderForm.Plain);
 
     /// <summary>
     /// Reads plain or legacy bytes back, and throws if data is lost. Losing only a comparer, a runtime type or object
     /// identity causes a warning, because applications of the earlier releases rely on such values being accepted.
     /// </summary>
     /// <exception cref="SerializationException">The reader loses data.</exception>
-    public void EnsureRead(T value, ReadOnlyMemory<byte> bytes, IRaftSerializer reader)
+    public void VerifyRoundTrip(T value, ReadOnlyMemory<byte> bytes, IRaftSerializer reader)
     {
         T copy = reader.FromBytes<T>(bytes);
 
@@ -126,19 +101,67 @@ internal sealed class ValueCodec<T>(
         Image.Warn($"Until the upgrade is complete, {changed} arrives without its own type, comparer or identity.");
     }
 
-    /// <summary>Reads a value.</summary>
-    /// <param name="bytes">The value in any form.</param>
-    /// <param name="isPlain">Whether JSON without the image marker is read as plain instead of legacy.</param>
-    public T Decode(ReadOnlyMemory<byte> bytes, bool isPlain = false)
+    /// <summary>Reads an image, or else the legacy form.</summary>
+    public T Decode(ReadOnlyMemory<byte> bytes) =>
+        IsImage(bytes.Span) ? DecodeImage(bytes.Span) : DecodeWith(Legacy ?? serializer, bytes);
+
+    /// <summary>Reads an image, or else the plain form, as in a log entry of release 0.3.0.</summary>
+    public T DecodePlain(ReadOnlyMemory<byte> bytes) =>
+        IsImage(bytes.Span) ? DecodeImage(bytes.Span) : DecodeWith(serializer, bytes);
+
+    private ImageFormat CreateImageFormat(JsonRaftSerializer json) =>
+        new(json.Describe(typeof(T), owner, ImagePurpose.Value), typeof(T), logger)
+        {
+            // An application compiled for release 0.4.0 or earlier expects a member of type object to be read as a
+            // JsonElement, and not as its original type.
+            HasUntypedObjects = json.IsEarlierProgram(owner),
+            HasOlderReaders = hasOlderReaders,
+        };
+
+    private byte[] EncodeImage(T value, ReadOnlySpan<byte> header) =>
+        Image!.ToBytes(value, header.IsEmpty ? [ImageMarker] : [.. header, ImageMarker]);
+
+    /// <summary>Checks only that the bytes are readable, because the serializer may omit data on purpose.</summary>
+    private byte[] EncodeCustom(T value, ReadOnlySpan<byte> header)
     {
-        ReadOnlySpan<byte> span = bytes.Span;
-        if (IsImage(span))
-            return (T)Image!.Read(span[1..])!;
+        byte[] bytes = serializer.ToBytes(value, header);
+        serializer.ReadBack(new MemoryStream(bytes, header.Length, bytes.Length - header.Length), value);
+        return bytes;
+    }
 
-        T value = (isPlain ? Plain : Legacy ?? Plain).FromBytes<T>(bytes);
+    private byte[] EncodeOlder(T value, ReadOnlySpan<byte> header, OlderForm form)
+    {
+        if (HasCustomSerializer)
+            return Encode(value, header);
 
-        // Only a program that was compiled for release 0.5.0 or later gets this warning.
-        if (!_skipsUnknownMemberCheck && Image is { Catalog.EarlierRelease: null })
+        try
+        {
+            IRaftSerializer format = form == OlderForm.Plain ? serializer : Legacy!;
+            byte[] bytes = format.ToBytes(value, header);
+            ReadOnlyMemory<byte> json = bytes.AsMemory(header.Length);
+            VerifyRoundTrip(value, json, reader: format);
+            if (form == OlderForm.LegacyReadableAsPlain)
+                VerifyRoundTrip(value, json, reader: serializer);
+
+            return bytes;
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            ThrowIfNewestFormFailsToo(value);
+            throw new SerializationException(
+                $"An earlier release would lose a part of the value: {exception.Message} It is accepted as it is once "
+                + $"all members are upgraded and {nameof(RaftNodeOptions.AllowDowngrade)} is off.", exception);
+        }
+    }
+
+    private void ThrowIfNewestFormFailsToo(T value) => Encode(value);
+
+    private T DecodeImage(ReadOnlySpan<byte> bytes) => (T)Image!.Read(bytes[1..])!;
+
+    private T DecodeWith(IRaftSerializer reader, ReadOnlyMemory<byte> bytes)
+    {
+        T value = reader.FromBytes<T>(bytes);
+        if (_checksUnknownMembers && IsCompiledForImages)
             WarnOfUnknownMembers(bytes);
 
         return value;
@@ -152,18 +175,20 @@ internal sealed class ValueCodec<T>(
     {
         try
         {
-            Strict.FromBytes<T>(bytes);
+            StrictLegacy.FromBytes<T>(bytes);
+        }
+        catch (JsonException exception)
+        {
+            bool wasLogged = Image!.Warn(
+                $"A value of release 0.4.0 or earlier is read only in part. {exception.Message} If a member was "
+                + "renamed, give the new one the old name in [JsonPropertyName].");
+
+            // Nothing is logged until the node has a logger, so a later value must then be checked again.
+            _checksUnknownMembers = !wasLogged;
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
-            // Only a JsonException is reported. Any other failure of the strict reader just ends these checks.
-            _skipsUnknownMemberCheck = exception is not JsonException || TryWarnOfPartialRead(exception);
+            _checksUnknownMembers = false; // the check itself has failed
         }
     }
-
-    // Returns false if there is no logger yet, so that a later value is checked again.
-    private bool TryWarnOfPartialRead(Exception exception) =>
-        Image!.Warn(
-            $"A value of release 0.4.0 or earlier is read only in part. {exception.Message} If a member was "
-            + "renamed, give the new one the old name in [JsonPropertyName].");
 }
