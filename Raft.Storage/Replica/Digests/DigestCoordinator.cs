@@ -19,6 +19,8 @@ internal sealed class DigestCoordinator(
     // times the longer of two durations: the election timeout, and the time that the leader's own digest took.
     private const int TimeoutFactor = 5;
 
+    private const long NotCompared = 0;
+
     // For each member that waits for a snapshot, the last entry that the snapshot must hold.
     private readonly Dictionary<int, long> _neededSnapshotIndexes = [];
 
@@ -33,7 +35,6 @@ internal sealed class DigestCoordinator(
     private long _pause;
 
     // The log index of the last comparison. Periodic comparisons are skipped while the log still ends at this index.
-    // The value 0 forces a comparison.
     private long _comparedIndex;
     private bool _isComparisonRequested;
 
@@ -95,7 +96,7 @@ internal sealed class DigestCoordinator(
 
         // After a difference was found, compare again even if the log has not grown, to find out whether the difference
         // has been repaired.
-        _comparedIndex = verdict.Comparison.Differing.Count == 0 ? verdict.Comparison.Index : 0;
+        _comparedIndex = verdict.Comparison.Differing.Count == 0 ? verdict.Comparison.Index : NotCompared;
     }
 
     /// <summary>
@@ -111,14 +112,29 @@ internal sealed class DigestCoordinator(
 
         _reloading.Add(member);
 
-        // The leader may send its state only if it has matched the majority's. Otherwise request a comparison, unless
-        // one is running or the pause after the last one has not ended.
+        // The leader may send its state only if it has matched the majority's.
         if (!digests.AgreesWithMajority)
-        {
-            _isComparisonRequested |= _round is null && Now - _endedAt >= _pause;
-            return;
-        }
+            RequestComparisonIfIdle();
+        else
+            TakeOrSendSnapshot(server, member);
+    }
 
+    public void OnLeaderChanged()
+    {
+        _round = null;
+        _isComparisonRequested = false;
+        _neededSnapshotIndexes.Clear();
+        _reloading.Clear();
+    }
+
+    private void RequestComparisonIfIdle()
+    {
+        if (_round is null && Now - _endedAt >= _pause)
+            _isComparisonRequested = true;
+    }
+
+    private void TakeOrSendSnapshot(RaftServer server, int member)
+    {
         // The snapshot must cover everything that the member has applied. The member stopped applying before its first
         // request, so the leader's last index at that moment is high enough.
         _neededSnapshotIndexes.TryAdd(member, server.Cursors.Last);
@@ -136,16 +152,8 @@ internal sealed class DigestCoordinator(
         if (isKnownToRaft && server.SendSnapshot(member))
         {
             _neededSnapshotIndexes.Remove(member);
-            _comparedIndex = 0; // the next comparison verifies the repair
+            _comparedIndex = NotCompared; // the next comparison verifies the repair
         }
-    }
-
-    public void OnLeaderChanged()
-    {
-        _round = null;
-        _isComparisonRequested = false;
-        _neededSnapshotIndexes.Clear();
-        _reloading.Clear();
     }
 
     private static bool IsReceivingSnapshot(RaftServer server, int member) =>

@@ -36,9 +36,6 @@ public sealed class StateDigests
     /// <summary>The longest time that a comparison may take.</summary>
     internal const long MaxRoundMilliseconds = 10 * 60 * 1000;
 
-    // How many election timeouts CompareAsync waits for a leader to begin the comparison.
-    private const int StartTimeoutFactor = 10;
-
     private readonly RaftReplica _replica;
     private readonly IDigestSource? _source; // null if the host computes no digests, and so is _coordinator
     private readonly IPeerLinks _links;
@@ -48,7 +45,8 @@ public sealed class StateDigests
 
     // Tracks whether this member is confirmed, and when it should request a comparison to become so.
     private readonly StateConfirmation _confirmation;
-    private readonly List<Call> _calls = []; // the pending CompareAsync calls
+    private readonly ComparisonHistory _history;
+    private readonly PendingComparisons _pending; // the unanswered CompareAsync calls
     private volatile OwnDigest? _own; // for the latest request that this member accepted; a repair clears it
     private volatile bool _isDiverged;
 
@@ -69,6 +67,8 @@ public sealed class StateDigests
         _coordinator = _source is null ? null : new DigestCoordinator(replica, this, _source, links);
         _divergenceFiles = new DivergenceFiles(replica);
         _confirmation = new StateConfirmation(replica, _logger);
+        _history = new ComparisonHistory(_logger);
+        _pending = new PendingComparisons(replica.Time);
         replica.Housekeeping += OnTick;
         replica.StateChanged += _ => OnLeaderChanged();
     }
@@ -89,7 +89,7 @@ public sealed class StateDigests
     /// The latest conclusive comparison: one with enough digests to show agreement or a difference. Null before the
     /// first.
     /// </summary>
-    public StateComparison? Latest { get; private set; }
+    public StateComparison? Latest => _history.Latest;
 
     /// <summary>
     /// Whether to raise an alert: states differ and no majority agrees, or this member's state has differed within the
@@ -98,12 +98,8 @@ public sealed class StateDigests
     public bool NeedsAttention => _isDiverged || OpenDifference?.Outcome == ComparisonOutcome.NoMajority
         || _replica.Time.GetUtcNow() - DivergedAt < TimeSpan.FromHours(1);
 
-    /// <summary>
-    /// The difference between members that is believed to persist; null if there is none. A differing minority repairs
-    /// itself, so any later verdict replaces this value. If no majority agrees, nothing is repaired. The value then
-    /// stays until a verdict is conclusive, or until all but one of the differing members have been removed.
-    /// </summary>
-    internal StateComparison? OpenDifference { get; private set; }
+    /// <summary>The difference between members that is believed to persist; null if there is none.</summary>
+    internal StateComparison? OpenDifference => _history.OpenDifference;
 
     /// <summary>Whether this member had the majority's digest when it was last compared.</summary>
     internal bool AgreesWithMajority { get; private set; }
@@ -116,17 +112,16 @@ public sealed class StateDigests
     /// </summary>
     public Task<StateComparison> CompareAsync()
     {
-        Call? call = null;
+        Completion<StateComparison>? result = null;
         _replica.Step(server =>
         {
             if (_source is not { IsSupportedByAll: true })
                 return;
 
-            call = new Call(StartDeadline(server));
-            _calls.Add(call);
+            result = _pending.Add(server);
             AskLeader(server);
         });
-        return call?.Result.Task ?? Task.FromResult(StateComparison.None);
+        return result?.Task ?? Task.FromResult(StateComparison.None);
     }
 
     /// <summary>At the start, under the lock: resumes a repair that a restart has interrupted.</summary>
@@ -146,7 +141,7 @@ public sealed class StateDigests
     /// <summary>
     /// Completes the pending <see cref="CompareAsync"/> calls as inconclusive. Needs the consensus lock.
     /// </summary>
-    internal void Stop() => CompleteCalls(static _ => true, StateComparison.None);
+    internal void Stop() => _pending.AbandonAll();
 
     /// <summary>
     /// Logs an error if this member is diverged. Called before an operator forces this node to recover from the loss of
@@ -214,19 +209,13 @@ public sealed class StateDigests
     {
         Affinity.Require(ThreadRole.Consensus);
         _confirmation.OnRequest();
-
-        // A comparison has begun, so the pending CompareAsync calls now wait for its verdict.
-        foreach (Call call in _calls)
-        {
-            call.Index = index;
-            call.Deadline = Now + MaxRoundMilliseconds;
-        }
+        _pending.OnComparisonBegun(index);
 
         // If this member is still computing an earlier digest, it declines the new request. It finishes the earlier
         // digest and compares it with the verdict of that earlier comparison.
-        if (_source is null || _isDiverged || _own is { HasBegun: true, IsComplete: false })
+        if (_source is null || _isDiverged || _own is { Stage: DigestStage.Computing })
         {
-            Reply(server, leader, index, null);
+            Reply(server, leader, index, digest: null);
             return;
         }
 
@@ -239,7 +228,7 @@ public sealed class StateDigests
     {
         Affinity.Require(ThreadRole.Consensus);
         StateComparison comparison = verdict.Comparison;
-        RecordComparison(comparison);
+        _history.Record(comparison);
 
         // The flag is only cleared here. CompareOwn alone sets it, once this member's own digest has matched.
         if (comparison.Differing.Count > 0 && !comparison.Agreeing.Contains(server.NodeId))
@@ -247,39 +236,12 @@ public sealed class StateDigests
 
         _confirmation.OnVerdict(server, verdict);
         _coordinator?.OnVerdict(verdict);
-        CompleteCalls(call => call.Index == comparison.Index, comparison);
+        _pending.OnComparisonEnded(comparison);
         if (_own is { } own && own.Index == comparison.Index)
         {
             own.Majority = verdict.Majority;
             CompareOwn(server, own);
         }
-    }
-
-    private void RecordComparison(StateComparison comparison)
-    {
-        if (IsNewDifference(comparison))
-            LogDifference(comparison);
-
-        bool isConclusive = comparison.Outcome != ComparisonOutcome.Inconclusive;
-        if (isConclusive)
-            Latest = comparison;
-
-        bool keepsOpenDifference = !isConclusive && OpenDifference?.Outcome == ComparisonOutcome.NoMajority;
-        if (!keepsOpenDifference)
-            OpenDifference = comparison.Differing.Count > 0 ? comparison : null;
-    }
-
-    private bool IsNewDifference(StateComparison comparison) => comparison.Differing.Count > 0
-        && (Latest?.Outcome != comparison.Outcome || !Latest.Differing.SequenceEqual(comparison.Differing));
-
-    private void LogDifference(StateComparison comparison)
-    {
-        string consequence = comparison.Agreeing.Count == 0
-            ? "no majority agrees, so nothing is overwritten"
-            : "they reload the state of the majority";
-        _logger.LogError(
-            "The states of nodes {Nodes} differ at entry {Index}: {Consequence}",
-            string.Join(", ", comparison.Differing), comparison.Index, consequence);
     }
 
     private void EnqueueCapture()
@@ -295,20 +257,20 @@ public sealed class StateDigests
         ApplyLoop loop = _replica.Loop;
 
         // Both OnRequest and OnDelivered queue this method, so a call may be outdated, repeated or too early.
-        if (own != _own || own.HasBegun || loop.AppliedIndex < own.Index)
+        if (own != _own || own.Stage != DigestStage.AwaitingEntry || loop.AppliedIndex < own.Index)
             return;
 
-        own.HasBegun = true;
+        own.Stage = DigestStage.Computing;
 
         // If this member has already applied later entries, the requested state is gone, so it declines.
         if (loop.AppliedIndex == own.Index && !loop.IsInstallingSnapshot)
             _source!.Compute(Complete);
         else
-            Complete(null);
+            Complete(digest: null);
 
         void Complete(ComputedDigest? digest) => _replica.Step(server =>
         {
-            own.IsComplete = true;
+            own.Stage = DigestStage.Replied;
             own.Digest = digest;
             Reply(server, own.Leader, own.Index, digest);
             CompareOwn(server, own);
@@ -385,22 +347,13 @@ public sealed class StateDigests
     private void OnTick(RaftServer server)
     {
         EndRepairIfDone(server);
-        if (OpenDifference is { } difference && IsEndedByRemoval(difference, server.Configuration))
-            OpenDifference = null;
-
+        _history.ForgetRemoved(server.Configuration);
         _coordinator?.OnTick(server);
-        if (_calls.Count > 0)
-            CompleteCalls(call => Now >= call.Deadline, StateComparison.None);
+        _pending.AbandonExpired();
 
-        if ((_isDiverged || _calls.Count > 0 || WantsConfirmation(server)) && Now >= _askAgainAt)
+        bool waitsForLeader = _isDiverged || _pending.HasCalls || WantsConfirmation(server);
+        if (waitsForLeader && Now >= _askAgainAt)
             AskLeader(server);
-    }
-
-    private static bool IsEndedByRemoval(StateComparison difference, ClusterConfiguration members)
-    {
-        // Without a majority, the listed members differ from each other, so the difference needs at least two of them.
-        int remaining = difference.Differing.Count(id => !members.HasRemoved(id));
-        return difference.Outcome == ComparisonOutcome.NoMajority ? remaining < 2 : remaining == 0;
     }
 
     private bool WantsConfirmation(RaftServer server) =>
@@ -419,7 +372,7 @@ public sealed class StateDigests
         if (server.NeedsSnapshot && !_isCopyingFiles)
             DigestCodec.WriteEmpty(leader, PeerFrame.ReloadWanted);
 
-        if (_calls.Exists(static call => call.Index == 0) || WantsConfirmation(server))
+        if (_pending.NeedsComparison || WantsConfirmation(server))
         {
             // A follower sends the request, and its own coordinator ignores it. On the leader, the queue is null, so
             // nothing is sent, and its coordinator acts.
@@ -456,35 +409,14 @@ public sealed class StateDigests
             return;
 
         EndRepairIfDone(server); // a forced recovery ends the repair; the process may exit before the next tick
-        // The pending CompareAsync calls start over: the new leader must begin a comparison for them.
-        long deadline = StartDeadline(server);
-        foreach (Call call in _calls)
-        {
-            call.Index = 0;
-            call.Deadline = Math.Min(call.Deadline, deadline);
-        }
+        _pending.OnLeaderChanged(server);
     }
 
-    private long StartDeadline(RaftServer server) =>
-        Now + (StartTimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds);
-
-    private void CompleteCalls(Predicate<Call> isAnswered, StateComparison result)
+    private enum DigestStage
     {
-        foreach (Call call in _calls.FindAll(isAnswered))
-        {
-            _calls.Remove(call);
-            call.Result.SetResult(result);
-        }
-    }
-
-    /// <summary>A call of <see cref="CompareAsync"/>. Its index is 0 until a comparison has begun for it.</summary>
-    private sealed class Call(long deadline)
-    {
-        public Completion<StateComparison> Result { get; } = new();
-
-        public long Deadline { get; set; } = deadline;
-
-        public long Index { get; set; }
+        AwaitingEntry,
+        Computing,
+        Replied,
     }
 
     /// <summary>This member's part in a comparison. Its digest and the verdict may arrive in either order.</summary>
@@ -494,9 +426,7 @@ public sealed class StateDigests
 
         public int Leader => leader;
 
-        public bool HasBegun { get; set; } // Capture has found the requested entry applied
-
-        public bool IsComplete { get; set; } // the computation has ended, with or without a digest
+        public DigestStage Stage { get; set; }
 
         public ComputedDigest? Digest { get; set; }
 
