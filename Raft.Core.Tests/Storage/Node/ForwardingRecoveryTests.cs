@@ -259,7 +259,7 @@ internal sealed class ForwardingRecoveryTests
         Assert.That(proposals.CoveredBy(snapshot, appliedSequence: 0), Is.EqualTo(["a", "b"]));
 
         proposals.TryResolve(new EntryId(3, 7), sequence: 0, out _);
-        Assert.That(proposals.TryPeek(term: 3, out _));
+        Assert.That(proposals.TryPrepareNext(term: 3, out _));
         long sent = proposals.MarkSent(term: 3);
 
         Assert.That(proposals.CoveredBy(snapshot, sent), Is.EqualTo(["a"]));

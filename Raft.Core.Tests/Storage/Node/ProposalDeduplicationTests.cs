@@ -38,17 +38,17 @@ internal sealed class ProposalDeduplicationTests
         for (int value = 1; value <= 2; value++)
         {
             named.Add(new byte[] { 0 }, value);
-            Assert.That(named.TryPeek(term: 5, out _) && named.MarkSent(term: 5) == value);
+            Assert.That(named.TryPrepareNext(term: 5, out _) && named.MarkSent(term: 5) == value);
         }
 
         named.TryResolve(new EntryId(6, 10), sequence: 0, out _);
-        Assert.That(named.TryPeek(term: 6, out OutstandingProposal<int> appended));
+        Assert.That(named.TryPrepareNext(term: 6, out OutstandingProposal<int> appended));
         named.Drop();
         named.AddAppended(new EntryId(6, 11), appended.Payload, appended.Waiter);
 
         named.TryResolve(new EntryId(7, 11), sequence: 0, out _);
         List<(int Value, long Number)> sent = [];
-        while (named.TryPeek(term: 7, out OutstandingProposal<int> next))
+        while (named.TryPrepareNext(term: 7, out OutstandingProposal<int> next))
             sent.Add((next.Waiter, named.MarkSent(term: 7)));
 
         Assert.That(sent, Is.EqualTo(new[] { (1, 3L), (2, 4L) }));
@@ -218,7 +218,7 @@ internal sealed class ProposalDeduplicationTests
             Member member = _members[number];
             if (number == _leader)
             {
-                while (member.Named.TryPeek(_term, out OutstandingProposal<int> own))
+                while (member.Named.TryPrepareNext(_term, out OutstandingProposal<int> own))
                 {
                     member.Pending.Add(Append(number, 0, own.Waiter), own.Waiter);
                     member.Named.Drop();
@@ -231,7 +231,7 @@ internal sealed class ProposalDeduplicationTests
                 member.Named.Rewind();
 
             List<(long, int)> sent = [];
-            while (sent.Count < 5 && member.Named.TryPeek(_term, out OutstandingProposal<int> next))
+            while (sent.Count < 5 && member.Named.TryPrepareNext(_term, out OutstandingProposal<int> next))
                 sent.Add((member.Named.MarkSent(_term), next.Waiter));
 
             if (sent.Count > 0)

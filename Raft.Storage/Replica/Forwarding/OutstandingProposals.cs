@@ -8,7 +8,12 @@ namespace Raft.Storage.Driver;
 /// <param name="Payload">The payload, including the header that carries the sequence number.</param>
 /// <param name="Waiter">The host's handle for the request that awaits the outcome.</param>
 internal readonly record struct OutstandingProposal<T>(
-    long Sequence, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter);
+    long Sequence, EntryId Entry, ReadOnlyMemory<byte> Payload, T Waiter)
+{
+    public bool HasSequence => Sequence > 0;
+
+    public bool WasAppended => Entry != EntryId.None;
+}
 
 /// <summary>
 /// The proposals that this member forwards to the leader, from their submission until their outcome is known. The queue
@@ -76,7 +81,7 @@ internal sealed class OutstandingProposals<T>
     {
         PayloadBlock.Retain(payload);
         Bytes += payload.Length;
-        _toSend.Enqueue(new OutstandingProposal<T>(0, EntryId.None, payload, waiter));
+        _toSend.Enqueue(new OutstandingProposal<T>(Sequence: 0, EntryId.None, payload, waiter));
     }
 
     /// <summary>
@@ -89,7 +94,7 @@ internal sealed class OutstandingProposals<T>
     public void AddAppended(EntryId entry, ReadOnlyMemory<byte> payload, T waiter)
     {
         Bytes += payload.Length;
-        _inFlight.Enqueue(new OutstandingProposal<T>(0, entry, payload, waiter));
+        _inFlight.Enqueue(new OutstandingProposal<T>(Sequence: 0, entry, payload, waiter));
         _sentInTerm = entry.Term;
     }
 
@@ -97,7 +102,7 @@ internal sealed class OutstandingProposals<T>
     /// The next proposal for the leader of a term. False if there is none, or while the outcome of the proposals sent
     /// to an earlier leader is unknown. Once those can no longer commit, this call first marks them as unsent.
     /// </summary>
-    public bool TryPeek(long term, out OutstandingProposal<T> next)
+    public bool TryPrepareNext(long term, out OutstandingProposal<T> next)
     {
         // Once the leader has changed and an entry of a later term has been applied, it is safe to resend.
         if (AnySentToOtherLeader(term) && _appliedTerm > _sentInTerm)
@@ -107,20 +112,20 @@ internal sealed class OutstandingProposals<T>
         return !AnySentToOtherLeader(term) && _toSend.TryPeek(out next);
     }
 
-    /// <summary>Marks the proposal that <see cref="TryPeek"/> returned as sent to the leader of a term.</summary>
+    /// <summary>Marks the proposal from <see cref="TryPrepareNext"/> as sent to the leader of a term.</summary>
     /// <returns>The sequence number that its header must carry.</returns>
     public long MarkSent(long term)
     {
         Invariant.Check(!AnySentToOtherLeader(term), "proposals are in flight to one leader at a time");
         OutstandingProposal<T> next = _toSend.Dequeue();
-        long sequence = next.Sequence > 0 ? next.Sequence : ++_lastSequence;
+        long sequence = next.HasSequence ? next.Sequence : ++_lastSequence;
         _inFlight.Enqueue(next with { Sequence = sequence });
         _sentInTerm = term;
         return sequence;
     }
 
-    /// <summary>Removes the proposal that <see cref="TryPeek"/> returned.</summary>
-    public void Drop() => Forget(_toSend.Dequeue());
+    /// <summary>Removes the proposal that <see cref="TryPrepareNext"/> returned.</summary>
+    public void Drop() => OnRemoved(_toSend.Dequeue());
 
     /// <summary>
     /// Marks all proposals as unsent, as after a lost connection. They keep their sequence numbers, by which the same
@@ -243,7 +248,7 @@ internal sealed class OutstandingProposals<T>
             OutstandingProposal<T> next = _toSend.Dequeue();
             if (MayBeCovered(next, last, appliedSequence) && !tryRepeat(next.Waiter))
             {
-                Forget(next);
+                OnRemoved(next);
                 taken.Add(next.Waiter);
             }
             else
@@ -281,7 +286,7 @@ internal sealed class OutstandingProposals<T>
                     continue;
                 }
 
-                Forget(next);
+                OnRemoved(next);
                 abandoned.Add((next.Waiter, mayCommit));
             }
         }
@@ -294,14 +299,14 @@ internal sealed class OutstandingProposals<T>
 
     /// <summary>Whether a leader may have received a proposal, so that it can still be committed.</summary>
     private bool MayCommit(in OutstandingProposal<T> proposal) =>
-        _sentInTerm != 0 && (proposal.Sequence > 0 || proposal.Entry != EntryId.None);
+        _sentInTerm != 0 && (proposal.HasSequence || proposal.WasAppended);
 
     private static bool MayBeCovered(in OutstandingProposal<T> proposal, EntryId last, long appliedSequence)
     {
-        if (proposal.Sequence > 0)
+        if (proposal.HasSequence)
             return proposal.Sequence <= appliedSequence;
 
-        return proposal.Entry != EntryId.None && proposal.Entry.Index <= last.Index;
+        return proposal.WasAppended && proposal.Entry.Index <= last.Index;
     }
 
     private void PrepareForNewLeader()
@@ -319,11 +324,11 @@ internal sealed class OutstandingProposals<T>
     private T TakeOldest()
     {
         OutstandingProposal<T> oldest = _inFlight.Count > 0 ? _inFlight.Dequeue() : _toSend.Dequeue();
-        Forget(oldest);
+        OnRemoved(oldest);
         return oldest.Waiter;
     }
 
-    private void Forget(in OutstandingProposal<T> proposal)
+    private void OnRemoved(in OutstandingProposal<T> proposal)
     {
         PayloadBlock.Release(proposal.Payload);
         Bytes -= proposal.Payload.Length;

@@ -35,14 +35,10 @@ internal sealed class ProposalForwarder<TWaiter>(
     // Milliseconds before resending a proposal that the leader has deferred (asked to be retried later).
     private const int DeferralDelay = 10;
 
-    // Milliseconds of silence before resending. The limit doubles with each resend.
-    private const int InitialSilenceLimit = 1000;
-
-    private const int MaxResendWindow = 1 << 30;
-
     private readonly OutstandingProposals<TWaiter> _proposals = new();
     private readonly List<ForwardedEntry> _frame = [];
     private readonly StallTimer _stall = new(time);
+    private readonly ResendPolicy _resends = new(initialWindowBytes: FrameBytes);
 
     // The connection that carried the last frame. If it or the term changes, sending starts over.
     private IFrameQueue? _queue;
@@ -59,19 +55,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     private bool _checksWithdrawals;
     private volatile bool _reachesLeader = true;
     private long _leaderSeenAt = time.Milliseconds();
-    private long _outcomes; // for an invariant: the waiters that were reported to the host, or handed to the driver
+    private long _reportedOutcomes; // to the host or to the driver; counted only for an invariant
     private long _deferredUntil;
-
-    // Silence is time in which nothing is sent or resolved. Too much of it causes a resend.
-    private long _silentSince;
-    private long _silenceLimit = InitialSilenceLimit;
-    private bool _hasResolvedSinceTick;
-
-    // Resending uses slow start: first one frame, then twice as many bytes each time everything sent has been resolved.
-    // The reason is that the leader may be merely slow. It then has the proposals already, and must not be sent the
-    // whole backlog at every retry.
-    private long _resendWindow;
-    private long _resendBudget; // the bytes that are left of _resendWindow
 
     /// <summary>The id of this run of the node, which is the first part of its proposal ids.</summary>
     public long Session { get; private set; }
@@ -141,7 +126,8 @@ internal sealed class ProposalForwarder<TWaiter>(
     public void Forward(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
         Affinity.Require(ThreadRole.Consensus);
-        Invariant.Check(_outcomes == _proposals.Completed, "a proposal leaves the queue with exactly one outcome");
+        Invariant.Check(
+            _reportedOutcomes == _proposals.Completed, "a proposal leaves the queue with exactly one outcome");
         if (_proposals.Count == 0)
         {
             _checksWithdrawals = false;
@@ -172,8 +158,8 @@ internal sealed class ProposalForwarder<TWaiter>(
         if (!_proposals.TryResolve(entry, sequence, out waiter))
             return false;
 
-        _hasResolvedSinceTick = true;
-        _outcomes++;
+        _resends.OnResolved();
+        _reportedOutcomes++;
         return true;
     }
 
@@ -213,15 +199,14 @@ internal sealed class ProposalForwarder<TWaiter>(
         else if (!ExpectsLeader && !WaitsThroughOutages)
             Abandon(_proposals.Count, keepsAwaited: true);
 
-        NoteProgress(now);
+        _resends.OnTick(now, HasProposals);
 
         // A refusal travels on another connection and may be lost. Resending is safe, because the leader deduplicates.
         double resendTimeout = ResendTimeout();
-        if (_proposals.AnySent && now - _silentSince > resendTimeout)
+        if (_proposals.AnySent && _resends.SilenceAt(now) > resendTimeout)
         {
             ResendFromOldest();
-            _silentSince = now;
-            _silenceLimit *= 2;
+            _resends.OnTimedOut(now);
         }
     }
 
@@ -269,20 +254,9 @@ internal sealed class ProposalForwarder<TWaiter>(
 
         while (_proposals.TryTakeCoveredBySnapshot(last, appliedSequence, out OutstandingProposal<TWaiter> covered))
         {
-            _outcomes++;
+            _reportedOutcomes++;
             host.OnCoveredBySnapshot(covered.Waiter, new ProposalId(Session, covered.Sequence), covered.Entry);
         }
-    }
-
-    private void NoteProgress(long now)
-    {
-        if (_hasResolvedSinceTick)
-            _silentSince = now;
-
-        if (_hasResolvedSinceTick || !HasProposals)
-            _silenceLimit = InitialSilenceLimit;
-
-        _hasResolvedSinceTick = false;
     }
 
     /// <summary>
@@ -291,7 +265,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// </summary>
     private double ResendTimeout() => _isLargeInFlight
         ? StallTimer.Limit(host.RequestTimeout, _proposals.OldestLength) / 2
-        : StallTimer.Limit(TimeSpan.FromMilliseconds(_silenceLimit), _proposals.OldestLength);
+        : StallTimer.Limit(_resends.SilenceLimit, _proposals.OldestLength);
 
     /// <summary>Forgets the connection, so that the next Send takes it for a new one and starts over.</summary>
     private void ResendFromOldest() => _queue = null;
@@ -318,7 +292,7 @@ internal sealed class ProposalForwarder<TWaiter>(
     /// <summary>On a leader: appends the queued proposals to its own log, until one has to wait.</summary>
     private void AppendAsLeader(RaftServer server, RaftLog log, PendingProposals<TWaiter> pending)
     {
-        while (_proposals.TryPeek(server.Term, out OutstandingProposal<TWaiter> next))
+        while (_proposals.TryPrepareNext(server.Term, out OutstandingProposal<TWaiter> next))
         {
             ProposalRefusal reason = Admit(server, log, next);
             if (reason == ProposalRefusal.None)
@@ -357,13 +331,13 @@ internal sealed class ProposalForwarder<TWaiter>(
         if (result != ProposeResult.Accepted)
             return result == ProposeResult.TooLarge ? ProposalRefusal.TooLarge : ProposalRefusal.Deferred;
 
-        _outcomes++;
+        _reportedOutcomes++;
         pending.Add(id, proposal.Waiter);
         return ProposalRefusal.None;
     }
 
     /// <summary>
-    /// Rewinds the queue if frames may have been lost, and renews the resend budget. Returns false during the pause
+    /// Rewinds the queue if frames may have been lost, and renews the resend window. Returns false during the pause
     /// after a deferral.
     /// </summary>
     private bool TryPrepareSending(IFrameQueue queue, long term)
@@ -375,17 +349,16 @@ internal sealed class ProposalForwarder<TWaiter>(
             if (time.Milliseconds() < _deferredUntil)
                 return false;
 
-            // Frames in flight may be lost with the old connection. In a new term, TryPeek rewinds once that is safe.
+            // Frames may be lost with the old connection. In a new term, TryPrepareNext rewinds once that is safe.
             if (term == _term)
                 _proposals.Rewind();
 
             _isLargeInFlight = false;
-            _resendBudget = _resendWindow = FrameBytes;
+            _resends.ResetWindow();
         }
-        else if (_resendBudget <= 0 && !_proposals.AnySent)
+        else if (_resends.IsWindowUsedUp && !_proposals.AnySent)
         {
-            // The whole window has been resent, and none of it is still in flight.
-            _resendBudget = _resendWindow = Math.Min(2 * _resendWindow, MaxResendWindow);
+            _resends.DoubleWindow();
         }
 
         // If no proposal is in flight, the large one has been resolved or abandoned.
@@ -401,9 +374,7 @@ internal sealed class ProposalForwarder<TWaiter>(
         in OutstandingProposal<TWaiter> proposal, long maxEntryBytes, out IProposalCondition? condition)
     {
         condition = null;
-
-        // A proposal gets its sequence number when it is first sent.
-        bool wasSent = proposal.Sequence > 0;
+        bool wasSent = proposal.HasSequence;
         if (!wasSent && _checksWithdrawals && host.IsWithdrawn(proposal.Waiter))
             return ProposalRefusal.Withdrawn;
 
@@ -421,10 +392,10 @@ internal sealed class ProposalForwarder<TWaiter>(
             return;
 
         int length = 0;
-        while (!_isLargeInFlight && _proposals.TryPeek(term, out OutstandingProposal<TWaiter> next))
+        while (!_isLargeInFlight && _proposals.TryPrepareNext(term, out OutstandingProposal<TWaiter> next))
         {
-            bool wasSent = next.Sequence > 0;
-            if (wasSent && _resendBudget <= 0)
+            bool wasSent = next.HasSequence;
+            if (wasSent && _resends.IsWindowUsedUp)
                 break;
 
             ProposalRefusal reason = CheckBeforeSending(next, maxEntryBytes, out IProposalCondition? condition);
@@ -447,7 +418,7 @@ internal sealed class ProposalForwarder<TWaiter>(
             }
 
             if (wasSent)
-                _resendBudget -= entry.Payload.Length;
+                _resends.OnResent(entry.Payload.Length);
 
             header.SetSequence(next.Payload, _proposals.MarkSent(term));
             if (isLarge)
@@ -507,7 +478,9 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private void OnFrameSent(IFrameQueue queue, long term)
     {
-        _leaderSeenAt = _silentSince = time.Milliseconds();
+        long now = time.Milliseconds();
+        _resends.OnFrameSent(now);
+        _leaderSeenAt = now;
         _queue = queue;
         _term = term;
     }
@@ -524,13 +497,13 @@ internal sealed class ProposalForwarder<TWaiter>(
 
     private void Refuse(in TWaiter waiter, ProposalRefusal reason)
     {
-        _outcomes++;
+        _reportedOutcomes++;
         host.OnRefused(waiter, reason);
     }
 
     private void Lose(in TWaiter waiter)
     {
-        _outcomes++;
+        _reportedOutcomes++;
         host.OnLost(waiter, ProposalFate.Unknown);
     }
 }
