@@ -280,7 +280,7 @@ internal sealed class StoredFileTests
     private static void WriteNote(ReplicaFiles files)
     {
         OpenLog(files);
-        files.OnStarting();
+        files.RecordDurableState();
         files.Close();
     }
 

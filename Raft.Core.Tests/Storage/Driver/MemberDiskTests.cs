@@ -80,7 +80,7 @@ internal sealed class MemberDiskTests : IDisposable
         for (int i = 0; i < 2; i++)
         {
             _member.Time.Advance(TimeSpan.FromSeconds(3));
-            Replica.Step(server => Replica.Disk.Check(server, Acknowledgers, canSave: true));
+            Replica.Step(server => Replica.Disk.Check(server, Acknowledgers, canSnapshot: true));
         }
 
         Assert.That(Step(static server => server.Status().IsTransferring), Is.EqualTo(handsOver));

@@ -201,7 +201,7 @@ internal sealed class LossCheckTests
         using (ReplicaFiles files = new("/data", "renamed", "snapshot", disk))
         {
             files.OpenLog(_ => renamed, NullLogger.Instance);
-            files.OnStarting();
+            files.RecordDurableState();
         }
 
         Dictionary<string, byte[]> before = disk.Contents();
@@ -297,7 +297,7 @@ internal sealed class LossCheckTests
             files.SaveIdentity(StorageNode.Options.ClusterId, 1, isFounding: false);
 
         files.OpenLog(_ => StorageNode.Options with { Fsync = syncs }, NullLogger.Instance);
-        files.OnStarting();
+        files.RecordDurableState();
         return files;
     }
 

@@ -47,7 +47,7 @@ internal sealed class SnapshotManagerTests
         machine.Write(bytes);
         machine.Disk.ReportedFreeBytes = freeMiB << 20;
         machine.Node.Files!.Log!.LookForRoom();
-        machine.Node.Step(server => machine.Node.Disk.Check(server, machine.Node.Acknowledgers, canSave: true));
+        machine.Node.Step(server => machine.Node.Disk.Check(server, machine.Node.Acknowledgers, canSnapshot: true));
         Assert.That(machine.TakesIfDue(permit), Is.EqualTo(takes));
     }
 

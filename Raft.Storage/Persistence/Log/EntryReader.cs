@@ -66,7 +66,8 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
             schedule(() => started.Run(onRead));
         }
 
-        if (!_background.IsDoneElseRequestCallback() || _background.Position != position)
+        bool isStillRunning = _background.TryRequestCallback();
+        if (isStillRunning || _background.Position != position)
             return false;
 
         _window = _background.Entry is { } entry && entry.Id == entries.IdAt(index) ? [entry] : [];
@@ -99,22 +100,10 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         // The window ends before a damaged record, so that the entries before it stay readable.
         for (long index = first; entries.Holds(index) && !entries.IsCached(index); index++)
         {
-            LogPosition position = entries.PositionAt(index);
-            long at = (long)position.Offset - start.Offset;
-            if (position.Segment != start.Segment || at + LogRecord.HeadSize > bytes.Length)
+            if (ParseEntry(bytes, segment, start, index) is not { } entry)
                 break;
 
-            if (!TryParseHeader(bytes.Span[(int)at..], position, index, out LogRecord record))
-                break;
-
-            if (at + record.Size > bytes.Length)
-                break;
-
-            ReadOnlyMemory<byte> whole = bytes.Slice((int)at, (int)record.Size);
-            if (LogRecord.ChecksumIn(whole.Span) != LogRecord.ChecksumOf(whole.Span, segment.Salt))
-                break;
-
-            _loading.Add(new LogEntry(record.Id, (EntryType)record.Kind, record.Time, whole[LogRecord.HeadSize..]));
+            _loading.Add(entry);
         }
 
         if (_loading.Count == 0)
@@ -122,6 +111,27 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
 
         _window = [.. _loading];
         _loading.Clear();
+    }
+
+    /// <summary>Returns null if the entry is damaged, or not wholly in the bytes, which begin at start.</summary>
+    private LogEntry? ParseEntry(ReadOnlyMemory<byte> bytes, SegmentFile segment, LogPosition start, long index)
+    {
+        LogPosition position = entries.PositionAt(index);
+        long at = (long)position.Offset - start.Offset;
+        if (position.Segment != start.Segment || at + LogRecord.HeadSize > bytes.Length)
+            return null;
+
+        if (!TryParseHeader(bytes.Span[(int)at..], position, index, out LogRecord record))
+            return null;
+
+        if (at + record.Size > bytes.Length)
+            return null;
+
+        ReadOnlyMemory<byte> whole = bytes.Slice((int)at, (int)record.Size);
+        if (LogRecord.ChecksumIn(whole.Span) != LogRecord.ChecksumOf(whole.Span, segment.Salt))
+            return null;
+
+        return new LogEntry(record.Id, (EntryType)record.Kind, record.Time, whole[LogRecord.HeadSize..]);
     }
 
     /// <summary>Reads <c>WindowSize</c> bytes, or the whole first record if that is larger.</summary>
@@ -179,9 +189,9 @@ internal sealed class EntryReader(SegmentSet segments, EntryTable entries)
         /// <summary>Null if the record could not be read.</summary>
         public LogEntry? Entry { get; private set; }
 
-        /// <summary>Whether the read has ended. If not, this call makes Run invoke its callback at the end.</summary>
-        public bool IsDoneElseRequestCallback() =>
-            Interlocked.CompareExchange(ref _state, RunningWithCallback, Running) == Done;
+        /// <summary>Makes Run invoke its callback at the end. Returns false if the read has already ended.</summary>
+        public bool TryRequestCallback() =>
+            Interlocked.CompareExchange(ref _state, RunningWithCallback, Running) != Done;
 
         public void Run(Action? onRead)
         {

@@ -105,7 +105,7 @@ internal sealed class LogRecovery
     /// <summary>Reads any node's log without modifying it.</summary>
     public static LogRecovery Inspect(IDisk disk, string directory, string logName)
     {
-        LogRecovery recovery = new(disk, directory, logName, null);
+        LogRecovery recovery = new(disk, directory, logName, options: null);
         try
         {
             recovery.OpenSegments(DiskOpen.Read);
@@ -175,9 +175,9 @@ internal sealed class LogRecovery
                 break;
         }
 
-        // Every entry before the first segment must have been compacted, according to the replayed records.
-        // Without any Start record, only a new log is valid, and that begins at segment 1.
-        if (_entries.Base != _recordedBase || (!_hasStart && _segments[0].Sequence > 1))
+        bool areEarlierEntriesCompacted = _entries.Base == _recordedBase;
+        bool hasValidBeginning = _hasStart || _segments[0].Sequence <= 1; // only a new log has no Start record
+        if (!areEarlierEntriesCompacted || !hasValidBeginning)
         {
             throw new LogDamagedException(
                 _segments[0].File.Path, 0, $"it begins after entry {_entries.Base}, but files before it are missing.");
@@ -221,19 +221,23 @@ internal sealed class LogRecovery
             if (i > current && reader.TryRead(from, out LogRecord start) && start.Durable == stop)
                 return Remainder.NextSegment; // it was started when the log was synced exactly up to "stop"
 
-            // If a later record proves that the unreadable position was durable, the log is corrupt. A scan that
-            // exceeds its work limit counts as corruption too; "later" is then the default value.
-            if (reader.TryFind(from, record => record.Durable > stop, out LogRecord later))
-            {
-                throw new LogDamagedException(_segments[current].File.Path, stop.Offset, later == default
-                    ? "what follows cannot be read."
-                    : $"there is no valid record, although entry {later.Id} was written later.");
-            }
-
+            ThrowIfProvenDurable(_segments[current], stop, reader, from);
             hasTornTail |= reader.HasContent(from);
         }
 
         return hasTornTail ? Remainder.TornTail : Remainder.Nothing;
+    }
+
+    /// <summary>Searches the reader's segment for a record that proves the unreadable position durable.</summary>
+    private static void ThrowIfProvenDurable(SegmentFile unreadable, LogPosition stop, RecordReader reader, long from)
+    {
+        if (reader.TryFind(from, record => record.Durable > stop, out LogRecord later))
+        {
+            bool exceededSearchLimit = later == default; // which counts as corruption too
+            throw new LogDamagedException(unreadable.File.Path, stop.Offset, exceededSearchLimit
+                ? "what follows cannot be read."
+                : $"there is no valid record, although entry {later.Id} was written later.");
+        }
     }
 
     private void WarnOfTornTail(SegmentFile segment, LogPosition stop) => _warnings.Add(
@@ -311,11 +315,11 @@ internal sealed class LogRecovery
             return last.Index >= _recordedBase.Index;
         }
 
-        bool holds = last.Index <= _entries.Last.Index && _entries.IdAt(last.Index) == last;
-        if (holds)
+        bool isInLog = last.Index <= _entries.Last.Index && _entries.IdAt(last.Index) == last;
+        if (isInLog)
             _entries.TruncateAfter(last);
 
-        return holds;
+        return isInLog;
     }
 
     private bool TryCompact(EntryId through)
@@ -327,11 +331,11 @@ internal sealed class LogRecovery
         if (through.Index < _entries.Base.Index)
             return true; // these entries were in deleted segments
 
-        bool holds = _entries.IdAt(through.Index) == through;
-        if (holds)
+        bool isInLog = _entries.IdAt(through.Index) == through;
+        if (isInLog)
             _entries.CompactThrough(through);
 
-        return holds;
+        return isInLog;
     }
 
     private bool TryReset(EntryId snapshot)

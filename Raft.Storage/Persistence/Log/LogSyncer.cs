@@ -1,4 +1,3 @@
-using System.Runtime.ExceptionServices;
 using Raft.Core;
 
 namespace Raft.Storage.Log;
@@ -51,20 +50,16 @@ internal sealed class LogSyncer : IDisposable
     // Apart from a segment's Start record, a record is either a change (an entry, a truncation, a compaction or a
     // reset) or a mark, which has no data and tells recovery how far the log was synced.
     private LogPosition _endOfChanges;
-    private bool _isMarked; // whether a mark follows the last change
+    private bool _needsMark; // no mark follows the last change yet
 
     private WriteBatch _batch = new();
     private SegmentFile? _segment;
     private long _presenceCheckedAt;
-    private long _segmentStartedAt;
-    private long _requestedFillBytes; // of the next segment
     private long _writtenBytes;
     private int _unsyncedBytes;
-    private int _isPreparing; // 1 while a background job prepares the next segment
     private int _isRequested;
     private volatile bool _stop;
     private volatile bool _failed;
-    private volatile ExceptionDispatchInfo? _maintenanceFault;
 
     public LogSyncer(DataDirectory directory, RaftLogOptions options, LogWriter writer, SegmentSet segments,
         FreeSpaceTracker freeSpace, LogRecovery recovery, ILogObserver? observer)
@@ -78,10 +73,10 @@ internal sealed class LogSyncer : IDisposable
         _options = options;
         _writer = writer;
         _segments = segments;
+        Maintenance = new SegmentMaintenance(options, segments);
         _written = next;
         _synced = next;
         _durable = next.Packed;
-        _isMarked = true;
         DoesSync = options.Fsync;
         _hasWork = () => _stop || _isRequested != 0;
         if (options is { HasThread: true, SharesThreads: true })
@@ -101,6 +96,8 @@ internal sealed class LogSyncer : IDisposable
 
     public Action<Exception>? Failed { get; set; }
 
+    public SegmentMaintenance Maintenance { get; }
+
     public SyncStatistics Statistics { get; } = new();
 
     /// <inheritdoc cref="RaftLogOptions.HasThread"/>
@@ -114,6 +111,8 @@ internal sealed class LogSyncer : IDisposable
 
     /// <summary>Records before this position count as durable.</summary>
     public LogPosition Durable => LogPosition.Unpack(Volatile.Read(ref _durable));
+
+    private bool ShouldMarkWhenIdle => _needsMark && !_failed;
 
     /// <summary>Wakes the thread if there are records to write.</summary>
     public void Signal()
@@ -143,18 +142,9 @@ internal sealed class LogSyncer : IDisposable
         if (changesLog)
             Synced?.Invoke();
 
-        PrepareNextSegment();
-        DeleteSpares();
+        Maintenance.PrepareNextSegment(_segment!.Sequence, usedBytes: _written.Offset);
+        Maintenance.DeleteSpares();
         return true;
-    }
-
-    /// <summary>
-    /// Deletes the spare files (old segments kept for reuse) if disk space is low. Callable from any thread.
-    /// </summary>
-    public void DeleteSpares()
-    {
-        if (_segments.ShouldDeleteSpares)
-            InBackground(_segments.DeleteSpares);
     }
 
     /// <summary>
@@ -163,21 +153,15 @@ internal sealed class LogSyncer : IDisposable
     /// </summary>
     public void MarkIdle()
     {
-        if (!_isMarked && !_failed)
+        if (ShouldMarkWhenIdle)
         {
             _writer.Mark();
             SyncOnce();
         }
     }
 
-    /// <summary>Runs work that waits for the disk later, on another thread, in no particular order.</summary>
-    public void Schedule(Action work)
-    {
-        if (_options.HasThread)
-            SharedThreads.Files.Post(work);
-        else
-            _options.Schedule(work);
-    }
+    /// <inheritdoc cref="SegmentMaintenance.Schedule"/>
+    public void Schedule(Action work) => Maintenance.Schedule(work);
 
     /// <summary>Writes the remaining records and a mark, and stops the thread.</summary>
     public void Dispose()
@@ -207,10 +191,9 @@ internal sealed class LogSyncer : IDisposable
             while (TakeRequest())
                 SyncOnce();
 
-            bool needsNoMark = _isMarked || _failed;
-
-            // Wait returns false at its timeout: the log has then been idle for the duration IdleMark.
-            if (!_wakeup!.Wait(_hasWork, needsNoMark ? Timeout.Infinite : (int)_options.IdleMark.TotalMilliseconds))
+            int idleTimeout = ShouldMarkWhenIdle ? (int)_options.IdleMark.TotalMilliseconds : Timeout.Infinite;
+            bool hasTimedOut = !_wakeup!.Wait(_hasWork, idleTimeout);
+            if (hasTimedOut)
                 MarkIdle();
         }
 
@@ -247,22 +230,22 @@ internal sealed class LogSyncer : IDisposable
 
         // With fsync off, force one more mark. Its batch is synced because of the stop, and all earlier ones with it.
         if (_synced < _written)
-            _isMarked = false;
+            _needsMark = true;
 
         MarkIdle();
     }
 
     private bool TryMakeDurable()
     {
-        Statistics.Begin();
+        Statistics.RestartStallTimer();
         try
         {
-            _maintenanceFault?.Throw();
+            Maintenance.ThrowIfFaulted();
             CheckDirectory();
             Write();
             SyncIfNeeded();
             ReportDurable();
-            _isMarked = !_batch.ChangesLog; // a batch without changes consists of marks
+            _needsMark = _batch.ChangesLog; // a batch without changes consists of marks
             RemoveFreed(_batch.FreeBelow);
             return true;
         }
@@ -278,7 +261,7 @@ internal sealed class LogSyncer : IDisposable
         finally
         {
             _batch.Clear();
-            Statistics.End();
+            Statistics.StopStallTimer();
         }
     }
 
@@ -364,7 +347,7 @@ internal sealed class LogSyncer : IDisposable
             _segment!.File.Sync();
 
         _unsyncedBytes = 0;
-        Statistics.Begin(); // restarts the time by which a stall is detected
+        Statistics.RestartStallTimer();
     }
 
     private void SwitchSegment(LogPosition position)
@@ -377,8 +360,7 @@ internal sealed class LogSyncer : IDisposable
 
         Invariant.Check(_synced == _written, "only one segment has unsynced bytes");
         _segment = _segments.GetOrCreate(position.Segment);
-        _segmentStartedAt = Platform.Timestamp;
-        _requestedFillBytes = 0;
+        Maintenance.OnSegmentStarted();
         _written = position;
     }
 
@@ -433,85 +415,6 @@ internal sealed class LogSyncer : IDisposable
     {
         Invariant.Check(below <= Durable.Segment, "a segment is removed only after a later one has durable records");
         if (below != 0)
-            RemoveInBackground(below);
+            Maintenance.RemoveBelow(below);
     }
-
-    // This and PrepareInBackground are separate methods, so that an ordinary sync does not allocate their closures.
-    private void RemoveInBackground(uint below) => InBackground(() => _segments.RemoveBelow(below));
-
-    /// <summary>
-    /// Creates the next segment in advance, so that no write has to wait for it. It is filled with zeros gradually,
-    /// while the current segment goes from a quarter to three quarters full. Filling it at once would slow all syncs in
-    /// the meantime.
-    /// </summary>
-    private void PrepareNextSegment()
-    {
-        if (_written.Offset < _options.BytesOf(_segment!.Sequence) / 4)
-            return;
-
-        uint next = _segment.Sequence + 1;
-        // Preallocating with zeros shortens syncs but doubles the bytes written, so skip it at high write rates.
-        bool preallocate =
-            _written.Offset <= _options.MaxFillRate * Platform.ElapsedSince(_segmentStartedAt).TotalSeconds;
-
-        long fillTarget = FillTargetAfter(_segment.Sequence);
-
-        // The job either fills a further part, or finishes the file because no more zeros are to follow.
-        bool completes = !preallocate || fillTarget >= _options.BytesOf(next);
-        bool hasMoreToDo = completes || fillTarget > _requestedFillBytes;
-        if (!hasMoreToDo || _segments.Find(next) is not null)
-            return;
-
-        bool wasPreparing = Interlocked.Exchange(ref _isPreparing, 1) != 0;
-        if (!wasPreparing)
-        {
-            _requestedFillBytes = fillTarget;
-            PrepareInBackground(next, preallocate, completes ? null : fillTarget);
-        }
-    }
-
-    /// <summary>How many bytes of the next segment should be filled by now, in whole chunks.</summary>
-    private long FillTargetAfter(uint current)
-    {
-        // The share rises from 0 at a quarter of the current segment to 1 at three quarters.
-        double share = (2.0 * _written.Offset / _options.BytesOf(current)) - 0.5;
-        long chunks = (long)(share * _options.BytesOf(current + 1) / SegmentFile.FillChunk) + 1;
-        return chunks * SegmentFile.FillChunk;
-    }
-
-    /// <summary>Fills the next segment up to <c>partialLength</c>, or completes it if that is null.</summary>
-    private void PrepareInBackground(uint next, bool preallocate, long? partialLength) => InBackground(() =>
-    {
-        try
-        {
-            if (partialLength is { } length)
-                _segments.Fill(next, length);
-            else
-                _segments.Prepare(next, preallocate);
-        }
-        finally
-        {
-            Volatile.Write(ref _isPreparing, 0);
-        }
-    });
-
-    /// <summary>
-    /// Runs file maintenance on another thread. I/O errors are ignored: a segment is created again when it is needed,
-    /// and one that could not be deleted is deleted when the log is next opened.
-    /// </summary>
-    private void InBackground(Action work) => Schedule(() =>
-    {
-        try
-        {
-            work();
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-        }
-        catch (Exception e) when (_options.HasThread)
-        {
-            // The state of the files is unknown, so the next batch fails the log instead of being written.
-            _maintenanceFault = ExceptionDispatchInfo.Capture(e);
-        }
-    });
 }

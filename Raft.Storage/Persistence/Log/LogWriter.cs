@@ -57,6 +57,9 @@ internal sealed class LogWriter
         }
     }
 
+    /// <summary>Whether the current segment is still without its first record (see PutStart).</summary>
+    private bool LacksStartRecord => _next.Offset == SegmentFile.HeaderSize;
+
     /// <summary>The bytes written to a full segment; 0 for the current segment or a discarded one.</summary>
     public long BytesOfFullSegment(uint segment)
     {
@@ -95,7 +98,7 @@ internal sealed class LogWriter
         lock (_gate)
         {
             Invariant.Check(last.Index >= _base.Index && last.Index < _last.Index, "truncation stays within the log");
-            Put(RecordKind.Truncate, last, 0, default);
+            PutWithoutPayload(RecordKind.Truncate, last);
             _last = last;
             OnLogChanged();
         }
@@ -111,7 +114,7 @@ internal sealed class LogWriter
         {
             Invariant.Check(through.Index > _base.Index && through.Index <= _last.Index,
                 "compaction stays within the log");
-            Put(RecordKind.Compact, through, 0, default);
+            PutWithoutPayload(RecordKind.Compact, through);
             _base = through;
             FreeSegmentsBefore(firstLive);
             OnLogChanged();
@@ -125,10 +128,10 @@ internal sealed class LogWriter
     {
         lock (_gate)
         {
-            Put(RecordKind.Reset, snapshot, 0, default);
+            PutWithoutPayload(RecordKind.Reset, snapshot);
             _base = snapshot;
             _last = snapshot;
-            FreeSegmentsBefore(null);
+            FreeSegmentsBefore(firstLive: null);
             OnLogChanged();
         }
     }
@@ -139,7 +142,7 @@ internal sealed class LogWriter
     public void Mark()
     {
         lock (_gate)
-            Put(RecordKind.Mark, _last, 0, default);
+            PutWithoutPayload(RecordKind.Mark, _last);
     }
 
     /// <summary>Makes sure that further records go into a segment after <paramref name="segment"/>.</summary>
@@ -148,7 +151,7 @@ internal sealed class LogWriter
         lock (_gate)
         {
             // Even an empty segment needs its Start record before another one follows it.
-            if (_next.Offset == SegmentFile.HeaderSize)
+            if (LacksStartRecord)
                 PutStart();
 
             while (_next.Segment <= segment)
@@ -163,7 +166,7 @@ internal sealed class LogWriter
     {
         lock (_gate)
         {
-            Put(RecordKind.Mark, _last, 0, default); // the syncer would not take an empty batch
+            PutWithoutPayload(RecordKind.Mark, _last); // the syncer would not take an empty batch
             FreeSegmentsBefore(firstLive);
             UpdateLiveBytes();
         }
@@ -194,10 +197,12 @@ internal sealed class LogWriter
         }
     }
 
+    private void PutWithoutPayload(RecordKind kind, EntryId id) => Put(kind, id, time: 0, payload: default);
+
     /// <summary>Appends a record, in a new segment if necessary. A mark never begins a new segment.</summary>
     private LogPosition Put(RecordKind kind, EntryId id, long time, ReadOnlyMemory<byte> payload)
     {
-        if (_next.Offset == SegmentFile.HeaderSize)
+        if (LacksStartRecord)
             PutStart();
         else if (kind != RecordKind.Mark && NeedsNewSegment(payload.Length))
             BeginSegment();
@@ -226,7 +231,7 @@ internal sealed class LogWriter
     {
         byte[] payload = new byte[LogRecord.StartPayloadSize];
         LogRecord.WriteBase(payload, _base);
-        Encode(RecordKind.Start, _last, 0, payload);
+        Encode(RecordKind.Start, _last, time: 0, payload);
     }
 
     private LogPosition Encode(RecordKind kind, EntryId id, long time, ReadOnlyMemory<byte> payload)

@@ -25,6 +25,7 @@ public sealed class MetadataFile : IDisposable
     internal const int NoteOffset = 2 * PageSize;
 
     private const int PageSize = 4096;
+    private const int FirstCopyOffset = 0;
     private const int SecondCopyOffset = PageSize;
 
     // The offsets of a copy's little-endian fields, which follow the magic number.
@@ -57,7 +58,7 @@ public sealed class MetadataFile : IDisposable
     private ulong _generation;
 
     private bool _isClosed;
-    private StorageException? _failure; // a failed write; unlike Damage, it is never repaired
+    private StorageException? _writeFailure; // unlike Damage, it is never repaired
 
     private MetadataFile(DataDirectory directory, IDiskFile file)
     {
@@ -87,7 +88,10 @@ public sealed class MetadataFile : IDisposable
         try
         {
             if (!directory.Disk.Exists(path))
-                directory.Replace(FileName, EncodeBoth(new Metadata(0, 0, 0, "", NewStoreId()), 0));
+            {
+                Metadata blank = new(Term: 0, VotedFor: 0, NodeId: 0, ClusterId: "", NewStoreId());
+                directory.Replace(FileName, EncodeBoth(blank, generation: 0));
+            }
 
             IDiskFile opened = directory.Disk.Open(path, DiskOpen.ReadWrite);
             try
@@ -152,7 +156,7 @@ public sealed class MetadataFile : IDisposable
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                throw new StorageException($"The metadata file '{_file.Path}' could not be written: {e.Message}", e);
+                throw WriteFailure(_file.Path, e);
             }
         }
     }
@@ -178,7 +182,7 @@ public sealed class MetadataFile : IDisposable
 
         // Check again under the lock: the first check may have overlapped a save.
         lock (_writing)
-            Damage = _isClosed || _failure is not null ? null : FindDamage();
+            Damage = _isClosed || _writeFailure is not null ? null : FindDamage();
     }
 
     /// <summary>
@@ -189,7 +193,7 @@ public sealed class MetadataFile : IDisposable
     {
         lock (_writing)
         {
-            if (_isClosed || _failure is not null || Damage is null)
+            if (_isClosed || _writeFailure is not null || Damage is null)
                 return;
 
             string path = _file.Path;
@@ -209,11 +213,14 @@ public sealed class MetadataFile : IDisposable
             catch (Exception e) when (isOldClosed && e is (IOException or UnauthorizedAccessException))
             {
                 // It is unknown which file a restart would find, so no later vote could be made durable.
-                _failure = new StorageException($"The metadata file '{path}' could not be written: {e.Message}", e);
-                throw _failure;
+                _writeFailure = WriteFailure(path, e);
+                throw _writeFailure;
             }
         }
     }
+
+    private static StorageException WriteFailure(string path, Exception cause) =>
+        new($"The metadata file '{path}' could not be written: {cause.Message}", cause);
 
     private FileDamage? FindDamage() => FileDamage.Find(_directory.Disk, _file.Path, file =>
     {
@@ -228,14 +235,15 @@ public sealed class MetadataFile : IDisposable
 
     private void Overwrite(Metadata metadata, bool startsWithSecondCopy = false)
     {
-        if (_failure is not null)
-            throw _failure;
+        if (_writeFailure is not null)
+            throw _writeFailure;
 
         try
         {
             _directory.EnsurePresent();
             Encode(_buffer, metadata, ++_generation);
-            ReadOnlySpan<int> offsets = startsWithSecondCopy ? [SecondCopyOffset, 0] : [0, SecondCopyOffset];
+            ReadOnlySpan<int> offsets =
+                startsWithSecondCopy ? [SecondCopyOffset, FirstCopyOffset] : [FirstCopyOffset, SecondCopyOffset];
             foreach (int offset in offsets)
             {
                 _file.Write(_buffer, offset);
@@ -244,8 +252,8 @@ public sealed class MetadataFile : IDisposable
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or StorageException)
         {
-            _failure = new StorageException($"The metadata file '{_file.Path}' could not be written: {e.Message}", e);
-            throw _failure;
+            _writeFailure = WriteFailure(_file.Path, e);
+            throw _writeFailure;
         }
 
         Current = metadata;
@@ -301,15 +309,13 @@ public sealed class MetadataFile : IDisposable
 
     private static (Metadata Newest, bool IsWhole) Load(IDiskFile file, out ulong generation)
     {
-        bool hasFirst = TryLoad(file, 0, out ulong firstGeneration, out Metadata? first);
-        bool hasSecond = TryLoad(file, SecondCopyOffset, out ulong secondGeneration, out Metadata? second);
-        generation = Math.Max(firstGeneration, secondGeneration);
-
-        // A copy that cannot be read is null, and has generation 0.
-        bool usesFirst = hasFirst && firstGeneration >= secondGeneration;
-        Metadata newest = (usesFirst ? first : second)
+        Copy? first = ReadCopy(file, FirstCopyOffset);
+        Copy? second = ReadCopy(file, SecondCopyOffset);
+        bool usesSecond = first is null || second?.Generation > first.Value.Generation;
+        Copy newest = (usesSecond ? second : first)
             ?? throw new LogDamagedException(file.Path, 0, "neither copy of term and vote can be read.");
-        return (newest, hasFirst && hasSecond && firstGeneration == secondGeneration);
+        generation = newest.Generation;
+        return (newest.Metadata, IsWhole: first?.Generation == second?.Generation);
     }
 
     private void RestoreRedundancy()
@@ -318,22 +324,21 @@ public sealed class MetadataFile : IDisposable
             return;
 
         // An unreadable copy is written first, so that a crash cannot tear the only intact one.
-        bool hasSecond = TryLoad(_file, SecondCopyOffset, out _, out _);
+        bool isSecondUnreadable = ReadCopy(_file, SecondCopyOffset) is null;
         lock (_writing)
-            Overwrite(Current, startsWithSecondCopy: !hasSecond);
+            Overwrite(Current, startsWithSecondCopy: isSecondUnreadable);
     }
 
-    private static bool TryLoad(IDiskFile file, int offset, out ulong generation, out Metadata? metadata)
+    /// <summary>Returns null if the copy is torn or corrupt.</summary>
+    private static Copy? ReadCopy(IDiskFile file, int offset)
     {
         Span<byte> buffer = stackalloc byte[CopySize];
         ReadOnlySpan<byte> copy = buffer[..file.Read(buffer, offset)];
-        generation = 0;
-        metadata = null;
         if (copy.Length < CopySize
             || BinaryPrimitives.ReadUInt64LittleEndian(copy) != Magic
             || BinaryPrimitives.ReadUInt32LittleEndian(copy[CrcAt..]) != Crc32C.Of(copy[..CrcAt]))
         {
-            return false;
+            return null;
         }
 
         ushort version = BinaryPrimitives.ReadUInt16LittleEndian(copy[VersionAt..]);
@@ -344,8 +349,8 @@ public sealed class MetadataFile : IDisposable
                 + "Start the newer version that wrote it.");
         }
 
-        generation = BinaryPrimitives.ReadUInt64LittleEndian(copy[GenerationAt..]);
-        metadata = new Metadata(
+        ulong generation = BinaryPrimitives.ReadUInt64LittleEndian(copy[GenerationAt..]);
+        Metadata metadata = new(
             BinaryPrimitives.ReadInt64LittleEndian(copy[TermAt..]),
             BinaryPrimitives.ReadInt32LittleEndian(copy[VoteAt..]),
             BinaryPrimitives.ReadInt32LittleEndian(copy[NodeIdAt..]),
@@ -355,6 +360,8 @@ public sealed class MetadataFile : IDisposable
         {
             RequiredProtocol = copy[ProtocolAt],
         };
-        return true;
+        return new Copy(metadata, generation);
     }
+
+    private readonly record struct Copy(Metadata Metadata, ulong Generation);
 }

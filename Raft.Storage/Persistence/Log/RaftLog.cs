@@ -366,7 +366,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     public void LookForRoom()
     {
         _freeSpace.Refresh();
-        _syncer.DeleteSpares();
+        _syncer.Maintenance.DeleteSpares();
     }
 
     /// <summary>The length of the durable part of a segment, with its header. Callable from any thread.</summary>
@@ -381,7 +381,7 @@ public sealed class RaftLog : IRaftLog, IDisposable
     }
 
     /// <summary>How many consecutive entries, ending at an index, fit in the given bytes on disk.</summary>
-    internal long CountWithin(long bytes, long last)
+    internal long CountEntriesThatFit(long bytes, long last)
     {
         if (!_entries.Holds(last))
             return 0;

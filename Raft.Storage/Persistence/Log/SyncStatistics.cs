@@ -95,9 +95,9 @@ public sealed class SyncStatistics
         return wasSlowRecently ? Recent : null;
     }
 
-    internal void Begin() => Volatile.Write(ref _runningSince, Platform.Timestamp);
+    internal void RestartStallTimer() => Volatile.Write(ref _runningSince, Platform.Timestamp);
 
-    internal void End() => Volatile.Write(ref _runningSince, 0);
+    internal void StopStallTimer() => Volatile.Write(ref _runningSince, 0);
 
     internal void Count(TimeSpan elapsed)
     {

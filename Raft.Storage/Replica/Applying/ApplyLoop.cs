@@ -305,8 +305,13 @@ public abstract class ApplyLoop : IDisposable
     /// <param name="isEntry">Whether the item is an entry, and not a read or an action.</param>
     protected void MeasureEntries(bool isEntry)
     {
-        if (isEntry != _isMeasuring)
-            ToggleMeasuring();
+        if (isEntry == _isMeasuring)
+            return;
+
+        if (isEntry)
+            StartMeasuring();
+        else
+            StopMeasuring();
     }
 
     /// <summary>Called before each batch.</summary>
@@ -351,15 +356,16 @@ public abstract class ApplyLoop : IDisposable
     /// <summary>Runs one batch. Returns false if work remains, which the dedicated thread must then run.</summary>
     private protected abstract bool RunBatch(bool isInline);
 
-    private void ToggleMeasuring()
+    private void StartMeasuring()
     {
-        TimeProvider time = Replica.Time;
-        long now = time.GetTimestamp();
-        if (_isMeasuring)
-            Volatile.Write(ref _entryTicks, _entryTicks + time.GetElapsedTime(_measuringSince, now).Ticks);
+        _measuringSince = Replica.Time.GetTimestamp();
+        _isMeasuring = true;
+    }
 
-        _isMeasuring = !_isMeasuring;
-        _measuringSince = now;
+    private void StopMeasuring()
+    {
+        Volatile.Write(ref _entryTicks, _entryTicks + Replica.Time.GetElapsedTime(_measuringSince).Ticks);
+        _isMeasuring = false;
     }
 
     /// <summary>Runs one batch and handles its failure. Returns false if work remains.</summary>

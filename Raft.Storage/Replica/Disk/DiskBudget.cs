@@ -14,12 +14,12 @@ namespace Raft.Storage.LowLevel;
 /// <remarks>
 /// As the free space shrinks, writes are refused in stages, so that the more important ones still find space:
 /// <code>
-/// free space below    consequence
-/// WantedFreeBytes     none yet, but an operator should act
-/// RequiredFreeBytes   the disk is "full": entries that add data are refused
-/// Reserve / 2         a snapshot being written is abandoned
-/// Reserve / 4         all entries are refused
-/// Reserve / 8         the log's own writes fail
+/// free space below      consequence
+/// WantedFreeBytes       none yet, but an operator should act
+/// RequiredFreeBytes     the disk is "full": entries that add data are refused
+/// MinFreeForSnapshot    a snapshot being written is abandoned
+/// MinFreeForEntries     all entries are refused
+/// MinFreeForLogWrites   the log's own writes fail
 /// </code>
 /// The next snapshot is assumed to be no larger than the latest one plus the log. Methods and properties need the
 /// consensus lock unless they are documented as thread-safe.
@@ -30,38 +30,30 @@ public sealed class DiskBudget
 {
     private const long Megabyte = 1 << 20;
 
-    // Milliseconds that a leader with a full disk waits for a snapshot before it transfers leadership.
-    private const long TransferDelay = 2000;
+    // A larger size means "unlimited" or "unknown". Adding to it or doubling it could overflow.
+    private const long MaxFiniteBytes = long.MaxValue / 2;
 
     private readonly Func<long> _maxLogBytes;
     private readonly Func<long> _maxSnapshotBytes;
-    private readonly TimeProvider _time;
-    private readonly ILogger _logger;
-    private readonly HashSet<int> _fullMembers = [];
+    private readonly FullDiskPolicy _fullDisks;
     private ReplicaFiles? _files;
     private long _diskSize;
 
-    // The required free space minus the log's size, as of the last estimate. Adding the current log size accounts for
-    // the growth since then.
+    // The last estimate is stored relative to the log's size, so that it grows with the log until the next one.
     private long _requiredMinusLogSize;
 
     private long _logSizeAtLastCheck;
     private volatile bool _isLimitedByDisk;
     private volatile bool _isFilling;
-    private bool _lacksMajorityWithSpace;
 
     // Whether the last attempt to take a snapshot succeeded. If not, twice the space is kept for the next one.
     private bool _hasLastSnapshotSucceeded = true;
-
-    // When writes began to be refused, in monotonic milliseconds; 0 while they are accepted.
-    private long _refusingSince;
 
     internal DiskBudget(Func<long> maxLogBytes, Func<long> maxSnapshotBytes, TimeProvider time, ILogger logger)
     {
         _maxLogBytes = maxLogBytes;
         _maxSnapshotBytes = maxSnapshotBytes;
-        _time = time;
-        _logger = logger;
+        _fullDisks = new FullDiskPolicy(time, logger);
     }
 
     /// <summary>The log size at which a snapshot is due. Thread-safe.</summary>
@@ -72,24 +64,7 @@ public sealed class DiskBudget
     /// second third is for the next snapshot's growth, and the last for the entries written while it is taken.
     /// Thread-safe.
     /// </summary>
-    internal long SpaceForLog
-    {
-        get
-        {
-            // A huge value means that the space is unlimited or unknown; adding to it could overflow.
-            long available = Log.FreeBytes;
-            if (available <= long.MaxValue / 2)
-            {
-                // The latest snapshot is on disk already. The log and an unfinished snapshot count as free here,
-                // because their space is part of what is being divided.
-                long inTemporaryUse = _files!.Snapshots.UnfinishedBytes + Log.FileSize;
-                long forSecondSnapshot = _files.Snapshots.Size;
-                available += inTemporaryUse - forSecondSnapshot - Reserve;
-            }
-
-            return Math.Max(available / 3, Reserve / 2);
-        }
-    }
+    internal long SpaceForLog => Math.Max(SpaceBesideSnapshotsAndReserve() / 3, MinLogLimit);
 
     /// <summary>Whether the disk space, and not the configuration, limits the log. Thread-safe.</summary>
     internal bool IsLimitedByDisk => _isLimitedByDisk;
@@ -105,8 +80,7 @@ public sealed class DiskBudget
 
     /// <summary>
     /// The free space below which an operator should act; 0 before the log is open. It allows for a second snapshot and
-    /// for the log. The log's share is the lesser of twice its configured limit, and a snapshot's size plus a margin.
-    /// Thread-safe.
+    /// for the log's growth. Thread-safe.
     /// </summary>
     public long WantedFreeBytes
     {
@@ -115,49 +89,58 @@ public sealed class DiskBudget
             if (_files is not { Log: { } log, Snapshots: var snapshots })
                 return 0;
 
-            long margin = Math.Min(_diskSize / 16, 4 * Reserve);
-            long twoLogs = 2 * Math.Min(_maxLogBytes(), long.MaxValue / 2); // capped against overflow
-            long forLog = Math.Min(snapshots.Size + margin, twoLogs);
-
-            // The log, its spare segment files and an unfinished snapshot already have a part of the space that they
-            // need.
-            long forSnapshotAndLog = snapshots.Size + forLog;
+            long forLog = WantedSpaceForLog(snapshots);
+            long forSecondSnapshot = snapshots.Size;
             long alreadyOccupied = log.FileSize + log.SpareBytes + snapshots.UnfinishedBytes;
-            long wanted = forSnapshotAndLog - alreadyOccupied;
-            return Math.Max(2 * Reserve, Math.Max(wanted, RequiredFreeBytes));
+            long stillWanted = forSecondSnapshot + forLog - alreadyOccupied;
+            return Math.Max(2 * Reserve, Math.Max(stillWanted, RequiredFreeBytes));
         }
     }
 
     /// <summary>The safety margin of free space: a sixteenth of the disk, between 1 and 64 MB.</summary>
     private long Reserve => Math.Clamp(_diskSize / 16, Megabyte, 64 * Megabyte);
 
+    private long MinFreeForSnapshot => Reserve / 2;
+
+    private long MinFreeForEntries => Reserve / 4;
+
+    private long MinFreeForLogWrites => Reserve / 8;
+
+    private long MinLogLimit => Reserve / 2;
+
     /// <summary>The reserve, plus the part of the next snapshot that is not written yet.</summary>
-    private long RequiredFreeBytes =>
-        Volatile.Read(ref _requiredMinusLogSize) + Log.FileSize - _files!.Snapshots.UnfinishedBytes;
+    private long RequiredFreeBytes => ReserveAndNextSnapshot - _files!.Snapshots.UnfinishedBytes;
+
+    /// <summary>The result of EstimateRequiredSpace, plus what the log has grown by since.</summary>
+    private long ReserveAndNextSnapshot => Volatile.Read(ref _requiredMinusLogSize) + Log.FileSize;
 
     private RaftLog Log => _files!.Log!;
 
-    /// <summary>Called before the log is opened.</summary>
-    /// <returns>
-    /// The log's settings for this disk. A small disk gets small segments, because the log frees space only by deleting
-    /// entire segments.
-    /// </returns>
-    internal RaftLogOptions Begin(ReplicaFiles files, RaftLogOptions log)
+    /// <summary>Measures the disk that holds the files. Called before the log is opened.</summary>
+    internal void Attach(ReplicaFiles files)
     {
         _files = files;
         _diskSize = files.DiskSize;
-        files.Snapshots.Reserve = Reserve / 2;
-        return log with
-        {
-            SegmentBytes = (int)Math.Clamp(_diskSize / 32, Megabyte, log.SegmentBytes),
-            Reserve = Reserve / 8,
-        };
+        files.Snapshots.Reserve = MinFreeForSnapshot;
     }
 
-    /// <summary>Whether the leader may append an entry of this size that can make the state grow.</summary>
+    /// <summary>
+    /// Adapts the log's settings to the attached disk. A small disk gets small segments, because the log frees space
+    /// only by deleting entire segments.
+    /// </summary>
+    internal RaftLogOptions FitToDisk(RaftLogOptions log) => log with
+    {
+        SegmentBytes = (int)Math.Clamp(_diskSize / 32, Megabyte, log.SegmentBytes),
+        Reserve = MinFreeForLogWrites,
+    };
+
+    /// <summary>
+    /// Whether the leader may append an entry of this size that can make the state grow. If the entry seems not to fit,
+    /// the next snapshot's size is first estimated again.
+    /// </summary>
     public bool HasSpaceForData(long bytes)
     {
-        if (_lacksMajorityWithSpace)
+        if (!_fullDisks.HasMajorityWithSpace)
             return false;
 
         if (Log.FreeBytes - bytes >= RequiredFreeBytes)
@@ -168,7 +151,7 @@ public sealed class DiskBudget
     }
 
     /// <summary>Whether the leader may append an entry of this size that adds no data, such as a deletion.</summary>
-    public bool HasSpaceForChanges(long bytes) => Log.FreeBytes - bytes >= Reserve / 4;
+    public bool HasSpaceForChanges(long bytes) => Log.FreeBytes - bytes >= MinFreeForEntries;
 
     /// <summary>
     /// Whether the leader may append an entry whose effect is unknown. Small ones count as adding no data.
@@ -180,40 +163,23 @@ public sealed class DiskBudget
     }
 
     /// <summary>On the leader: whether a follower has reported a full disk.</summary>
-    internal bool IsFullAt(int member) => _fullMembers.Contains(member);
+    internal bool IsFullAt(int member) => _fullDisks.IsFullAt(member);
 
     /// <summary>Records whether a follower's disk is full.</summary>
-    internal void Record(int member, bool isFull)
-    {
-        if (isFull)
-            _fullMembers.Add(member);
-        else if (_fullMembers.Count > 0)
-            _fullMembers.Remove(member);
-    }
+    internal void Record(int member, bool isFull) => _fullDisks.Record(member, isFull);
 
     /// <summary>
     /// Called periodically: measures the space, logs changes, and lets a leader with a full disk transfer leadership.
     /// </summary>
     /// <param name="server">This member's server.</param>
     /// <param name="acknowledgers">Knows which members could take over.</param>
-    /// <param name="canSave">Whether the last attempt to take a snapshot succeeded.</param>
-    internal void Check(RaftServer server, Acknowledgers acknowledgers, bool canSave)
+    /// <param name="canSnapshot">Whether the last attempt to take a snapshot succeeded.</param>
+    internal void Check(RaftServer server, Acknowledgers acknowledgers, bool canSnapshot)
     {
-        _hasLastSnapshotSucceeded = canSave;
+        _hasLastSnapshotSucceeded = canSnapshot;
         EstimateRequiredSpace();
         MeasureLogGrowth();
-        if (server.Role != RaftRole.Leader)
-            _fullMembers.Clear();
-
-        bool isFull = IsFull;
-        _lacksMajorityWithSpace = _fullMembers.Count > 0
-            && !server.Configuration.HasMajority(_fullMembers, static (voter, full) => !full.Contains(voter.Id));
-        if (!isFull && !_lacksMajorityWithSpace)
-            OnSpaceAvailable();
-        else if (_refusingSince == 0)
-            OnSpaceExhausted(isFull);
-        else if (isFull && _time.Milliseconds() - _refusingSince > TransferDelay)
-            TransferLeadership(server, acknowledgers);
+        _fullDisks.Check(server, acknowledgers, _files!, IsFull);
     }
 
     /// <summary>
@@ -230,39 +196,48 @@ public sealed class DiskBudget
     /// </param>
     internal void SnapshotTaken(RaftServer server, SnapshotId id, bool keepsTail = true, long retained = 0)
     {
-        RaftOptions options = server.Options;
-        long limit = LogLimit;
-
-        // CountWithin returns how many entries, back from the snapshot's last, fit in the given bytes.
-        long tail = keepsTail ? Math.Min(options.KeptEntries, Log.CountWithin(limit / 4, id.Last.Index)) : 0;
-        retained = Math.Min(retained, Log.CountWithin(limit / 2, id.Last.Index));
-        server.Options = options with
-        {
-            KeptEntries = int.CreateSaturating(Math.Max(tail, retained)),
-            KeptBytes = retained > 0 ? long.MaxValue : options.KeptBytes,
-        };
+        RaftOptions configured = server.Options;
+        server.Options = LimitKeptEntries(configured, id.Last.Index, keepsTail, retained);
         server.SnapshotTaken(id);
-        server.Options = options;
+        server.Options = configured;
+
         Log.LookForRoom(); // measures the free space again, and deletes spare segment files if it is low
         _hasLastSnapshotSucceeded = true;
         EstimateRequiredSpace();
     }
 
-    private void OnSpaceExhausted(bool isOwnDiskFull)
+    /// <summary>Returns the options with which a compaction keeps no more entries than the disk can spare.</summary>
+    private RaftOptions LimitKeptEntries(RaftOptions options, long snapshotIndex, bool keepsTail, long retained)
     {
-        _refusingSince = _time.Milliseconds();
-        string whose = isOwnDiskFull ? "The disk is" : $"The disks of the nodes {string.Join(", ", _fullMembers)} are";
-        _logger.LogWarning(
-            "{Whose} nearly full, {Free} bytes are free beside '{Snapshot}': a leader refuses what may "
-            + "add data. Make room, or delete data", whose, Log.FreeBytes, _files!.Snapshots.Path);
+        long limit = LogLimit;
+        long forFollowers = keepsTail ? CapToBytes(options.KeptEntries, limit / 4) : 0;
+        long forOutsideReader = CapToBytes(retained, limit / 2);
+        return options with
+        {
+            KeptEntries = int.CreateSaturating(Math.Max(forFollowers, forOutsideReader)),
+            KeptBytes = forOutsideReader > 0 ? long.MaxValue : options.KeptBytes,
+        };
+
+        long CapToBytes(long entries, long bytes) => Math.Min(entries, Log.CountEntriesThatFit(bytes, snapshotIndex));
     }
 
-    private void OnSpaceAvailable()
+    private long SpaceBesideSnapshotsAndReserve()
     {
-        if (_refusingSince != 0)
-            _logger.LogInformation("The disk has room again");
+        long free = Log.FreeBytes;
+        if (free > MaxFiniteBytes)
+            return free;
 
-        _refusingSince = 0;
+        long besideLatestSnapshot = free + _files!.Snapshots.UnfinishedBytes + Log.FileSize;
+        long forSecondSnapshot = _files.Snapshots.Size;
+        return besideLatestSnapshot - forSecondSnapshot - Reserve;
+    }
+
+    /// <summary>A little more than a snapshot's size, but at most twice the log's configured limit.</summary>
+    private long WantedSpaceForLog(SnapshotStore snapshots)
+    {
+        long margin = Math.Min(_diskSize / 16, 4 * Reserve);
+        long configuredLimit = Math.Min(_maxLogBytes(), MaxFiniteBytes);
+        return Math.Min(snapshots.Size + margin, 2 * configuredLimit);
     }
 
     private void MeasureLogGrowth()
@@ -276,26 +251,9 @@ public sealed class DiskBudget
 
     private void EstimateRequiredSpace()
     {
-        long log = Log.FileSize;
-        long next = Math.Min(_files!.Snapshots.Size + log, _maxSnapshotBytes());
-        long forSnapshot = _hasLastSnapshotSucceeded ? next : 2 * next;
-        Volatile.Write(ref _requiredMinusLogSize, Reserve + forSnapshot - log);
-    }
-
-    /// <summary>Transfers leadership to a member with disk space, if such members form a majority.</summary>
-    private void TransferLeadership(RaftServer server, Acknowledgers acknowledgers)
-    {
-        if (server.Role != RaftRole.Leader || !acknowledgers.CanElect(server))
-            return;
-
-        if (!server.Configuration.HasMajority(voter => voter.Id != server.NodeId && !IsFullAt(voter.Id)))
-            return;
-
-        int successor = acknowledgers.Successors(server).FirstOrDefault(voter => !IsFullAt(voter));
-        if (successor != 0)
-        {
-            _logger.LogWarning("Node {NodeId} has room on its disk and is to lead", successor);
-            server.TransferLeadership(successor);
-        }
+        long logSize = Log.FileSize;
+        long nextSnapshotSize = Math.Min(_files!.Snapshots.Size + logSize, _maxSnapshotBytes());
+        long required = Reserve + (_hasLastSnapshotSucceeded ? nextSnapshotSize : 2 * nextSnapshotSize);
+        Volatile.Write(ref _requiredMinusLogSize, required - logSize);
     }
 }

@@ -27,42 +27,39 @@ internal sealed class DiskStallPolicy
     // The election timeouts by which a leader's disk may be behind. Its clients can wait as long for one write.
     private const int BacklogTimeouts = 3;
 
+    private readonly OtherVotersTimer _otherVoters = new();
+
     // The backlog that is being timed: its end, and when the timing began. The end is a count of bytes written and not
     // an index, because a snapshot also advances the synced index.
     private (long End, long Since)? _timedBacklog;
-
-    // The state of MeasureOthers: the entry that the other voters must sync, when the running measurement began (null
-    // if there is none), and the result of the last completed one.
-    private (long Term, long Index) _target;
-    private long? _measuredSince;
-    private TimeSpan _othersTime;
 
     public void OnTick(RaftServer server, RaftLog log, LogBacklog backlog)
     {
         if (server.Role == RaftRole.Leader)
         {
-            JudgeLeader(server, log, backlog);
+            CheckLeader(server, log, backlog);
             return;
         }
 
-        _measuredSince = null;
+        _otherVoters.Cancel();
         _timedBacklog = null;
-        ReportLongSync(server, log, isUrgent: server.Cursors.Last > server.Cursors.Synced);
+        ReportIfSyncStalled(server, log, isUrgent: server.Cursors.Last > server.Cursors.Synced);
     }
 
-    private void JudgeLeader(RaftServer server, RaftLog log, LogBacklog backlog)
+    private void CheckLeader(RaftServer server, RaftLog log, LogBacklog backlog)
     {
         TimeSpan syncTime = log.Statistics.Running;
-        TimeSpan backlogTime = MeasureBacklog(server, log, backlog);
+        TimeSpan backlogTime = UpdateBacklogTimer(server, log, backlog);
 
         // The others are timed only while this disk looks slow, but a running measurement is always completed.
         bool isSuspect = syncTime > server.Options.HeartbeatInterval || backlog.IsOverLimit;
-        if (!isSuspect && _measuredSince is null)
+        if (!isSuspect && !_otherVoters.IsRunning)
             return;
 
         LogCursors own = server.Cursors;
         long othersIndex = SyncedByOthers(server);
-        TimeSpan othersTime = MeasureOthers(server, othersIndex);
+        _otherVoters.StartIfLogHasGrown(server);
+        TimeSpan othersTime = _otherVoters.Update(othersIndex);
         TimeSpan clearlySlower = 2 * othersTime;
         bool isBacklogLasting = backlogTime > BacklogTimeouts * server.Options.ElectionTimeout;
 
@@ -81,11 +78,11 @@ internal sealed class DiskStallPolicy
             // a witness is sent only what the leader has synced. Clients then wait for this sync.
             bool commitsBypassDisk = own.Committed > own.Synced;
             bool takesMemory = log.UnwrittenBytes > LogBacklog.LimitOf(server.Options);
-            ReportLongSync(server, log, isUrgent: !commitsBypassDisk || takesMemory);
+            ReportIfSyncStalled(server, log, isUrgent: !commitsBypassDisk || takesMemory);
         }
     }
 
-    private static void ReportLongSync(RaftServer server, RaftLog log, bool isUrgent)
+    private static void ReportIfSyncStalled(RaftServer server, RaftLog log, bool isUrgent)
     {
         TimeSpan syncTime = log.Statistics.Running;
         TimeSpan timeout = server.Options.ElectionTimeout;
@@ -102,7 +99,7 @@ internal sealed class DiskStallPolicy
     /// Entries that join the backlog later are left for the next timing. Otherwise a bulk load, under which the backlog
     /// never empties, would depose a leader whose disk is as fast as the others.
     /// </summary>
-    private TimeSpan MeasureBacklog(RaftServer server, RaftLog log, LogBacklog backlog)
+    private TimeSpan UpdateBacklogTimer(RaftServer server, RaftLog log, LogBacklog backlog)
     {
         long written = log.Syncer.WrittenBytes;
         if (!backlog.IsOverLimit || written >= _timedBacklog?.End)
@@ -133,29 +130,43 @@ internal sealed class DiskStallPolicy
             responsive.Any(peer => peer.Id == voter.Id && (peer.Match >= index || IsWitness(peer)));
     }
 
-    /// <summary>
-    /// Times how long the other voters take to sync up to the leader's last entry, and begins a new measurement if none
-    /// is running and the log has grown. Returns the last measurement, or the duration of the present one if that is
-    /// longer.
-    /// </summary>
-    private TimeSpan MeasureOthers(RaftServer server, long othersIndex)
+    /// <summary>Times how long the other voters take to sync up to the leader's last entry.</summary>
+    private sealed class OtherVotersTimer
     {
-        if (_measuredSince is null && _target != (server.Term, server.Cursors.Last))
+        private (long Term, long Index) _target;
+        private long? _startedAt;
+        private TimeSpan _lastResult;
+
+        public bool IsRunning => _startedAt is not null;
+
+        public void Cancel() => _startedAt = null;
+
+        public void StartIfLogHasGrown(RaftServer server)
         {
-            _target = (server.Term, server.Cursors.Last);
-            _measuredSince = Platform.Timestamp;
+            if (!IsRunning && _target != (server.Term, server.Cursors.Last))
+            {
+                _target = (server.Term, server.Cursors.Last);
+                _startedAt = Platform.Timestamp;
+            }
         }
 
-        if (_measuredSince is not { } since)
-            return _othersTime;
-
-        TimeSpan elapsed = Platform.ElapsedSince(since);
-        if (othersIndex >= _target.Index)
+        /// <summary>
+        /// Stops the timer if the others have reached its target. Returns the last result, or the running time if that
+        /// is longer.
+        /// </summary>
+        public TimeSpan Update(long othersIndex)
         {
-            _othersTime = elapsed;
-            _measuredSince = null;
-        }
+            if (_startedAt is not { } startedAt)
+                return _lastResult;
 
-        return elapsed > _othersTime ? elapsed : _othersTime;
+            TimeSpan elapsed = Platform.ElapsedSince(startedAt);
+            if (othersIndex >= _target.Index)
+            {
+                _lastResult = elapsed;
+                _startedAt = null;
+            }
+
+            return elapsed > _lastResult ? elapsed : _lastResult;
+        }
     }
 }

@@ -3,41 +3,48 @@ using Raft.Core;
 namespace Raft.Storage.Driver;
 
 /// <summary>
-/// One check of the members' disks. Callers use it to decide whether a majority would still work if a voter stopped or
-/// lost its vote, and to answer SENTINEL CKQUORUM. Heartbeats cannot show that, because they need no disk. A disk that
-/// has just hung still looks healthy, so a member's state is undecided until it reaches a target index, or counts as
-/// stalled.
+/// One check of whether the members' disks work. Heartbeats cannot show that, because they need no disk. So a member
+/// with unsynced entries must sync one more of them, and its state is undecided until it does so or counts as stalled.
+/// Callers use the result to decide whether a majority would still work if a voter stopped or lost its vote.
 /// </summary>
 internal sealed class DiskSurvey(RaftReplica replica)
 {
-    // A container's stop hook waits 10 s. This check and the hook's other requests must fit within that time.
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(7);
-    private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(1);
+    // The hook that stops a container runs this check, and has 10 s for all of its requests.
+    private static readonly TimeSpan SyncTimeout = TimeSpan.FromSeconds(7);
+    private static readonly TimeSpan LeaderReplyTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(10);
 
-    private readonly long _began = Platform.Timestamp;
+    private readonly long _startedAt = Platform.Timestamp;
 
-    // For each member, the target index that it must sync to prove that its disk works: one more entry, unless none is
-    // due (ExpectedOf). A member that has synced 10 must reach 11 if 15 is due, and passes at once if 10 is due.
-    private readonly Dictionary<int, long> _proofs = [];
+    // For each member, the log index that it must sync to prove that its disk works.
+    private readonly Dictionary<int, long> _targetIndexes = [];
 
-    // On a follower: how many replies about synced indexes had come from a leader before this check first asked.
-    private long? _replyCountAtStart;
+    // On a follower: the number of reports received from a leader before this check first requested one.
+    private long? _reportCountAtStart;
+
+    private enum Progress
+    {
+        Waiting,
+        AllDecided,
+        HealthyMajority,
+        NoLeader,
+        RaftNotRunning,
+    }
+
+    private TimeSpan Elapsed => Platform.ElapsedSince(_startedAt);
 
     /// <summary>
-    /// Returns the disk states of this node and of the voters that the caller counts on, such as those that would
-    /// remain after a stop. It runs at a leader or a follower, and ends early if the healthy ones among those voters
-    /// are a majority of the whole group. The result omits states that are still undecided then, or that no leader
-    /// reports.
+    /// Returns the disk states of this node and of the given voters. It ends early if the healthy ones among those
+    /// voters are a majority of the whole group, or if no leader replies. The result omits undecided members.
     /// </summary>
     public async Task<IReadOnlyDictionary<int, DiskState>> RunAsync(IReadOnlyCollection<int> voters)
     {
         Dictionary<int, DiskState> states = [];
         while (true)
         {
-            bool isComplete = true; // stays true if Raft is not running, because Step then skips the callback
-            replica.Step(server => isComplete = TryComplete(server, voters, states));
-            if (isComplete)
+            Progress progress = Progress.RaftNotRunning; // in which case Step skips its callback
+            replica.Step(server => progress = PollAll(server, voters, states));
+            if (progress != Progress.Waiting)
                 return states;
 
             await Platform.Delay(PollInterval).ConfigureAwait(false);
@@ -45,46 +52,61 @@ internal sealed class DiskSurvey(RaftReplica replica)
     }
 
     /// <summary>
-    /// A member's state; null while it is undecided. The first call for a member fixes the index that it must reach.
-    /// Called under the consensus lock.
+    /// Begins or continues the check of one member. Returns its state, or null while that is undecided. Called under
+    /// the consensus lock.
     /// </summary>
-    public DiskState? StateOf(RaftServer server, int member)
+    public DiskState? PollMember(RaftServer server, int member)
     {
         long synced = replica.Acknowledgers.SyncedBy(server, member);
-        _proofs.TryAdd(member, Math.Min(synced + 1, Acknowledgers.ExpectedOf(server, member)));
-        DiskState state = replica.Acknowledgers.StateOf(server, member);
-        if (state == DiskState.Stalled || synced >= _proofs[member])
-            return state;
+        long target = GetOrAddTarget(server, member, synced);
+        DiskState knownState = replica.Acknowledgers.StateOf(server, member);
+        if (synced >= target)
+            return knownState;
 
-        return Platform.ElapsedSince(_began) > Timeout ? DiskState.Stalled : null;
+        bool isStalled = knownState == DiskState.Stalled || Elapsed > SyncTimeout;
+        return isStalled ? DiskState.Stalled : null;
     }
 
-    /// <summary>
-    /// Records the states that are decided by now. True means that the check is over, not that the disks work: all
-    /// states are decided, a healthy majority is found, or there is no leader that replies in time.
-    /// </summary>
-    private bool TryComplete(RaftServer server, IReadOnlyCollection<int> voters, Dictionary<int, DiskState> states)
+    /// <summary>The target is the member's next entry. If it has nothing left to sync, it passes at once.</summary>
+    private long GetOrAddTarget(RaftServer server, int member, long synced)
+    {
+        long lastIndexToSync = Acknowledgers.ExpectedOf(server, member);
+        _targetIndexes.TryAdd(member, Math.Min(synced + 1, lastIndexToSync));
+        return _targetIndexes[member];
+    }
+
+    /// <summary>Adds the members that are decided by now to <paramref name="states"/>.</summary>
+    private Progress PollAll(RaftServer server, IReadOnlyCollection<int> voters, Dictionary<int, DiskState> states)
     {
         if (server.Role != RaftRole.Leader)
         {
-            // A follower learns the states from the leader, in a reply that arrives after the check began.
-            DurabilityTracker tracker = replica.Durability;
-            _replyCountAtStart ??= tracker.ReplyCount;
-            tracker.Request(server.Leader);
-            if (tracker.ReplyCount == _replyCountAtStart)
-                return server.Leader == 0 || Platform.ElapsedSince(_began) > LeaderTimeout;
+            RequestReport(server.Leader);
+            if (!HasFreshReport())
+                return server.Leader == 0 || Elapsed > LeaderReplyTimeout ? Progress.NoLeader : Progress.Waiting;
         }
 
         int[] members = [.. voters, server.NodeId];
         foreach (int member in members)
         {
-            if (StateOf(server, member) is { } state)
+            if (PollMember(server, member) is { } state)
                 states[member] = state;
         }
 
-        return members.All(states.ContainsKey) || server.Configuration.HasMajority(IsHealthy);
+        if (members.All(states.ContainsKey))
+            return Progress.AllDecided;
+
+        return server.Configuration.HasMajority(IsHealthy) ? Progress.HealthyMajority : Progress.Waiting;
 
         bool IsHealthy(Member voter) => voters.Contains(voter.Id)
             && states.TryGetValue(voter.Id, out DiskState state) && state == DiskState.Healthy;
     }
+
+    /// <summary>Asks the leader how far each member has synced. Its report updates replica.Acknowledgers.</summary>
+    private void RequestReport(int leader)
+    {
+        _reportCountAtStart ??= replica.Durability.ReplyCount;
+        replica.Durability.Request(leader);
+    }
+
+    private bool HasFreshReport() => replica.Durability.ReplyCount != _reportCountAtStart;
 }

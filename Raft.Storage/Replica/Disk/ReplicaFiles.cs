@@ -240,7 +240,7 @@ public sealed class ReplicaFiles : IDisposable
     /// Updates the note, both in the metadata file and in its own file. Called once the files have passed the checks at
     /// startup, and before the member acknowledges anything that they hold.
     /// </summary>
-    internal void OnStarting() => _noteWriter!.WriteBoth();
+    internal void RecordDurableState() => _noteWriter!.WriteBoth();
 
     /// <summary>Checks that the files fit together, and returns the state from which a server starts.</summary>
     /// <param name="snapshot">The snapshot that was loaded.</param>

@@ -31,11 +31,11 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     private readonly Queue<(Vote Needed, int To, byte[] Frame)> _delayed = new(0);
 
     // If the log has no thread of its own, saves are synchronous too. A simulator schedules the thread's work itself.
-    private readonly bool _hasThread = files.Log!.Syncer.HasThread || Platform.IsSimulated;
+    private readonly bool _savesInBackground = files.Log!.Syncer.HasThread || Platform.IsSimulated;
     private Vote _requested = Vote.Of(files.Identity); // the latest that Raft has asked to save
     private Vote _saved = Vote.Of(files.Identity);
     private int _receiver; // set by DelayFor, for the Append that follows
-    private bool _awaitsThread; // a background save has begun, and OnWritten has not run yet
+    private bool _isBackgroundSavePending; // from StartBackgroundSave until OnWritten
     private long _runningSince; // a timestamp; 0 while the thread does not wait for the disk
     private (long From, TimeSpan Length) _preVotePause;
 
@@ -66,19 +66,19 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     /// <summary>Begins to make a term and a vote durable.</summary>
     public void BeginSave(long term, int votedFor)
     {
-        if (!_hasThread)
+        if (!_savesInBackground)
         {
             Save(term, votedFor);
             return;
         }
 
         _requested = new Vote(term, votedFor);
-        if (!_awaitsThread)
-            StartThread();
+        if (!_isBackgroundSavePending)
+            StartBackgroundSave();
     }
 
     /// <summary>Whether entries and snapshots that the leader of a term has sent may be stored and applied.</summary>
-    public bool MayStore(long term) => term <= _saved.Term || !_hasThread;
+    public bool MayStore(long term) => term <= _saved.Term || !_savesInBackground;
 
     /// <summary>
     /// A queue whose frames go to a member once the present term and vote are durable. Use it at once, because the next
@@ -121,10 +121,10 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
         _delayed.Enqueue((_requested, _receiver, frame));
     }
 
-    private void StartThread()
+    private void StartBackgroundSave()
     {
         Vote vote = _requested;
-        _awaitsThread = true;
+        _isBackgroundSavePending = true;
         Volatile.Write(ref _runningSince, Platform.Timestamp);
         if (Platform.Simulation is { } simulation)
             simulation.Schedule(ThreadName, () => WriteAndReport(vote));
@@ -164,18 +164,21 @@ internal sealed class TermWriter(ReplicaFiles files, IPeerLinks links, RaftSteps
     private void OnWritten(RaftServer server, Vote vote, TimeSpan took)
     {
         if (server.Leader == 0 && took > server.Options.HeartbeatInterval)
-        {
-            long maxTicks = MaxPauseTimeouts * server.Options.ElectionTimeout.Ticks;
-            double ticks = Math.Min(PreVotePauseFactor * took.Ticks, maxTicks);
-            _preVotePause = (Platform.Timestamp, new TimeSpan((long)ticks));
-        }
+            PausePreVotes(server.Options, took);
 
-        _awaitsThread = false;
+        _isBackgroundSavePending = false;
         OnDurable(vote);
 
         // Raft may have moved on to another term or vote during the save.
         if (IsSaving)
-            StartThread();
+            StartBackgroundSave();
+    }
+
+    private void PausePreVotes(RaftOptions options, TimeSpan saveTime)
+    {
+        long maxTicks = MaxPauseTimeouts * options.ElectionTimeout.Ticks;
+        double ticks = Math.Min(PreVotePauseFactor * saveTime.Ticks, maxTicks);
+        _preVotePause = (Platform.Timestamp, new TimeSpan((long)ticks));
     }
 
     private void OnDurable(Vote vote)

@@ -101,6 +101,12 @@ internal sealed class RoundTripEstimator(TimeProvider time)
         _timed = null;
         TimeSpan now = time.Elapsed();
         TimeSpan sample = now - timed.SentAt;
+        AddSample(sample, now);
+        return sample;
+    }
+
+    private void AddSample(TimeSpan sample, TimeSpan now)
+    {
         if (_estimate is null || sample < _estimate)
             _estimate = sample;
 
@@ -112,7 +118,6 @@ internal sealed class RoundTripEstimator(TimeProvider time)
             EndPeriod();
 
         Depth = _estimate < MinNetworkDelay ? 1 : (int)(_estimate.Value / MessageSpacing);
-        return sample;
     }
 
     private void EndPeriod()

@@ -23,7 +23,7 @@ internal sealed record DriverParts(
 /// <remarks>
 /// The owner is the <c>RaftReplica</c> that contains this driver. The host is the application that runs the
 /// replica, and a waiter is its handle for a proposal or a read. Every waiter is in exactly one of three queues:
-/// <see cref="PendingProposals{T}"/> for proposals that this member has appended as the leader,
+/// <see cref="AppendedProposals{T}"/> for proposals that this member has appended as the leader,
 /// <see cref="Forwarding"/> for proposals sent to another leader, and <see cref="Reads"/>. When a waiter leaves its
 /// queue, the host gets exactly one callback.
 /// <para>
@@ -47,15 +47,12 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     private readonly RaftTracing _tracing;
     private readonly ILogger _logger;
     private readonly LogTrace _logTrace;
-    private readonly PendingProposals<TWaiter> _pending = new();
+    private readonly AppendedProposals<TWaiter> _appended;
     private readonly ForwardedProposalHandler<TWaiter> _forwardedProposalHandler; // appends followers' proposals
     private readonly ThriftyReadQuorum _readQuorum;
     private readonly CommitNotifier _commitNotifier; // sends the commit index after the last write of a burst
-    private readonly StallTimer _commitStall; // times out the waiters of _pending
     private readonly PeerRoundTrips _roundTrips; // finds the slow links, on which messages are pipelined
     private readonly FollowerSyncTimes _syncTimes; // finds the followers with slow disks
-    private long _pendingCompleted; // how many waiters of _pending were resolved, or failed at their timeout
-    private int _pendingOverdue; // how many of the oldest waiters of _pending are overdue
     private long _lastGivenToHost; // a log index; reset by a snapshot, which may end before it
     private long _timeouts;
     private ReplicaFiles? _files;
@@ -87,7 +84,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         _readQuorum = new ThriftyReadQuorum(time, () => Steps.Step(sendDelayed));
         Action<RaftServer> flushCommit = server => _commitNotifier!.Flush(server, _roundTrips);
         _commitNotifier = new CommitNotifier(time, () => Steps.Step(flushCommit));
-        _commitStall = new StallTimer(time);
+        _appended = new AppendedProposals<TWaiter>(host, Steps, _header, time);
         Outage = new OutageTimer(time);
         Reads = new PendingReads<TWaiter>(host, time, Outage);
         LeaderTime = new LeaderTime(time);
@@ -135,7 +132,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public LimpDetector? Limping { get; set; }
 
     /// <summary>The number of waiters for entries that this member has appended. Thread-safe.</summary>
-    public int PendingCount => _pending.Count;
+    public int PendingCount => _appended.Waiters.Count;
 
     /// <summary>How often requests have timed out. Thread-safe.</summary>
     public long Timeouts => Volatile.Read(ref _timeouts);
@@ -175,9 +172,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
             _readQuorum.Reset();
             _commitNotifier.Reset();
             Reads.FailAll();
-            while (_pending.TryAbandon(out TWaiter waiter))
-                _host.OnLost(waiter, ProposalFate.Unknown);
-
+            _appended.FailAll();
             Forwarding.FailAll();
             _links.UpdateMembers(ClusterConfiguration.Empty, 0);
         }
@@ -200,7 +195,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     public void Await(EntryId entry, in TWaiter waiter)
     {
         Affinity.Require(ThreadRole.Consensus);
-        _pending.Add(entry, waiter);
+        _appended.Waiters.Add(entry, waiter);
     }
 
     /// <summary>Runs a step that appends an entry, and registers its waiter. Thread-safe.</summary>
@@ -349,14 +344,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         _readQuorum.Reset();
         _commitNotifier.Reset();
-        _pendingOverdue = 0;
-        while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
-        {
-            if (FindEntry(id) is { } entry && (_host.SurvivesLeaderChange(waiter) || AwaitsOutcome(waiter, entry)))
-                Forwarding.AddAppended(id, entry.Payload.Span, waiter);
-            else
-                _host.OnLost(waiter, ProposalFate.Unknown);
-        }
+        _appended.MoveTo(Forwarding);
     }
 
     void IRaftCallbacks.PersistTermAndVote(long term, int votedFor)
@@ -418,7 +406,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         // Strip the proposal id header. The id's session is 0 if the entry has no header.
         ReadOnlyMemory<byte> payload = entry.Payload;
         ProposalId id = entry.Type == EntryType.Application ? _header.Remove(ref payload) : default;
-        bool hasWaiter = TryResolvePending(entry.Id, out TWaiter waiter);
+        bool hasWaiter = _appended.TryResolve(entry.Id, out TWaiter waiter);
 
         // The waiter may be in Forwarding instead. The sequence is 0 unless this member has forwarded the entry.
         long ownSequence = id.Session == Forwarding.Session ? id.Sequence : 0;
@@ -457,14 +445,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         RaftChange before = State;
         _isNewLeader |= change.Role == RaftRole.Leader && before.Role != RaftRole.Leader;
         if (change.Role != RaftRole.Leader)
-            EndTerm();
-
-        // Abandon the large appends that are still being sent, because a follower does not campaign while they keep
-        // arriving.
-        if (change.Role != RaftRole.Leader && before.Role == RaftRole.Leader)
         {
-            foreach (Member member in Steps.Server!.Configuration.Members)
-                _links.LinkTo(member.Id)?.Appends.Abandon();
+            EndTerm();
+            if (before.Role == RaftRole.Leader)
+                AbandonLargeAppends();
         }
 
         if (change.Role == RaftRole.Follower)
@@ -534,7 +518,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Reads.RetryWithNewLeader(server);
         // If replication is deferred, the step in RunDeferred forwards the proposals of all connections together.
         if (!_isReplicationDeferred)
-            Forwarding.Forward(server, Steps.Log!, _pending);
+            Forwarding.Forward(server, Steps.Log!, _appended.Waiters);
 
         _forwardedProposalHandler.SendCommitIndex(server);
         _packer.ReleaseFullBlocks();
@@ -574,27 +558,11 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         return mayApply && cursors.Applied < cursors.Committed;
     }
 
-    /// <summary>Takes a committed entry's waiter, and fails the waiters whose entries it shows to be lost.</summary>
-    private bool TryResolvePending(EntryId committed, out TWaiter waiter)
+    /// <summary>Stops sending large appends, because a follower does not campaign while they keep arriving.</summary>
+    private void AbandonLargeAppends()
     {
-        bool hasWaiter = false;
-        waiter = default!;
-        while (_pending.TryResolve(committed, out TWaiter pending, out ProposalFate fate))
-        {
-            _pendingCompleted++;
-            _pendingOverdue = Math.Max(0, _pendingOverdue - 1);
-            if (fate == ProposalFate.Committed)
-            {
-                waiter = pending;
-                hasWaiter = true;
-            }
-            else
-            {
-                _host.OnLost(pending, fate);
-            }
-        }
-
-        return hasWaiter;
+        foreach (Member member in Steps.Server!.Configuration.Members)
+            _links.LinkTo(member.Id)?.Appends.Abandon();
     }
 
     private void OnBecameLeader(RaftServer server)
@@ -659,10 +627,10 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
     {
         TimeSpan timeout = _host.RequestTimeout;
         long bytes = server.WaitingBytes; // a leader's backlog of entries, which extends the timeouts of proposals
-        bool hasExpired = ExpirePending(timeout, bytes);
+        bool hasExpired = _appended.Expire(timeout, isPaused: _isApplyLagging, bytes);
 
-        // The proposals in Forwarding were made after those in _pending, so they must not time out first.
-        bool isForwardingPaused = _isApplyLagging || _pending.Count > _pendingOverdue;
+        // The proposals in Forwarding were made after the appended ones, so they must not time out first.
+        bool isForwardingPaused = _isApplyLagging || _appended.IsAnyWithinDeadline;
         hasExpired |= Forwarding.Expire(timeout, isForwardingPaused, bytes);
         hasExpired |= Reads.Expire(timeout, isPaused: _isApplyLagging);
         if (hasExpired)
@@ -674,63 +642,7 @@ internal sealed class RaftDriver<TWaiter> : PeerMessages, IRaftCallbacks, IStepH
         Outage.OnTick(timeout, Forwarding.ReachesLeader, IsAnyProposalOverdue(), _isApplyLagging);
     }
 
-    private bool IsAnyProposalOverdue() => _pendingOverdue > 0 || Forwarding.IsAnyOverdue;
-
-    /// <summary>Returns whether any appended proposal has newly timed out.</summary>
-    private bool ExpirePending(TimeSpan timeout, long bytes)
-    {
-        // The timer numbers the waiters from 1: first the completed ones, then the overdue ones, then all others.
-        long lastHandled = _pendingCompleted + _pendingOverdue;
-        long newest = _pendingCompleted + _pending.Count;
-        long lastExpired = _commitStall.Sample(lastHandled, newest, timeout, _isApplyLagging, bytes);
-        bool hasExpired = lastExpired > lastHandled;
-        if (hasExpired || _pendingOverdue > 0)
-            AbandonPending((int)(lastExpired - _pendingCompleted));
-
-        return hasExpired;
-    }
-
-    /// <summary>Fails the oldest appended proposals, except those whose outcome the host awaits.</summary>
-    private void AbandonPending(int count)
-    {
-        // Waiters leave the queue only at its front, so empty it and add back those that stay, in the same order.
-        List<(EntryId Id, TWaiter Waiter)> all = [];
-        while (_pending.TryAbandon(out EntryId id, out TWaiter waiter))
-            all.Add((id, waiter));
-
-        _pendingOverdue = 0;
-        foreach ((int place, (EntryId id, TWaiter waiter)) in all.Index())
-        {
-            if (place >= count)
-            {
-                _pending.Add(id, waiter);
-            }
-            else if (AwaitsOutcome(waiter, FindEntry(id)))
-            {
-                _pending.Add(id, waiter);
-                _pendingOverdue++;
-            }
-            else
-            {
-                _pendingCompleted++;
-                _host.OnLost(waiter, ProposalFate.Unknown);
-            }
-        }
-    }
-
-    private bool AwaitsOutcome(in TWaiter waiter, LogEntry? entry) => entry is { Type: EntryType.Application } proposed
-        && _host.AwaitsOutcome(waiter, _header.Unwrap(proposed.Payload.Span), mayCommit: true);
-
-    /// <summary>Reads an entry from the log; null if it has been truncated or overwritten.</summary>
-    private LogEntry? FindEntry(EntryId id)
-    {
-        RaftLog log = _files!.Log!;
-        if (log.Last.Index < id.Index)
-            return null;
-
-        LogEntry entry = log.Slice(id.Index, 1, long.MaxValue).Span[0];
-        return entry.Id == id ? entry : null;
-    }
+    private bool IsAnyProposalOverdue() => _appended.IsAnyOverdue || Forwarding.IsAnyOverdue;
 
     private void SendDelayedHeartbeats()
     {

@@ -35,20 +35,15 @@ namespace Raft.Storage.LowLevel;
 [Experimental(LowLevelApi.Id)]
 public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
 {
-    private static readonly TimeSpan ShortestTick = TimeSpan.FromMilliseconds(1);
-    // The longest tick interval while the log is quickly using up the free disk space.
-    private static readonly TimeSpan FillingDiskTick = TimeSpan.FromMilliseconds(10);
     // If other work occupies a socket thread for longer than this, a new thread takes over its sockets.
     private static readonly TimeSpan LongestInlineWork = TimeSpan.FromMilliseconds(20);
-    // Housekeeping continues at about this interval while the cluster is quiescent (idle, with fewer heartbeats).
-    private static readonly TimeSpan LongestSleep = TimeSpan.FromSeconds(1);
 
     private readonly ReplicaOptions _options;
     private readonly IReplicaHost _host;
-    private INodeClock? _clock;
+    private readonly TickScheduler _ticks;
+    private readonly LeaseRecorder _leases;
     private TimeSpan _stopTimeout;
-    private long _lastHousekeepingAt;
-    private (TimeSpan Lease, long DueAt)? _deferredLease; // see RecordLease
+    private long _housekeepingStartedAt;
     private bool _isStopped;
 
     private protected RaftReplica(ReplicaOptions options, IReplicaHost host, ApplyLoop loop, ISnapshotFormat format)
@@ -57,6 +52,8 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         _host = host;
         Loop = loop;
         TimeProvider time = options.TimeProvider;
+        _ticks = new TickScheduler(this, host, options);
+        _leases = new LeaseRecorder(time);
         Disk = new DiskBudget(() => format.MaxLogBytes, () => format.MaxSnapshotBytes, time, options.Logger);
         Clocks = new PeerClocks(
             options.WallClock ?? (() => time.GetUtcNow().ToUnixTimeMilliseconds()), time.Milliseconds);
@@ -103,7 +100,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Compares hashes of the members' states, and repairs this member if it has diverged.</summary>
     public abstract StateDigests Digests { get; }
 
-    /// <summary>Gets past entries that cannot be applied; null without <see cref="ReplicaOptions.HoldHost"/>.</summary>
+    /// <summary>
+    /// Stops this member before an entry that it cannot apply, and lets an operator skip that entry. Null without
+    /// <see cref="ReplicaOptions.HoldHost"/>.
+    /// </summary>
     public EntryHolds? Holds { get; private protected init; }
 
     /// <summary>Tells whether the disks have space for more entries.</summary>
@@ -153,25 +153,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// Starts the clock: the thread or timer whose ticks drive timeouts and housekeeping until the replica stops. It
     /// ticks even while this node belongs to no cluster.
     /// </summary>
-    public void StartClock()
-    {
-        // The provider tells the time; BootClock is the real, monotonic one. The other three "clocks" call Tick:
-        //   SharedClock   on threads that the nodes of the process share, in real or simulated time
-        //   RaftClock     on a thread of its own, in real time
-        //   TimerClock    from a timer of any other provider, such as a test's
-        TimeProvider time = _options.TimeProvider;
-        if (_options.SharesClock && (time is BootClock || Platform.IsSimulated))
-        {
-            _clock = new SharedClock(PlanNextTick, Tick);
-            Steps.WakeClock = _clock.Wake; // only this kind of clock sleeps while the cluster is quiescent
-            return;
-        }
-
-        if (time is BootClock)
-            _clock = new RaftClock(PlanNextTick, Tick);
-        else
-            _clock = new TimerClock(time, PlanNextTick, Tick);
-    }
+    public void StartClock() => _ticks.Start();
 
     /// <summary>
     /// Recovers the log, or creates it. The files must have an identity (a cluster id and a node id).
@@ -207,7 +189,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         RaftLog log = OpenLog();
         RaftRestart restart = Files!.Restart(snapshot);
         log.SnapshotTime = snapshot?.Time ?? 0;
-        log.CanRepairDamage = true; // the Scrubber does so, by compacting the damaged entries
+        log.CanRepairDamage = true; // the Scrubber compacts damaged entries away
         if (snapshot is not null)
         {
             Files.Snapshots.ComputeChecksum();
@@ -215,8 +197,10 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
 
         Holds?.Open();
-        Files.OnStarting(); // records how much is durable, so that a later start can detect lost data
-        RecordLease(restart.GrantedLease, options.LeaseReads ? options.ElectionTimeout : TimeSpan.Zero);
+        Files.RecordDurableState();
+
+        TimeSpan readLease = options.LeaseReads ? options.ElectionTimeout : TimeSpan.Zero;
+        _leases.Record(Files, previous: restart.GrantedLease, current: readLease);
         _stopTimeout = options.ElectionTimeout;
         using (Steps.Lock())
         {
@@ -272,22 +256,24 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         Steps.Receive(from, frame, scratch);
     }
 
-    /// <inheritdoc/>
+    /// <summary>
+    /// Reports that a long frame is still arriving, and passes its start. That counts as contact with its sender,
+    /// unless this member ignores the sender for being slow.
+    /// </summary>
     public void Receiving(int from, ReadOnlyMemory<byte> start)
     {
         using SerialExecutor.InlineBan ban = SerialExecutor.ForbidInline();
         if (PeerCodec.TermOfLongFrame(start) is not { } term)
             return;
 
-        // The start of a long frame counts as contact with its sender, unless the LimpDetector ignores that member.
         Steps.Step(
-            static (server, part) =>
+            static (server, frame) =>
             {
-                part.Limping.OnPartialFrame(part.from, part.Length);
-                if (!part.Limping.Ignores(part.from))
-                    server.Receiving(part.from, part.term);
+                frame.Limping.OnPartialFrame(frame.From, frame.Length);
+                if (!frame.Limping.Ignores(frame.From))
+                    server.Receiving(frame.From, frame.Term);
             },
-            (Limping, from, term, start.Length));
+            (Limping, From: from, Term: term, start.Length));
     }
 
     /// <summary>
@@ -300,7 +286,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             Steps.AdvanceTime(server); // timeouts that begin here must count from now
             server.PeerDisconnected(from);
         });
-        _clock?.Wake();
+        _ticks.Wake();
     }
 
     /// <summary>
@@ -317,7 +303,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
             Holds?.Stop();
         }
 
-        _clock?.Dispose();
+        _ticks.Dispose();
     }
 
     /// <summary>Stops the replica and its apply loop, and closes the files. The directory stays locked.</summary>
@@ -355,7 +341,7 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
         }
         catch (Exception exception)
         {
-            Fail(exception); // on the clock's thread, it would end the process with all of its nodes
+            Fail(exception); // an unhandled exception would end the process, with all of its nodes
         }
     }
 
@@ -392,132 +378,82 @@ public abstract class RaftReplica : IPeerReceiver, IDriverOwner, IDisposable
     /// <summary>Sends the queued messages and signals the apply loop. Called outside the lock.</summary>
     private protected abstract void Flush();
 
-    private static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
-
     private void OnServerStarted(RaftServer server, RaftLog log, RaftSnapshot? snapshot)
     {
         Holds?.Start(server);
 
-        // The snapshot of the member that bootstrapped the cluster may hold imported data, which is in no log entry.
+        // A member can bootstrap a cluster from imported data, which is then in its snapshot but in no log entry.
         bool mayHoldImport = snapshot is not null && BeginsWithOwnBootstrap(log);
-
-        // The cluster's state originates from a member that has imported it, is bootstrapping (IsFounding), or is
-        // alone. Its state hash counts in comparisons at once, while another member's must first match a trusted one.
-        bool isOriginOfState = mayHoldImport || Files!.Identity.IsFounding || IsAloneIn(server.Configuration);
-        Digests.Start(server, isOriginOfState);
-
-        // Without the first entry, new members get the snapshot instead of replaying the log onto an empty state.
+        Digests.Start(server, isOrigin: mayHoldImport || IsBootstrappingOrAlone(server));
         if (mayHoldImport)
-            server.CompactLog(1);
+            ForceSnapshotForNewMembers(server);
 
-        // Reported notifies the host of each snapshot that Raft is given, here the one loaded at startup. RaftNode uses
-        // it to track the oldest application version that its files need.
         if (snapshot is not null)
-            Snapshots.Reported?.Invoke(server, snapshot.Id);
+            Snapshots.Reported?.Invoke(server, snapshot.Id); // notifies the host that Raft has this snapshot
     }
+
+    /// <summary>Discards the first entry, so that no member can replay the log onto an empty state.</summary>
+    private static void ForceSnapshotForNewMembers(RaftServer server) => server.CompactLog(1);
+
+    private bool IsBootstrappingOrAlone(RaftServer server) =>
+        Files!.Identity.IsFounding || IsAloneIn(server.Configuration);
 
     private bool IsAloneIn(ClusterConfiguration members) => members.Members is [var only] && only.Id == NodeId;
 
     private bool BeginsWithOwnBootstrap(RaftLog log)
     {
-        if (log.Base.Index != 0 || log.Last.Index == 0)
+        bool hasFirstEntry = log.Base.Index == 0 && log.Last.Index != 0;
+        if (!hasFirstEntry)
             return false;
 
-        LogEntry first = log.Slice(1, 1, long.MaxValue).Span[0];
+        LogEntry first = log.Slice(first: 1, maxCount: 1, maxBytes: long.MaxValue).Span[0];
         return first.Type == EntryType.Configuration && IsAloneIn(ClusterConfiguration.Decode(first.Payload.Span));
     }
 
     private RaftLogOptions ConfigureLog(RaftLogOptions defaults)
     {
-        RaftLogOptions forDisk = Disk.Begin(Files!, defaults);
+        Disk.Attach(Files!);
+        RaftLogOptions forDisk = Disk.FitToDisk(defaults);
         return _options.ConfigureLog?.Invoke(forDisk) ?? forDisk;
-    }
-
-    /// <summary>Returns the time until the next tick, and puts the clock to sleep in a quiescent cluster.</summary>
-    private TimeSpan PlanNextTick()
-    {
-        TimeSpan next = TryBeginSleep() ?? _host.TickInterval;
-
-        // Tick exactly when the election timeout expires. If timeouts were rounded up to a common tick interval,
-        // servers that drew different timeouts would still campaign together and split the vote.
-        next = Min(next, Read(static server => server.UntilCampaign, TimeSpan.MaxValue));
-        if (Disk.IsFilling)
-            next = Min(next, FillingDiskTick);
-
-        return next > ShortestTick ? next : ShortestTick;
-    }
-
-    /// <summary>Returns how long the clock sleeps unless a step wakes it, or null if it must keep ticking.</summary>
-    private TimeSpan? TryBeginSleep()
-    {
-        using (Steps.Lock())
-        {
-            if (Steps.Server is not { } server || !Steps.TrySleep(server))
-                return null;
-
-            // Round up to a common grid, so that the process wakes once for many replicas. A heartbeat is then late by
-            // at most a quarter of the election timeout.
-            long grid = Math.Max(1, Min(server.Options.ElectionTimeout, LongestSleep).Ticks / 4);
-            long now = Time.Elapsed().Ticks;
-            long due = now + Min(server.UntilDue, LongestSleep).Ticks;
-            long dueOnGrid = due + grid - (due % grid);
-            return new TimeSpan(dueOnGrid - now);
-        }
     }
 
     private void RunTick()
     {
         SocketLoop.ReplaceStalledThreads(LongestInlineWork);
-        if (State.Role == RaftRole.Leader)
-            ClusterClock.OnLeaderTick(Loop.ClusterTime);
-        else
-            ClusterClock.OnFollowerTick(Loop.ClusterTime, Loop.LastApplied.Term);
-
+        AdvanceClusterClock();
         TickDriver();
-        long now = _options.TimeProvider.Milliseconds();
-        bool isHousekeepingDue = now - _lastHousekeepingAt >= _options.HousekeepingInterval.TotalMilliseconds;
-        if (IsStarted && (isHousekeepingDue || Disk.IsFilling))
-        {
-            _lastHousekeepingAt = now;
-            Files!.Log!.LookForRoom(); // measures the free disk space, and deletes spare segments if it is low
-            Step(RunHousekeeping);
-        }
-
+        long now = Time.Milliseconds();
+        RunHousekeepingIfDue(now);
         Snapshots.TakeIfDue();
         Scrubber.Tick(now);
         Ticked?.Invoke();
     }
 
-    /// <summary>
-    /// Stores the length of the read leases that this member grants, so that it does not vote for that long after a
-    /// restart. "recorded" is the stored length, and "granted" that of this run. A longer length is written at once,
-    /// before any such lease is granted. A shorter one is written by housekeeping, after the previous run's leases have
-    /// expired.
-    /// </summary>
-    private void RecordLease(TimeSpan recorded, TimeSpan granted)
+    private void AdvanceClusterClock()
     {
-        if (granted > recorded)
-            new LeaseFile(Files!).Write(granted);
-        else if (granted < recorded)
-            _deferredLease = (granted, _options.TimeProvider.Milliseconds() + (long)recorded.TotalMilliseconds);
+        if (State.Role == RaftRole.Leader)
+            ClusterClock.OnLeaderTick(Loop.ClusterTime);
+        else
+            ClusterClock.OnFollowerTick(Loop.ClusterTime, Loop.LastApplied.Term);
     }
 
-    private void RecordDeferredLeaseIfDue()
+    private void RunHousekeepingIfDue(long now)
     {
-        // RunTick has just set _lastHousekeepingAt to the present time.
-        if (_deferredLease is var (lease, dueAt) && _lastHousekeepingAt > dueAt && !Disk.IsFilling)
+        bool hasIntervalPassed = now - _housekeepingStartedAt >= _options.HousekeepingInterval.TotalMilliseconds;
+        if (IsStarted && (hasIntervalPassed || Disk.IsFilling))
         {
-            _deferredLease = null;
-            new LeaseFile(Files!).Write(lease);
+            _housekeepingStartedAt = now;
+            Files!.Log!.LookForRoom(); // measures the free disk space, and deletes spare segments if it is low
+            Step(RunHousekeeping);
         }
     }
 
     private void RunHousekeeping(RaftServer server)
     {
-        RecordDeferredLeaseIfDue();
-        Disk.Check(server, Acknowledgers, canSave: Snapshots.ConsecutiveFailures == 0);
+        _leases.WriteIfDue(Files!, Disk, now: _housekeepingStartedAt);
+        Disk.Check(server, Acknowledgers, canSnapshot: Snapshots.ConsecutiveFailures == 0);
         if (server.Role == RaftRole.Leader)
-            Rotation.Decide(server); // whose turn it is to take a snapshot
+            Rotation.Decide(server); // chooses the member that may take the next snapshot
 
         Housekeeping?.Invoke(server);
     }

@@ -241,14 +241,17 @@ internal sealed class RaftSteps(IStepHost host, TimeProvider time)
     /// </summary>
     private void RequestSync(RaftServer server)
     {
-        bool isLeader = server.Role == RaftRole.Leader;
-        if (isLeader && server.SyncTarget <= _syncRequestedThrough)
-            return;
+        if (server.Role == RaftRole.Leader)
+        {
+            if (server.SyncTarget <= _syncRequestedThrough)
+                return;
 
-        if (isLeader)
             _syncsAfterSending = true; // OnSent starts it
+        }
         else
+        {
             Log!.StartSync();
+        }
 
         // A sync covers the whole log, including the entries beyond SyncTarget.
         _syncRequestedThrough = Log!.Last.Index;

@@ -62,7 +62,7 @@ internal sealed class ApplyMark
     private volatile Task _backgroundSave = Task.CompletedTask;
 
     // The position that ends the last entry that was in the log when this run started, or the suspect's if later.
-    private long _lastAtStart;
+    private long _logEndAtStart;
 
     // The command that ran at the last tick, and the last one that has lasted from one tick to the next.
     private long _runningAtTick;
@@ -102,13 +102,13 @@ internal sealed class ApplyMark
         }
 
         long lastKnownIndex = Math.Max(lastIndex, EntryPart.IndexOf(mark.Suspect));
-        mark._lastAtStart = EntryPart.PositionOf(lastKnownIndex, EntryPart.Whole);
+        mark._logEndAtStart = EntryPart.PositionOf(lastKnownIndex, EntryPart.Whole);
 
         // The file lags behind the apply loop. So unless it names a suspect, a run that did not stop cleanly may have
         // applied any command of the log.
         bool wasKilled = mark._page.IsOpen != 0;
         if (wasKilled && mark.Suspect == 0)
-            mark._page.MayHavePassed = mark._lastAtStart;
+            mark._page.MayHavePassed = mark._logEndAtStart;
 
         mark._page.IsOpen = 1;
         mark._isSavingEnabled = true;
@@ -119,30 +119,13 @@ internal sealed class ApplyMark
     /// <exception cref="IOException">The file cannot be read.</exception>
     public static ApplyMark Read(ReplicaFiles files)
     {
-        string path = files.Directory.PathOf(FileName);
-        byte[]? bytes;
-        if (files.Directory.Disk is not PosixDisk)
-            bytes = Platform.Simulation?.MarkFile;
-        else if (File.Exists(path))
-            bytes = ReadShared(path);
-        else
-            bytes = null;
-
+        byte[]? bytes = ReadFile(files.Directory);
         ApplyMark mark = new();
         if (!MemoryMarshal.TryRead(bytes, out mark._page) || mark._page.StoreId != files.Identity.StoreId)
             mark._page = new Page { StoreId = files.Identity.StoreId }; // new, or left by an earlier member
 
         mark.CountDeath();
         return mark;
-
-        // Windows refuses File.ReadAllBytes while a running member has the file open.
-        static byte[] ReadShared(string path)
-        {
-            using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-            byte[] bytes = new byte[file.Length];
-            file.ReadExactly(bytes);
-            return bytes;
-        }
     }
 
     /// <summary>Called before a command is applied. End follows, or NoteFailure if it throws.</summary>
@@ -209,12 +192,12 @@ internal sealed class ApplyMark
         if (Running <= _page.MayHavePassed)
             _page.Passed = Math.Max(Passed, Running);
 
-        _page.FailedAt = Running;
+        _page.FailedCommand = Running;
         Save();
     }
 
     /// <summary>Records the command that has been running for long, or 0 if there is none.</summary>
-    public void NoteSlow(long position) => _page.SlowAt = position;
+    public void NoteSlow(long position) => _page.SlowCommand = position;
 
     /// <summary>Records a hash of the build and the memory size. Returns true if the last run had another.</summary>
     public bool RecordEnvironment(long environment) =>
@@ -237,13 +220,30 @@ internal sealed class ApplyMark
         _page.Evidence = Evidence.None;
     }
 
-    private bool WasInLogAtStart(long position) => position <= _lastAtStart;
+    private static byte[]? ReadFile(DataDirectory directory)
+    {
+        string path = directory.PathOf(FileName);
+        if (directory.Disk is not PosixDisk)
+            return Platform.Simulation?.MarkFile;
+
+        if (!File.Exists(path))
+            return null;
+
+        // Windows refuses File.ReadAllBytes while a running member has the file open.
+        using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+        byte[] bytes = new byte[file.Length];
+        file.ReadExactly(bytes);
+        return bytes;
+    }
+
+    private bool WasInLogAtStart(long position) => position <= _logEndAtStart;
 
     /// <summary>Leaves out a quick running command, because the file would still name it long after its end.</summary>
     private Page PageToSave()
     {
         long position = Running;
-        bool isRecorded = WasInLogAtStart(position) || position == _longRunning || position == _page.FailedAt;
+        bool isRecorded = WasInLogAtStart(position)
+            || position == _longRunning || position == _page.FailedCommand;
         return _page with { Running = isRecorded ? position : 0 };
     }
 
@@ -300,13 +300,13 @@ internal sealed class ApplyMark
         if (position == 0)
             return;
 
-        Evidence evidence = (_page.FailedAt == position ? Evidence.Failed : Evidence.None)
-            | (_page.SlowAt == position ? Evidence.Slow : Evidence.None);
+        Evidence evidence = (_page.FailedCommand == position ? Evidence.Failed : Evidence.None)
+            | (_page.SlowCommand == position ? Evidence.Slow : Evidence.None);
 
         // These fields describe the last run, and must not be counted again.
         _page.Running = 0;
-        _page.FailedAt = 0;
-        _page.SlowAt = 0;
+        _page.FailedCommand = 0;
+        _page.SlowCommand = 0;
 
         // A command that has been applied before is known to end. Unless it has thrown, the process was merely killed.
         if (position <= Passed && !evidence.HasFlag(Evidence.Failed))
@@ -345,8 +345,8 @@ internal sealed class ApplyMark
         public long Environment;
         public long Running;
         public long Passed;
-        public long FailedAt; // the command that has thrown, or 0
-        public long SlowAt; // the command that is running for long, or 0
+        public long FailedCommand; // the command that has thrown, or 0
+        public long SlowCommand; // the command that is running for long, or 0
         public long Suspect;
         public long Deaths;
         public Evidence Evidence;

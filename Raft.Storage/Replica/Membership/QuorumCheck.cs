@@ -115,7 +115,7 @@ internal sealed class QuorumCheck(MembershipContext context, int[] gaining, int[
         return peer.State == PeerState.Snapshot ? Finding.Acknowledges : ExamineDisk(server, id);
     }
 
-    private Finding ExamineDisk(RaftServer server, int id) => _disks.StateOf(server, id) switch
+    private Finding ExamineDisk(RaftServer server, int id) => _disks.PollMember(server, id) switch
     {
         null => Finding.Open,
         DiskState.Healthy => Finding.Acknowledges,
