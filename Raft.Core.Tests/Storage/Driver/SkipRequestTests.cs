@@ -73,8 +73,9 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         _oldMember = outcome == SkipOutcome.MemberTooOld ? 3 : 0;
         Task<(SkipOutcome, int)> call = _holds.SkipAsync(_index, isForced: false);
         _node.Receive(2, queue => HoldCodec.Write(queue, new SkipAnswer(RequestId: -1, SkipOutcome.Skipped, 0)));
+        long applied = outcome == SkipOutcome.Applied ? start : 0;
         if (!stays)
-            Receive(3, Consent with { Passed = start, Reached = outcome == SkipOutcome.Applied ? start : 0 });
+            Receive(3, Consent with { EverAppliedPosition = start, AppliedPosition = applied });
 
         _node.Time.Advance(3 * _node.Options.Raft.ElectionTimeout);
         Receive(2, Consent);
@@ -191,7 +192,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     {
         Task<(SkipOutcome Outcome, int Member)> call = _holds.SkipAsync(_index, isForced: true);
         Receive(2, Consent);
-        Receive(3, Consent with { Reached = EntryPart.PositionOf(_index, 0) });
+        Receive(3, Consent with { AppliedPosition = EntryPart.PositionOf(_index, 0) });
         Assert.That((Files.Log!.Last.Index, call.IsCompleted), Is.EqualTo((_index, true)));
     }
 
@@ -306,7 +307,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
     [TestCase(true, -1, ExpectedResult = false)]
     public bool AHeldLeader_HandsOverOnlyToAMemberThatGetsFurther(bool isHeld, int distance)
     {
-        Receive(2, Consent with { IsHeld = isHeld, Current = EntryPart.PositionOf(_index + distance, 0) });
+        Receive(2, Consent with { IsHeld = isHeld, CurrentPosition = EntryPart.PositionOf(_index + distance, 0) });
         return _node.Replica.Read(static server => server.Status().IsTransferring, false);
     }
 
@@ -317,7 +318,7 @@ internal sealed class SkipRequestTests : IHoldHost, IDisposable
         for (int reports = 0; reports < 4; reports++)
         {
             _node.RunApplyLoop();
-            Receive(2, Consent with { WantsSnapshot = true, Current = EntryPart.PositionOf(_index, 0) });
+            Receive(2, Consent with { WantsSnapshot = true, CurrentPosition = EntryPart.PositionOf(_index, 0) });
         }
 
         Assert.That(CountSent(PeerFrame.SnapshotRequest), Is.EqualTo(1));

@@ -22,7 +22,7 @@ namespace Raft.Storage.LowLevel;
 /// <para>
 /// The members use frames of their own, which need neither a login nor the apply loop. A skip takes these steps:
 /// <code>
-/// 1. Report     A member sends its state to the leader, with the operator's request (a Call).
+/// 1. Report     A member sends its state to the leader, with the operator's request.
 /// 2. OnPoll     The leader polls all members. Each promises not to apply the entry for now, and reports.
 /// 3. OnSkip     The leader has committed the skip, which ends the promises. Or:
 ///    OnAnswer   The leader has refused, and its next poll ends the promises.
@@ -46,15 +46,8 @@ public sealed class EntryHolds
     /// <summary>The file in a member's data directory that records skips.</summary>
     public const string FileName = HoldFile.FileName;
 
-    private const int SlowMilliseconds = 2000;
-
-    // In election timeouts: how long a request to skip waits, and how long a member stays held if nothing shows that
-    // the entry has caused its deaths.
-    private const int TimeoutFactor = 10;
-
-    // Reading ahead holds the consensus lock, so each call reads only about this much.
-    private const long LookAheadBytes = 4 * 1024 * 1024;
-    private const int EntryOverhead = 64; // added to each payload's size, so that empty entries count too
+    // How long a member stays held if nothing shows that the entry has caused its deaths.
+    private const int RetryDelayInElectionTimeouts = 10;
 
     private readonly RaftReplica _replica;
     private readonly IHoldHost _host;
@@ -62,7 +55,9 @@ public sealed class EntryHolds
     private readonly ReplicaOptions _options;
     private readonly ApplyGate _gate; // makes the apply loop obey skips and promises
     private readonly HoldCoordinator _coordinator; // the leader's side: it polls, and decides on requests to skip
-    private readonly byte _skipKind;
+    private readonly SkipRequester _requester;
+    private readonly SkipScanner _scanner;
+    private readonly SlowCommandDetector _slowCommands;
     private HoldFile _file = null!; // stores the skips, the promise, and the request from RequestSkip
 
     // from                     event                                              to
@@ -71,27 +66,18 @@ public sealed class EntryHolds
     // AwaitingSnapshot         Reload, if it has not; or the hold moves           Held
     // Held, AwaitingSnapshot   a retry, a skip or a snapshot ends the hold        Applying
     // not AwaitingRestart      an applied command is skipped                      MustReload
-    // MustReload               UpdateHold requests a snapshot                     Applying or Held
+    // MustReload               BeginReload requests a snapshot                    Applying or Held
     // any                      the running command is skipped, perhaps half done  AwaitingRestart, which is final
     private HoldState _state;
-    private Call? _call; // this member's unanswered request to skip
     private volatile EntryPart? _held;
-    private volatile EntryPart? _slow;
     private volatile LoggedSkip[] _skips = []; // a copy of _file.Skips for other threads
-
-    // The last committed entry that was examined for a skip.
-    private long _scannedThrough;
-    private long _snapshotsReceived;
 
     // The latest poll that this member has acted on, and the leader's applied index in it.
     private (long Term, long Round) _lastPoll;
     private long _leaderApplied;
 
-    // The running command, and since when it runs while there is a leader.
-    private (long Position, long Since) _running;
     private long _startedAt;
     private long _nextHeartbeatAt;
-    private long _repeatStoredRequestAt;
 
     internal EntryHolds(RaftReplica replica, IHoldHost host, IPeerLinks links, ReplicaOptions options)
     {
@@ -100,7 +86,9 @@ public sealed class EntryHolds
         _links = links;
         _options = options;
         _gate = replica.Loop.Gate;
-        _skipKind = host.SkipEntryKind;
+        _requester = new SkipRequester(replica, options);
+        _scanner = new SkipScanner(replica, this, host);
+        _slowCommands = new SlowCommandDetector(replica, host);
         _coordinator = new HoldCoordinator(replica, this, host, links);
         if (!host.IsOffline)
             replica.Housekeeping += OnTick;
@@ -112,32 +100,34 @@ public sealed class EntryHolds
     public EntryPart? Held => _held;
 
     /// <summary>The command that this member has been applying for two seconds or more; otherwise null.</summary>
-    public EntryPart? Slow => _slow;
+    public EntryPart? Slow => _slowCommands.Current;
 
     /// <summary>The committed skips of which this member knows.</summary>
     public IEnumerable<EntryPart> Skipped => _skips.Select(static skip => skip.Part);
 
     /// <summary>
     /// Records the running command in a file, so that the next run knows in which one the process has died (Suspect).
-    /// IsHeld means two such deaths. AllowRetry clears IsHeld until the next death there.
     /// </summary>
     private ApplyMark Mark => _gate.Mark;
 
+    /// <summary>True after two deaths in the suspect. Mark.AllowRetry clears it until the next death there.</summary>
+    private bool IsCrashLooping => Mark.IsHeld;
+
     private long Now => _replica.Time.Milliseconds();
 
-    private long Applied => _replica.Loop.AppliedIndex;
+    private long AppliedIndex => _replica.Loop.AppliedIndex;
 
     /// <summary>The position of the last command that the state includes, whether applied or loaded.</summary>
-    private long Reached => Math.Max(_gate.Reached, EntryPart.PositionOf(Applied, EntryPart.Whole));
+    private long AppliedPosition => Math.Max(_gate.Reached, EntryPart.PositionOf(AppliedIndex, EntryPart.Whole));
 
     private bool HasLeaderAppliedHeldEntry => _held is { } held && _leaderApplied >= held.Index;
-
-    private bool IsHeldEntryNext => _held is { } held && Applied + 1 >= held.Index;
 
     private bool HasPromised => _file.Promise.Index != 0;
 
     /// <summary>Whether this member depends on the leader's polls, which an untroubled cluster does not send.</summary>
-    private bool WantsPolls => _held is not null || HasPromised || _call is not null;
+    private bool WantsPolls => _held is not null || HasPromised || _requester.IsPending;
+
+    private bool IsSkipUnderWay => _requester.IsPending || HasPromised || _file.Requested is not null;
 
     /// <summary>What an entry of the log skips; null for any other entry.</summary>
     /// <param name="entry">The entry.</param>
@@ -176,13 +166,13 @@ public sealed class EntryHolds
     public Task<(SkipOutcome Outcome, int Member)> SkipAsync(long index, bool isForced)
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(index);
-        Call? call = null;
+        Task<(SkipOutcome Outcome, int Member)>? result = null;
         _replica.Step(server =>
         {
-            call = BeginCall(server, index, isForced);
+            result = _requester.Begin(server, index, isForced);
             Report(server);
         });
-        return call?.Result.Task ?? Task.FromResult((SkipOutcome.Unknown, 0));
+        return result ?? Task.FromResult((SkipOutcome.Unknown, 0));
     }
 
     /// <summary>Lets a held member try once more. False if it is not held, or a skip is being decided.</summary>
@@ -195,8 +185,8 @@ public sealed class EntryHolds
                 return;
 
             isRetried = true;
-            EndCall(SkipOutcome.Unknown, 0);
-            WithdrawStoredRequest();
+            _requester.Abandon();
+            _requester.WithdrawStoredRequest();
             Mark.AllowRetry();
             UpdateHold(server);
         });
@@ -219,7 +209,11 @@ public sealed class EntryHolds
     public void Assume(EntryPart skipped) => _gate.Skip(skipped);
 
     /// <exception cref="StorageException">The record of skips is damaged.</exception>
-    internal void Open() => _file = new HoldFile(_replica.Files!);
+    internal void Open()
+    {
+        _file = new HoldFile(_replica.Files!);
+        _requester.Open(_file);
+    }
 
     /// <summary>At the start, under the lock and before any entry is delivered.</summary>
     internal void Start(RaftServer server)
@@ -231,24 +225,11 @@ public sealed class EntryHolds
             if (_file.Requested is { } requested)
                 _gate.Skip(requested);
 
-            ReadAhead(server.Cursors.Last, long.MaxValue);
+            _scanner.ScanWholeLog(server);
             return;
         }
 
-        try
-        {
-            _gate.Mark = ApplyMark.Open(_replica.Files!, server.Cursors.Last);
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            _options.Logger.LogWarning("An entry that ends this node cannot be found: {Reason}", exception.Message);
-        }
-
-        bool isNewEnvironment = Mark.RecordEnvironment(_host.Environment);
-        if (isNewEnvironment && Mark.IsHeld)
-            RetryBecause("its build or its memory has changed");
-
-        Mark.Save();
+        OpenMark(server);
         _skips = [.. _file.Skips];
         _startedAt = Now;
         _lastPoll = (_file.Promise.Term, _file.Promise.Round);
@@ -260,7 +241,7 @@ public sealed class EntryHolds
     internal void Stop()
     {
         _gate.Close();
-        EndCall(SkipOutcome.Unknown, 0);
+        _requester.Abandon();
     }
 
     /// <summary>
@@ -274,16 +255,8 @@ public sealed class EntryHolds
 
     internal bool IsSkipped(EntryPart part) => _gate.IsSkipped(part.Index, part.Ordinal);
 
-    /// <summary>Examines a committed entry for a skip, before the host gets it or while reading ahead.</summary>
-    internal void OnDelivering(in LogEntry entry)
-    {
-        if (entry.Index <= _scannedThrough)
-            return;
-
-        _scannedThrough = entry.Index;
-        if (HoldCodec.SkipOf(entry, _skipKind) is { } part)
-            OnSkip(part, entry.Index);
-    }
+    /// <summary>Called before the host gets a committed entry.</summary>
+    internal void OnDelivering(in LogEntry entry) => _scanner.Examine(entry);
 
     internal void Receive(RaftServer server, int from, PeerFrame kind, ref ByteReader reader)
     {
@@ -296,13 +269,7 @@ public sealed class EntryHolds
     }
 
     /// <summary>Reads ahead in the committed log, and returns whether all skips up to an index are known.</summary>
-    internal bool TryLearnSkipsThrough(RaftServer server, long index)
-    {
-        if (_scannedThrough < index)
-            ReadAhead(server.Cursors.Committed, LookAheadBytes);
-
-        return _scannedThrough >= index;
-    }
+    internal bool TryLearnSkipsThrough(RaftServer server, long index) => _scanner.TryScanThrough(server, index);
 
     internal void OnPoll(RaftServer server, in HoldPoll poll)
     {
@@ -310,22 +277,18 @@ public sealed class EntryHolds
 
         // A poll can end this member's promise, so the member must first know whether the entry was skipped. A skip
         // from an earlier round is at or before the index DecidedThrough, or will never commit.
-        bool isStale = poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_lastPoll) < 0;
-        if (isStale || !TryLearnSkipsThrough(server, poll.DecidedThrough) || _state == HoldState.AwaitingRestart)
+        if (IsStale(server, poll) || !TryLearnSkipsThrough(server, poll.DecidedThrough))
+            return;
+
+        // One of the skips that were just found may concern the running command.
+        if (_state == HoldState.AwaitingRestart)
             return;
 
         _lastPoll = (poll.Term, poll.Round);
         _leaderApplied = poll.Applied;
         SetPromiseFrom(poll);
         UpdateHold(server);
-
-        // The leader has got past the entry, so its slowness here is no reason to stay held. A retry ends the hold that
-        // was just computed, so it needs a second update.
-        if (HasLeaderAppliedHeldEntry && MayRetryByItself(tolerated: Evidence.Slow))
-        {
-            RetryBecause("the leader has applied it");
-            UpdateHold(server);
-        }
+        RetryIfLeaderHasApplied(server);
 
         // The leader answers its own poll only if the poll asks for a promise. Otherwise each answer would cause
         // another poll.
@@ -335,27 +298,59 @@ public sealed class EntryHolds
 
     internal void OnAnswer(RaftServer server, in SkipAnswer answer)
     {
-        if (_call is not { } call || call.Request.Id != answer.RequestId)
+        if (!_requester.Awaits(answer))
             return;
 
-        // A refusal of the stored request has no caller to report it to. If it is final, stop repeating the request.
-        if (answer.Outcome != SkipOutcome.Skipped && _file.Requested?.Index == call.Request.Index)
+        _requester.HandleRefusalOfStoredRequest(answer);
+        UpdateHold(server);
+        _requester.Complete(answer.Outcome, answer.Member);
+    }
+
+    /// <summary>Handles a committed skip. This may run within Raft, so UpdateHold notifies Raft later.</summary>
+    internal void OnSkip(EntryPart part, long loggedAt)
+    {
+        if (_host.IsOffline)
         {
-            _options.Logger.LogWarning("Entry {Index} is not skipped: {Outcome} (node {Member})",
-                call.Request.Index, answer.Outcome, answer.Member);
-            bool maySucceedLater = answer.Outcome is SkipOutcome.MemberUnreachable or SkipOutcome.MemberTooOld;
-            if (!maySucceedLater)
-                WithdrawStoredRequest();
+            _gate.Skip(part);
+            return;
         }
 
-        UpdateHold(server);
-        EndCall(answer.Outcome, answer.Member);
+        _coordinator.OnSkipCommitted(loggedAt);
+
+        // A known skip can be read again after a restart or a snapshot. It must not complete the pending request, which
+        // is matched by index alone and may concern another command of the same entry.
+        if (IsSkipped(part) || _state == HoldState.AwaitingRestart)
+            return;
+
+        _requester.OnSkipCommitted(part.Index);
+        CarryOutSkip(part, loggedAt);
     }
+
+    private void OpenMark(RaftServer server)
+    {
+        try
+        {
+            _gate.Mark = ApplyMark.Open(_replica.Files!, server.Cursors.Last);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            _options.Logger.LogWarning("An entry that ends this node cannot be found: {Reason}", exception.Message);
+        }
+
+        bool isNewEnvironment = Mark.RecordEnvironment(_host.Environment);
+        if (isNewEnvironment && IsCrashLooping)
+            RetryBecause("its build or its memory has changed");
+
+        Mark.Save();
+    }
+
+    private bool IsStale(RaftServer server, in HoldPoll poll) =>
+        poll.Term != server.Term || (poll.Term, poll.Round).CompareTo(_lastPoll) < 0;
 
     /// <summary>Durably promises not to apply the entry that the poll names, or else ends any promise.</summary>
     private void SetPromiseFrom(in HoldPoll poll)
     {
-        Promise promise = poll.Promise > Applied ? new Promise(poll.Promise, poll.Term, poll.Round) : default;
+        Promise promise = poll.Promise > AppliedIndex ? new Promise(poll.Promise, poll.Term, poll.Round) : default;
         if (promise != _file.Promise)
         {
             _file.Promise = promise;
@@ -364,30 +359,15 @@ public sealed class EntryHolds
         }
     }
 
-    /// <summary>
-    /// ReadAhead also shows unapplied entries to the host, because a running command may be waiting for one. The host
-    /// forgets them when it installs or rejects a received snapshot, so the scan starts over after that.
-    /// </summary>
-    private void RestartScanAfterSnapshot()
-    {
-        if (_snapshotsReceived != _replica.Snapshots.ReceivedCount && !_replica.Loop.IsInstallingSnapshot)
-        {
-            _snapshotsReceived = _replica.Snapshots.ReceivedCount;
-            _scannedThrough = 0;
-        }
-    }
-
     private void OnTick(RaftServer server)
     {
-        RestartScanAfterSnapshot();
-        WatchRunningCommand(server);
+        _scanner.RestartAfterSnapshot();
+        _slowCommands.OnTick(server, Mark);
         Mark.OnTick(Now);
-        if (WantsPolls || _slow is not null)
-            ReadAhead(server.Cursors.Committed, LookAheadBytes);
+        if (WantsPolls || Slow is not null)
+            _scanner.ScanNextBatch(server);
 
-        if (_held is not null && MayRetryByItself(tolerated: Evidence.None) && Now - _startedAt >= TimeoutOf(server))
-            RetryBecause("nothing shows that the entry has ended the process");
-
+        RetryIfNoEvidence(server);
         UpdateHold(server);
         if (Now >= _nextHeartbeatAt)
             OnHeartbeat(server);
@@ -396,16 +376,7 @@ public sealed class EntryHolds
     private void OnHeartbeat(RaftServer server)
     {
         _nextHeartbeatAt = Now + (long)server.Options.HeartbeatInterval.TotalMilliseconds;
-        if (Now >= _call?.Deadline)
-            EndCall(SkipOutcome.Unknown, 0);
-
-        // A stored request is repeated until it is decided.
-        if (_call is null && _file.Requested is { } requested && server.Leader != 0 && Now >= _repeatStoredRequestAt)
-        {
-            Call call = BeginCall(server, requested.Index, _file.IsForced);
-            _repeatStoredRequestAt = call.Deadline;
-        }
-
+        _requester.OnHeartbeat(server);
         if (WantsPolls)
             Report(server);
 
@@ -413,62 +384,56 @@ public sealed class EntryHolds
         CompactSkippedEntries(server);
     }
 
-    /// <summary>Updates Slow, and notes it in the mark as evidence in case the process dies.</summary>
-    private void WatchRunningCommand(RaftServer server)
-    {
-        // Without a leader, a command may merely be waiting for one. So its timer restarts, unless it is slow already.
-        long position = Mark.Running;
-        if (position != _running.Position || (server.Leader == 0 && _slow is null))
-            _running = (position, Now);
-
-        long slow = position != 0 && Now - _running.Since >= SlowMilliseconds ? position : 0;
-        if (slow == (_slow?.Position ?? 0))
-            return;
-
-        Mark.NoteSlow(slow);
-        _slow = EntryPart.At(slow);
-        _host.OnChanged();
-    }
-
     /// <summary>Derives from the mark and the file where this member is held, and notifies Raft and the host.</summary>
     private void UpdateHold(RaftServer server)
     {
-        long applied = Applied;
+        long applied = AppliedIndex;
         ReleaseAppliedOrSkipped(applied);
         EntryPart? held = FindHeldCommand();
+        LimitDelivery(server, held, applied);
+        if (_state == HoldState.MustReload)
+            BeginReload(server, held);
+        else
+            MoveHold(held);
 
-        // Raft stops delivering entries at the held or the promised entry, whichever comes first, so that the apply
-        // loop does not begin it. A promised entry may have been delivered already, so the gate enforces the promise
-        // too: it blocks the loop after the command has run, before anybody sees the result.
-        long promised = _file.Promise.Index > applied ? _file.Promise.Index : 0;
-        long holdAt = Earlier(held?.Index ?? 0, promised);
+        _requester.CompleteIfSkipped();
+    }
+
+    /// <summary>
+    /// Makes Raft stop delivering entries at the held or the promised entry, whichever comes first. A promised entry
+    /// may have been delivered already. The gate then blocks the apply loop before anybody sees the result.
+    /// </summary>
+    private void LimitDelivery(RaftServer server, EntryPart? held, long applied)
+    {
+        long holdAt = held?.Index ?? 0;
+        long promised = _file.Promise.Index;
+        if (promised > applied)
+            holdAt = holdAt == 0 ? promised : Math.Min(holdAt, promised);
+
         if (holdAt != server.HeldAt)
             server.HoldAt(holdAt);
-
-        bool hasMoved = held?.Position != _held?.Position;
-        bool mustReload = _state == HoldState.MustReload;
-        if ((hasMoved || mustReload) && _state != HoldState.AwaitingRestart)
-            _state = held is null ? HoldState.Applying : HoldState.Held;
-
-        if (hasMoved)
-        {
-            _held = held;
-            _host.OnChanged();
-        }
-
-        if (mustReload)
-            _replica.Digests.Reload(server);
-
-        if (_call is { IsSkipped: true })
-            EndCall(SkipOutcome.Skipped, 0);
-
-        static long Earlier(long one, long other)
-        {
-            if (one == 0)
-                return other;
-            return other == 0 ? one : Math.Min(one, other);
-        }
     }
+
+    private void BeginReload(RaftServer server, EntryPart? held)
+    {
+        _state = StateFor(held);
+        MoveHold(held);
+        _replica.Digests.Reload(server);
+    }
+
+    private void MoveHold(EntryPart? held)
+    {
+        if (held?.Position == _held?.Position)
+            return;
+
+        if (_state != HoldState.AwaitingRestart)
+            _state = StateFor(held);
+
+        _held = held;
+        _host.OnChanged();
+    }
+
+    private static HoldState StateFor(EntryPart? held) => held is null ? HoldState.Applying : HoldState.Held;
 
     /// <summary>A suspect or a request to skip stops holding this member once it is applied or skipped.</summary>
     private void ReleaseAppliedOrSkipped(long applied)
@@ -482,68 +447,31 @@ public sealed class EntryHolds
         }
 
         if (_file.Requested is { } requested && (requested.Index <= applied || IsSkipped(requested)))
-            WithdrawStoredRequest();
+            _requester.WithdrawStoredRequest();
     }
 
     /// <summary>The earlier of the command in which the process keeps dying and the one requested for a skip.</summary>
     private EntryPart? FindHeldCommand()
     {
-        EntryPart? fatal = Mark.IsHeld ? EntryPart.At(Mark.Suspect) : null;
+        EntryPart? fatal = IsCrashLooping ? EntryPart.At(Mark.Suspect) : null;
         if (_file.Requested is { } requested && (fatal is null || requested.Position < fatal.Position))
             return requested;
 
         return fatal;
     }
 
-    /// <summary>Scans unapplied entries for skips, up to an index or until a budget of bytes is spent.</summary>
-    private void ReadAhead(long through, long budget)
+    /// <summary>Skips a command that has not been applied here; otherwise the state must be reloaded.</summary>
+    private void CarryOutSkip(EntryPart part, long loggedAt)
     {
-        RaftLog log = _replica.Files!.Log!;
-        _scannedThrough = Math.Max(_scannedThrough, Math.Max(Applied, log.Base.Index));
-        while (_scannedThrough < through && budget > 0)
-        {
-            foreach (ref readonly LogEntry entry in
-                log.Slice(_scannedThrough + 1, int.CreateSaturating(through - _scannedThrough), LookAheadBytes).Span)
-            {
-                budget -= entry.Payload.Length + EntryOverhead;
-                OnDelivering(entry);
-
-                // A running command, such as a long script, may be waiting for a later entry, so the host sees them
-                // too. No command runs once the apply loop has reached the held entry.
-                if (!_host.IsOffline && !IsHeldEntryNext)
-                    _host.OnLookAhead(entry);
-            }
-        }
-    }
-
-    /// <summary>Handles a committed skip. This may run within Raft, so UpdateHold notifies Raft later.</summary>
-    private void OnSkip(EntryPart part, long loggedAt)
-    {
-        if (_host.IsOffline)
-        {
-            _gate.Skip(part);
-            return;
-        }
-
-        _coordinator.OnSkipCommitted(loggedAt);
-
-        // A known skip can be read again after a restart or a snapshot. It must not complete _call below, which is
-        // matched by index alone and may concern another command of the same entry.
-        if (IsSkipped(part) || _state == HoldState.AwaitingRestart)
-            return;
-
-        if (_call?.Request.Index == part.Index)
-            _call.IsSkipped = true;
-
         // A member that was not polled has made no promise, and its apply loop may be anywhere. A temporary promise
-        // keeps the loop from passing the entry while Reached is examined. The end of this method restores the recorded
-        // promise, unless the loop is stuck in the skipped command.
+        // keeps the loop from passing the entry while its position is examined.
         _gate.Promise(part.Index);
-        if (Reached >= part.Start)
+        if (AppliedPosition >= part.Start)
             RequireReload(part);
         else
             RecordSkip(part, loggedAt);
 
+        // The temporary promise stays if the loop is stuck in the skipped command.
         if (_state == HoldState.AwaitingRestart)
             _host.OnRunningCommandSkipped(part);
         else
@@ -577,7 +505,8 @@ public sealed class EntryHolds
     {
         foreach ((EntryPart part, long loggedAt) in _skips)
         {
-            if (_replica.Files!.Log!.Base.Index >= part.Index || Applied < loggedAt || _replica.Snapshots.IsInProgress)
+            bool isCompacted = _replica.Files!.Log!.Base.Index >= part.Index;
+            if (isCompacted || AppliedIndex < loggedAt || _replica.Snapshots.IsInProgress)
                 continue;
 
             // First take a snapshot that includes the skip. A later call then compacts the log, once no outside reader,
@@ -595,13 +524,13 @@ public sealed class EntryHolds
         {
             Term = server.Term,
             Round = _lastPoll.Term == server.Term ? _lastPoll.Round : 0,
-            Reached = Reached,
-            Passed = Mark.Passed,
-            Current = _held?.Position ?? Mark.Running,
+            AppliedPosition = AppliedPosition,
+            EverAppliedPosition = Mark.Passed,
+            CurrentPosition = _held?.Position ?? Mark.Running,
             IsHeld = _held is not null,
             WantsPolls = WantsPolls,
             WantsSnapshot = _state == HoldState.AwaitingSnapshot,
-            Request = _call is { IsSkipped: false } ? _call.Request : default,
+            Request = _requester.Undecided,
         };
         if (server.Role == RaftRole.Leader)
             _coordinator.OnReport(server, server.NodeId, report);
@@ -611,58 +540,38 @@ public sealed class EntryHolds
             OnAnswer(server, new SkipAnswer(report.Request.Id, SkipOutcome.MemberTooOld, server.Leader));
     }
 
+    /// <summary>The deaths alone prove little: a process that is killed is often in some entry too.</summary>
+    private void RetryIfNoEvidence(RaftServer server)
+    {
+        if (_held is null || !MayRetryByItself(tolerated: Evidence.None))
+            return;
+
+        long delay = RetryDelayInElectionTimeouts * (long)server.Options.ElectionTimeout.TotalMilliseconds;
+        if (Now - _startedAt >= delay)
+            RetryBecause("nothing shows that the entry has ended the process");
+    }
+
+    /// <summary>Once the leader has got past the entry, its slowness here is no reason to stay held.</summary>
+    private void RetryIfLeaderHasApplied(RaftServer server)
+    {
+        if (HasLeaderAppliedHeldEntry && MayRetryByItself(tolerated: Evidence.Slow))
+        {
+            RetryBecause("the leader has applied it");
+            UpdateHold(server);
+        }
+    }
+
     /// <summary>
-    /// Whether this member may try again without the operator: no skip is under way, and there is no evidence against
-    /// the entry beyond the <c>tolerated</c> kind. Evidence is that it threw, was slow, or has been retried before. The
-    /// deaths alone prove little, because a process that is killed from outside is often in the middle of some entry
-    /// too, most likely a slow one.
+    /// Whether this member may try again without the operator. Evidence against the entry is that it threw, was slow,
+    /// or has been retried before.
     /// </summary>
-    private bool MayRetryByItself(Evidence tolerated) => Mark.IsHeld && (Mark.Evidence & ~tolerated) == Evidence.None
-        && _call is null && !HasPromised && _file.Requested is null;
+    private bool MayRetryByItself(Evidence tolerated) =>
+        IsCrashLooping && (Mark.Evidence & ~tolerated) == Evidence.None && !IsSkipUnderWay;
 
     private void RetryBecause(string reason)
     {
         _options.Logger.LogWarning(
             "This node tries entry {Index} once more, because {Reason}", EntryPart.IndexOf(Mark.Suspect), reason);
         Mark.AllowRetry();
-    }
-
-    private void WithdrawStoredRequest()
-    {
-        if (_file.Requested is null)
-            return;
-
-        _file.Requested = null;
-        _file.Save();
-    }
-
-    private Call BeginCall(RaftServer server, long index, bool isForced)
-    {
-        EndCall(SkipOutcome.Unknown, 0);
-        long requestId = _options.Random.NextInt64(1, long.MaxValue);
-        _call = new Call(new SkipRequest(requestId, index, isForced), Now + TimeoutOf(server));
-        return _call;
-    }
-
-    private void EndCall(SkipOutcome outcome, int member)
-    {
-        _call?.Result.SetResult((outcome, member));
-        _call = null;
-    }
-
-    private static long TimeoutOf(RaftServer server) =>
-        TimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
-
-    /// <summary>This member's request to skip an entry, until it is answered.</summary>
-    private sealed class Call(SkipRequest request, long deadline)
-    {
-        public Completion<(SkipOutcome Outcome, int Member)> Result { get; } = new();
-
-        public SkipRequest Request => request;
-
-        public long Deadline => deadline;
-
-        /// <summary>Set when the skip is committed. UpdateHold then ends the call.</summary>
-        public bool IsSkipped { get; set; }
     }
 }

@@ -34,16 +34,16 @@ internal readonly record struct HoldReport
     public required long Round { get; init; }
 
     /// <summary>The last command that its present state includes, whether applied or loaded.</summary>
-    public required long Reached { get; init; }
+    public required long AppliedPosition { get; init; }
 
     /// <summary>
-    /// The last command that it is known to have applied in any run. This exceeds <c>Reached</c> while a restarted
-    /// member replays its log.
+    /// The last command that it is known to have applied in any run. This exceeds <c>AppliedPosition</c> while a
+    /// restarted member replays its log.
     /// </summary>
-    public required long Passed { get; init; }
+    public required long EverAppliedPosition { get; init; }
 
     /// <summary>The command at which it is held, or which it is applying; otherwise 0.</summary>
-    public required long Current { get; init; }
+    public required long CurrentPosition { get; init; }
 
     public required bool IsHeld { get; init; }
 
@@ -90,8 +90,8 @@ internal static class HoldCodec
 
     public static void Write(IFrameQueue? queue, in HoldReport report) => Write(queue, PeerFrame.HoldReport,
     [
-        report.Term, report.Round, report.Reached, report.Passed, report.Current, Bit(report.IsHeld),
-        Bit(report.WantsPolls), Bit(report.WantsSnapshot), report.Request.Id, report.Request.Index,
+        report.Term, report.Round, report.AppliedPosition, report.EverAppliedPosition, report.CurrentPosition,
+        Bit(report.IsHeld), Bit(report.WantsPolls), Bit(report.WantsSnapshot), report.Request.Id, report.Request.Index,
         Bit(report.Request.IsForced),
     ]);
 
@@ -99,9 +99,9 @@ internal static class HoldCodec
     {
         Term = reader.Long(),
         Round = reader.Long(),
-        Reached = reader.Long(),
-        Passed = reader.Long(),
-        Current = reader.Long(),
+        AppliedPosition = reader.Long(),
+        EverAppliedPosition = reader.Long(),
+        CurrentPosition = reader.Long(),
         IsHeld = reader.Long() != 0,
         WantsPolls = reader.Long() != 0,
         WantsSnapshot = reader.Long() != 0,

@@ -15,25 +15,14 @@ namespace Raft.Storage.Holds;
 /// has not done so before. A forced skip disregards unreachable members, and what was applied only before a restart.
 /// The polls keep asking for the promise until the skip is committed or refused. A new leader polls only after it has
 /// committed an entry of its own term, which settles every skip of its predecessors.
-/// <para>
-/// An entry can contain several commands, so reports give "positions", which pack an entry's index and a command's
-/// ordinal into one number that compares in log order:
-/// <code>
-/// report.Current   the command at which the member is held, or which it is applying; otherwise 0
-/// report.Reached   the last command that its present state includes
-/// report.Passed    the last command that counts as applied there, even before a restart
-/// part.Start       the first command of an EntryPart, which is what gets skipped: one command, or a whole entry
-/// </code>
-/// </para>
 /// </remarks>
 internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, IHoldHost host, IPeerLinks links)
 {
-    // How many election timeouts the leader waits for the members' promises.
-    private const int TimeoutFactor = 3;
+    private const int PromiseWaitInElectionTimeouts = 3;
 
     // The last answer to each member, so that a request that is repeated because its answer is late is not tried again.
     private readonly Dictionary<int, SkipAnswer> _answers = [];
-    private Attempt? _attempt;
+    private SkipAttempt? _attempt;
 
     // Grows whenever the polls begin or cease to ask for a promise. A report counts only for its own round.
     private long _round = 1;
@@ -42,24 +31,22 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     private long _decidedThrough;
     private bool _isPollWanted;
 
+    private bool HasCommittedInTerm => _decidedThrough != 0;
+
     private long Now => replica.Time.Milliseconds();
 
     /// <summary>Called once for each heartbeat interval.</summary>
     public void OnHeartbeat(RaftServer server)
     {
         bool hasWork = _isPollWanted || _attempt is not null;
-        if (server.Role != RaftRole.Leader || !hasWork || !TryLearnEarlierSkips(server))
-            return;
-
-        Poll(server);
-        Decide(server);
+        if (server.Role == RaftRole.Leader && hasWork && TryLearnEarlierSkips(server))
+        {
+            Poll(server);
+            Decide(server);
+        }
     }
 
-    /// <summary>
-    /// Handles the report of a member, which may be this leader. While a request to skip is being decided, a report of
-    /// the current round is the member's promise. Otherwise it may bring such a request, ask for a snapshot, or show
-    /// that the member could take over from this held leader. A member repeats a request that is ignored.
-    /// </summary>
+    /// <summary>Handles the report of a member, which may be this leader. An ignored request is repeated.</summary>
     public void OnReport(RaftServer server, int member, in HoldReport report)
     {
         Affinity.Require(ThreadRole.Consensus);
@@ -72,25 +59,11 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
         // A healthy cluster sends no polls. A member wants them while it is held, keeps a promise or awaits an answer.
         _isPollWanted |= report.WantsPolls;
         if (_attempt is { } attempt)
-        {
-            if (report.Round == _round)
-            {
-                attempt.Reports[member] = report;
-                Decide(server);
-            }
-        }
+            CountPromise(server, attempt, member, report);
         else if (report.Request.Index != 0)
-        {
             OnSkipRequested(server, member, report.Request);
-        }
         else if (member != server.NodeId)
-        {
-            long index = EntryPart.IndexOf(report.Current);
-            if (report.WantsSnapshot && replica.Loop.AppliedIndex >= index)
-                ProvideSnapshot(server, member, index);
-            else if (IsHeldEarlierThan(report))
-                replica.Acknowledgers.TryTransfer(server, member);
-        }
+            ProvideSnapshotOrHandOver(server, member, report);
     }
 
     /// <summary>
@@ -98,7 +71,7 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     /// </summary>
     public void OnSkipCommitted(long loggedAt)
     {
-        if (_decidedThrough == 0)
+        if (!HasCommittedInTerm)
             return;
 
         _decidedThrough = Math.Max(_decidedThrough, loggedAt);
@@ -123,10 +96,28 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
     private bool TryLearnEarlierSkips(RaftServer server)
     {
         long committed = server.Cursors.Committed;
-        if (_decidedThrough == 0 && replica.Files!.Log!.TermAt(committed) == server.Term)
+        if (!HasCommittedInTerm && replica.Files!.Log!.TermAt(committed) == server.Term)
             _decidedThrough = committed;
 
-        return _decidedThrough != 0 && ownHolds.TryLearnSkipsThrough(server, _decidedThrough);
+        return HasCommittedInTerm && ownHolds.TryLearnSkipsThrough(server, _decidedThrough);
+    }
+
+    private void CountPromise(RaftServer server, SkipAttempt attempt, int member, in HoldReport report)
+    {
+        if (report.Round != _round)
+            return;
+
+        attempt.Reports[member] = report;
+        Decide(server);
+    }
+
+    private void ProvideSnapshotOrHandOver(RaftServer server, int member, in HoldReport report)
+    {
+        long index = EntryPart.IndexOf(report.CurrentPosition);
+        if (report.WantsSnapshot && replica.Loop.AppliedIndex >= index)
+            ProvideSnapshot(server, member, index);
+        else if (IsHeldEarlierThan(report))
+            replica.Acknowledgers.TryTransfer(server, member);
     }
 
     private void OnSkipRequested(RaftServer server, int member, SkipRequest request)
@@ -137,12 +128,12 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
         }
         else if (request.Index > server.Cursors.Committed)
         {
-            Answer(server, member, new SkipAnswer(request.Id, SkipOutcome.NotStuck, 0));
+            Answer(server, member, new SkipAnswer(request.Id, SkipOutcome.NotStuck, Member: 0));
         }
         else
         {
-            long timeout = TimeoutFactor * (long)server.Options.ElectionTimeout.TotalMilliseconds;
-            _attempt = new Attempt(member, request, Now + timeout);
+            long timeout = PromiseWaitInElectionTimeouts * (long)server.Options.ElectionTimeout.TotalMilliseconds;
+            _attempt = new SkipAttempt(member, request, Now + timeout);
             _round++;
             Poll(server);
         }
@@ -168,39 +159,65 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
         {
             if (host.IsSupportedBy(member))
                 HoldCodec.Write(links.LinkTo(member)?.Queue, poll);
-            else if (ownHolds.Held is not null && _attempt is null && links.LinkTo(member)?.Queue is not null)
+            else if (ownHolds.Held is not null && _attempt is null && IsConnected(member))
                 replica.Acknowledgers.TryTransfer(server, member);
         }
 
         ownHolds.OnPoll(server, poll);
     }
 
-    /// <summary>
-    /// Acts once the reports allow a verdict. If the request is refused, or the command is already skipped, the
-    /// requester gets a SkipAnswer. Otherwise the skip is proposed, and the attempt stays open until OnSkipCommitted.
-    /// No answer is sent then, because the requester finds the committed skip in its own log.
-    /// </summary>
+    /// <summary>Decides the attempt once all members have reported, or its deadline has passed.</summary>
     private void Decide(RaftServer server)
     {
-        if (_attempt is not { ProposedAt: 0 } attempt)
-            return; // there is no attempt, or its skip is already proposed
-        if (Judge(server, attempt) is not var (outcome, member))
-            return; // reports are still awaited
-
-        if (outcome == SkipOutcome.Skipped && attempt.Part is { } part && !ownHolds.IsSkipped(part))
-        {
-            ProposeSkip(server, attempt, part);
+        if (_attempt is not { IsProposed: false } attempt)
             return;
+
+        int? unreachable = null;
+        foreach (int member in MembersWithState(server).Where(id => !attempt.Reports.ContainsKey(id)))
+        {
+            if (member != server.NodeId && IsConnected(member) && !host.IsSupportedBy(member))
+            {
+                EndWithAnswer(server, attempt, attempt.AnswerWith(SkipOutcome.MemberTooOld, member));
+                return;
+            }
+
+            if (Now < attempt.Deadline)
+                return;
+
+            unreachable = member;
         }
 
+        DecideFromReports(server, attempt, unreachable);
+    }
+
+    private void DecideFromReports(RaftServer server, SkipAttempt attempt, int? unreachable)
+    {
+        EntryPart? part = attempt.FindStuckPart();
+        bool isSkippedAlready = part is null ? ownHolds.HasSkipIn(attempt.Request.Index) : ownHolds.IsSkipped(part);
+        if (isSkippedAlready)
+            EndWithAnswer(server, attempt, attempt.AnswerWith(SkipOutcome.Skipped));
+        else if (part is null)
+            EndWithAnswer(server, attempt, attempt.RefusalWithoutStuckPart());
+        else if (attempt.FindRefusal(part, unreachable) is { } refusal)
+            EndWithAnswer(server, attempt, refusal);
+        else
+            ProposeSkip(server, attempt, part);
+    }
+
+    private void EndWithAnswer(RaftServer server, SkipAttempt attempt, in SkipAnswer answer)
+    {
         EndAttempt();
-        Answer(server, attempt.Requester, new SkipAnswer(attempt.Request.Id, outcome, member));
+        Answer(server, attempt.Requester, answer);
         Poll(server);
     }
 
-    private void ProposeSkip(RaftServer server, Attempt attempt, EntryPart part)
+    /// <summary>
+    /// The attempt stays open until OnSkipCommitted. It needs no answer, as the requester finds the skip in its log.
+    /// </summary>
+    private void ProposeSkip(RaftServer server, SkipAttempt attempt, EntryPart part)
     {
-        Invariant.Check(attempt.Reports.Values.All(report => report.Round == _round && report.Reached < part.Start),
+        Invariant.Check(
+            attempt.Reports.Values.All(report => report.Round == _round && report.AppliedPosition < part.Start),
             "a command is skipped only on promises of this round, from members that have not applied it");
         Invariant.Check(attempt.Request.IsForced || MembersWithState(server).All(attempt.Reports.ContainsKey),
             "only a forced skip passes over a member");
@@ -211,60 +228,6 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
             attempt.ProposedAt = id.Index;
             server.Replicate();
         }
-    }
-
-    /// <summary>
-    /// The outcome, and the member that causes a refusal (or 0); null while reports are awaited. Here Skipped only
-    /// means "not refused": the skip is either committed already, or may now be proposed. Decide tells the two apart.
-    /// </summary>
-    private (SkipOutcome Outcome, int Member)? Judge(RaftServer server, Attempt attempt)
-    {
-        int unreachable = 0;
-        foreach (int member in MembersWithState(server).Where(id => !attempt.Reports.ContainsKey(id)))
-        {
-            bool isConnected = member == server.NodeId || links.LinkTo(member)?.Queue is not null;
-            if (isConnected && member != server.NodeId && !host.IsSupportedBy(member))
-                return (SkipOutcome.MemberTooOld, member);
-
-            if (Now < attempt.Deadline)
-                return null;
-
-            unreachable = member;
-        }
-
-        return JudgeReports(attempt, unreachable);
-    }
-
-    /// <summary>
-    /// Judges once all members have reported, or the deadline has passed. The last argument is the id of a member that
-    /// has not reported, or 0.
-    /// </summary>
-    private (SkipOutcome Outcome, int Member) JudgeReports(Attempt attempt, int unreachable)
-    {
-        EntryPart? part = attempt.Part;
-        bool isSkippedAlready = part is null ? ownHolds.HasSkipIn(attempt.Request.Index) : ownHolds.IsSkipped(part);
-        if (isSkippedAlready)
-            return (SkipOutcome.Skipped, 0);
-
-        long start = part?.Start ?? EntryPart.PositionOf(attempt.Request.Index, 0);
-        int appliedBy = FirstWith(report => report.Reached >= start);
-        if (appliedBy > 0)
-            return (SkipOutcome.Applied, appliedBy);
-        if (part is null)
-            return (SkipOutcome.NotStuck, 0);
-        if (attempt.Request.IsForced)
-            return (SkipOutcome.Skipped, 0);
-
-        int onceAppliedBy = FirstWith(report => report.Passed >= start);
-        if (onceAppliedBy > 0)
-            return (SkipOutcome.AppliedBeforeRestart, onceAppliedBy);
-        if (unreachable != 0)
-            return (SkipOutcome.MemberUnreachable, unreachable);
-        return (SkipOutcome.Skipped, 0);
-
-        // The id of the first member whose report meets the condition, or 0.
-        int FirstWith(Func<HoldReport, bool> condition) =>
-            attempt.Reports.FirstOrDefault(report => condition(report.Value)).Key;
     }
 
     private void Answer(RaftServer server, int member, in SkipAnswer answer)
@@ -287,37 +250,10 @@ internal sealed class HoldCoordinator(RaftReplica replica, EntryHolds ownHolds, 
 
     /// <summary>Whether this leader is held, and the other member is not, or only at a later entry.</summary>
     private bool IsHeldEarlierThan(in HoldReport other) =>
-        ownHolds.Held is { } held && (!other.IsHeld || EntryPart.IndexOf(other.Current) > held.Index);
+        ownHolds.Held is { } held && (!other.IsHeld || EntryPart.IndexOf(other.CurrentPosition) > held.Index);
+
+    private bool IsConnected(int member) => links.LinkTo(member)?.Queue is not null;
 
     private static IEnumerable<int> MembersWithState(RaftServer server) => server.Configuration.Members
         .Where(static member => member.Role != MemberRole.Witness).Select(static member => member.Id);
-
-    /// <summary>The request to skip that is being decided.</summary>
-    private sealed class Attempt(int requester, SkipRequest request, long deadline)
-    {
-        public int Requester => requester;
-
-        public SkipRequest Request => request;
-
-        public long Deadline => deadline;
-
-        /// <summary>The reports of the members that have promised.</summary>
-        public SortedDictionary<int, HoldReport> Reports { get; } = [];
-
-        /// <summary>The index of the entry that records the skip; 0 until it is proposed.</summary>
-        public long ProposedAt { get; set; }
-
-        /// <summary>
-        /// The command to skip, since a request names only the entry; null if no member is at that entry. If the
-        /// reports differ, the last in the sort wins, and false sorts before true. So a single command beats the whole
-        /// entry. Next, the requester and the held members beat the others. Finally, the latest command wins, because
-        /// the earlier ones can be applied.
-        /// </summary>
-        public EntryPart? Part => Reports
-            .Select(report => (IsPreferred: report.Key == requester || report.Value.IsHeld,
-                Part: EntryPart.At(report.Value.Current)))
-            .Where(stuck => stuck.Part?.Index == request.Index)
-            .OrderBy(stuck => (stuck.Part!.Ordinal != EntryPart.Whole, stuck.IsPreferred, stuck.Part.Ordinal))
-            .LastOrDefault().Part;
-    }
 }

@@ -1,0 +1,79 @@
+using Raft.Core;
+
+namespace Raft.Storage.Holds;
+
+/// <summary>
+/// Finds the skips in the log, and passes them to <see cref="EntryHolds"/>. A skip is an entry that makes all members
+/// omit an earlier command, which crashes or hangs them. A member that is stuck in that command, or has stopped before
+/// it (is "held"), never reaches the skip, so the scan can read ahead of the apply loop. Used under the consensus lock.
+/// </summary>
+/// <remarks>
+/// The host also sees the entries that are read ahead, because a running command, such as a long script, may be waiting
+/// for one of them.
+/// </remarks>
+internal sealed class SkipScanner(RaftReplica replica, EntryHolds holds, IHoldHost host)
+{
+    // Reading ahead holds the consensus lock, so it proceeds in batches of about this size.
+    private const long BatchBytes = 4 * 1024 * 1024;
+    private const int EntryOverhead = 64; // added to each payload's size, so that empty entries count too
+
+    private readonly byte _skipKind = host.SkipEntryKind;
+    private long _scannedThrough;
+    private long _snapshotsReceived;
+
+    private bool IsIdleBeforeHeldEntry => holds.Held is { } held && replica.Loop.AppliedIndex + 1 >= held.Index;
+
+    public void Examine(in LogEntry entry)
+    {
+        if (entry.Index <= _scannedThrough)
+            return;
+
+        _scannedThrough = entry.Index;
+        if (HoldCodec.SkipOf(entry, _skipKind) is { } skipped)
+            holds.OnSkip(skipped, entry.Index);
+    }
+
+    public void ScanNextBatch(RaftServer server) => ReadAhead(server.Cursors.Committed, BatchBytes);
+
+    /// <summary>For an offline member, which only replays its log.</summary>
+    public void ScanWholeLog(RaftServer server) => ReadAhead(server.Cursors.Last, byteBudget: long.MaxValue);
+
+    /// <summary>Scans at most one batch, and returns whether the scan has reached the index.</summary>
+    public bool TryScanThrough(RaftServer server, long index)
+    {
+        if (_scannedThrough < index)
+            ScanNextBatch(server);
+
+        return _scannedThrough >= index;
+    }
+
+    /// <summary>
+    /// Starts over if the host has installed or rejected a received snapshot, because it then forgets the entries that
+    /// were read ahead.
+    /// </summary>
+    public void RestartAfterSnapshot()
+    {
+        if (_snapshotsReceived != replica.Snapshots.ReceivedCount && !replica.Loop.IsInstallingSnapshot)
+        {
+            _snapshotsReceived = replica.Snapshots.ReceivedCount;
+            _scannedThrough = 0;
+        }
+    }
+
+    private void ReadAhead(long through, long byteBudget)
+    {
+        RaftLog log = replica.Files!.Log!;
+        _scannedThrough = Math.Max(_scannedThrough, Math.Max(replica.Loop.AppliedIndex, log.Base.Index));
+        while (_scannedThrough < through && byteBudget > 0)
+        {
+            int remaining = int.CreateSaturating(through - _scannedThrough);
+            foreach (ref readonly LogEntry entry in log.Slice(_scannedThrough + 1, remaining, BatchBytes).Span)
+            {
+                byteBudget -= entry.Payload.Length + EntryOverhead;
+                Examine(entry);
+                if (!host.IsOffline && !IsIdleBeforeHeldEntry)
+                    host.OnLookAhead(entry);
+            }
+        }
+    }
+}
