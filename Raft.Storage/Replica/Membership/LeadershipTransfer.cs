@@ -6,6 +6,7 @@ namespace Raft.Storage.Membership;
 /// <summary>Starts a leadership transfer (thesis, section 3.10), and waits for the result of the election.</summary>
 internal sealed class LeadershipTransfer(MembershipContext context)
 {
+    private const int AnyVoter = 0;
     private const string TimedOut = "transfer timed out";
     private const string NoSuccessor = "the node is no voter or does not answer";
 
@@ -24,7 +25,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         // Over a slow link, a successor that is receiving a backlog looks stalled. So a caller that allows extra time
         // skips the check of the disks.
         if (refusal is null && catchUpTimeout == TimeSpan.Zero)
-            refusal = context.Read(server => CheckDisks(server, target), null);
+            refusal = context.Read(server => CheckDisks(server, target), otherwise: null);
 
         if (refusal is not null)
             return Task.FromResult<string?>(refusal);
@@ -57,7 +58,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         if (server.Role != RaftRole.Leader)
             return "not leader";
 
-        if (target != 0 && server.Configuration.Find(target) is not { IsVoter: true })
+        if (target != AnyVoter && server.Configuration.Find(target) is not { IsVoter: true })
             return "invalid node id";
 
         if (server.Status().IsTransferring)
@@ -73,7 +74,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
     private string? CheckDisks(RaftServer server, int target)
     {
         Acknowledgers acknowledgers = context.Replica.Acknowledgers;
-        if (target != 0 && acknowledgers.StateOf(server, target) == DiskState.Stalled)
+        if (target != AnyVoter && acknowledgers.StateOf(server, target) == DiskState.Stalled)
             return $"node {target} acknowledges no entries: its disk may have stalled";
 
         if (!acknowledgers.Successors(server).Any())
@@ -121,16 +122,7 @@ internal sealed class LeadershipTransfer(MembershipContext context)
             if (!hasStarted)
                 return leads ? NoSuccessor : "not leader";
 
-            long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
-            Task<int> election = elected.Task;
-            while (await Task.WhenAny(election, Platform.Delay(PollInterval)).ConfigureAwait(false) != election)
-            {
-                if (Platform.TickCount >= deadline || WasAborted())
-                    return TimedOut;
-            }
-
-            int leader = await election.ConfigureAwait(false);
-            return target == 0 || leader == target ? null : "different node elected leader";
+            return await WaitForElectionAsync(elected.Task, target, timeout).ConfigureAwait(false);
         }
         finally
         {
@@ -144,6 +136,19 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         }
     }
 
+    private async Task<string?> WaitForElectionAsync(Task<int> election, int target, TimeSpan timeout)
+    {
+        long deadline = Platform.TickCount + (long)timeout.TotalMilliseconds;
+        while (await Task.WhenAny(election, Platform.Delay(PollInterval)).ConfigureAwait(false) != election)
+        {
+            if (Platform.TickCount >= deadline || WasAborted())
+                return TimedOut;
+        }
+
+        int leader = await election.ConfigureAwait(false);
+        return target == AnyVoter || leader == target ? null : "different node elected leader";
+    }
+
     private bool TryStart(RaftServer server, int target, TimeSpan catchUpTimeout)
     {
         // Raft reads the timeout only as a transfer begins, so the options can be restored at once.
@@ -151,20 +156,20 @@ internal sealed class LeadershipTransfer(MembershipContext context)
         if (catchUpTimeout > options.TransferTimeout)
             server.Options = options with { TransferTimeout = catchUpTimeout };
 
-        bool hasStarted = server.TransferLeadership(target == 0 ? BestSuccessor() : target);
+        bool hasStarted = server.TransferLeadership(target == AnyVoter ? BestSuccessor() : target);
         server.Options = options;
         return hasStarted;
     }
 
     /// <summary>The voter that is best able to take over; 0 if there is none, or this node does not lead.</summary>
-    /// <param name="target">The only voter to consider; 0 for all.</param>
-    private int BestSuccessor(int target = 0) => context.Read(
+    /// <param name="target">The only voter to consider, or AnyVoter.</param>
+    private int BestSuccessor(int target = AnyVoter) => context.Read(
         server => context.Replica.Acknowledgers.Successors(server)
-            .Where(voter => target == 0 || voter == target)
+            .Where(voter => target == AnyVoter || voter == target)
             .FirstOrDefault(context.Mesh.IsConnected),
-        0);
+        otherwise: 0);
 
     /// <summary>Whether Raft has abandoned the transfer, so that this node remains the leader.</summary>
-    private bool WasAborted() =>
-        context.Read(static server => server.Role == RaftRole.Leader && !server.Status().IsTransferring, false);
+    private bool WasAborted() => context.Read(
+        static server => server.Role == RaftRole.Leader && !server.Status().IsTransferring, otherwise: false);
 }

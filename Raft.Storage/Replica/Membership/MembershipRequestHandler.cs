@@ -16,8 +16,6 @@ namespace Raft.Storage.Membership;
 internal sealed class MembershipRequestHandler(
     MembershipContext context, AddressVerifier verifier, LeadershipTransfer transfer)
 {
-    private const string IdUsed = "node id has already been used in this cluster";
-
     // A check returns an objection (the reason to refuse the request), or null if the change may proceed.
     private static readonly Task<string?> NoObjection = Task.FromResult<string?>(null);
     private static readonly MembershipReply NoLeader =
@@ -26,8 +24,7 @@ internal sealed class MembershipRequestHandler(
     /// <inheritdoc cref="ClusterMembership.Handle"/>
     public void Handle(MembershipRequest request, Action<MembershipReply> reply)
     {
-        // Read runs the function under the consensus lock, or returns its second argument if Raft is not running.
-        if (context.Read(server => ImmediateReplyTo(server, request), NoLeader) is { } outcome)
+        if (context.Read(server => ImmediateReplyTo(server, request), otherwise: NoLeader) is { } outcome)
         {
             reply(outcome);
             return;
@@ -88,10 +85,6 @@ internal sealed class MembershipRequestHandler(
 
     private static MembershipReply Refused(string reason) => new(MembershipStatus.Refused, reason);
 
-    /// <summary>The requested node id or, if the request has 0, the next unused id.</summary>
-    private static int IdFor(RaftServer server, MembershipRequest request) =>
-        request.NodeId > 0 ? request.NodeId : server.Configuration.UsedIds[^1] + 1;
-
     private static MembershipReply ReplyToFailedProposal(ProposeResult result) => result switch
     {
         ProposeResult.ChangeInProgress => new(MembershipStatus.Retry,
@@ -135,7 +128,7 @@ internal sealed class MembershipRequestHandler(
         {
             MembershipChange.Join when request.ClusterName != context.Options.ClusterName => Refused(
                 ClusterNames.Mismatch(context.SettingNames, context.Options.ClusterName, request.ClusterName)),
-            MembershipChange.Register when members.UsedIds.Contains(id) => Refused(IdUsed),
+            MembershipChange.Register when members.UsedIds.Contains(id) => Refused(JoinAttempt.IdUsed),
             MembershipChange.Move when HostPort.AreSame(members.Find(id)!.Address, request.Address) => Done(id),
             MembershipChange.TransferLeadership when id == server.NodeId => Done(id),
             MembershipChange.TransferLeadership when members.Find(id)!.Role != MemberRole.Voter =>
@@ -152,7 +145,7 @@ internal sealed class MembershipRequestHandler(
 
         ProposeResult Add(RaftServer server, out EntryId entry)
         {
-            assignedId = IdFor(server, request);
+            assignedId = JoinAttempt.IdFor(server, request);
             return server.AddMember(assignedId, request.Address, request.Role, out entry);
         }
     }
@@ -168,101 +161,9 @@ internal sealed class MembershipRequestHandler(
         if (request.EvictsFormerMember && TryTakeOverAddress(request, reply))
             return;
 
-        JoinAttempt attempt = new(request, context.Configuration);
-        EntryProposal admit = (server, out entry) => Admit(server, attempt, out entry);
-        _ = ChangeAsync(CheckJoinAsync(attempt), admit, () => Done(attempt.AssignedId), reply);
+        JoinAttempt attempt = new(context, verifier, request);
+        _ = ChangeAsync(attempt.CheckAsync(), attempt.Admit, () => Done(attempt.AssignedId), reply);
     }
-
-    private async Task<string?> CheckJoinAsync(JoinAttempt attempt)
-    {
-        // The instance is a random id of the joining process. Without it, the address cannot be verified.
-        MembershipRequest request = attempt.Request;
-        if (request.Instance is not { } instance)
-            return null;
-
-        string address = request.Address;
-
-        // Check that the announced address leads to that process. Meanwhile, find the members whose id it may take:
-        // those whose address leads to it as well, perhaps under another host name.
-        Task<string?> verification = verifier.VerifyInstanceAsync(address, instance);
-        Member[] claimable = [.. attempt.MembersAtArrival.Members.Where(IsIdClaimable)];
-        bool[] matches = await Task.WhenAll(claimable.Select(
-            member => verifier.IsSameNodeAsync(member.Address, address, instance))).ConfigureAwait(false);
-        Member[] registered = [.. claimable.Where((_, i) => matches[i])];
-        attempt.Registered = registered;
-        if (CheckRequestedId(request.NodeId, address, attempt.MembersAtArrival, registered) is { } idObjection)
-            return idObjection;
-
-        // A role that was registered in advance overrides the requested one.
-        bool willVote = registered.Length == 0
-            ? request.Role == MemberRole.Voter : registered.All(member => member.Role == MemberRole.Voter);
-        if (await verification.ConfigureAwait(false) is { } objection)
-            return objection;
-
-        return willVote ? await CheckNewVoterAsync(address).ConfigureAwait(false) : null;
-    }
-
-    private ProposeResult Admit(RaftServer server, JoinAttempt attempt, out EntryId entry)
-    {
-        // Search the members again: during the check, an earlier request of this same node may have made it a member.
-        MembershipRequest request = attempt.Request;
-        Member? existing = FindMemberToClaim(server.Configuration, request.NodeId, request.Address, attempt.Registered);
-        if (existing is null && request.Instance is not null && SeemsToHaveJoined(attempt, server.Configuration))
-        {
-            entry = default;
-            return ProposeResult.ChangeInProgress; // makes the node try again
-        }
-
-        int id = existing?.Id ?? IdFor(server, request);
-        attempt.AssignedId = id;
-        Invariant.Check(existing is not { IsVoter: true }, "A node without data must never take a voter's id.");
-        Invariant.Check(request.NodeId <= 0 || id == request.NodeId, "A node that asks for an id gets no other.");
-
-        // An entry is appended even if the address is unchanged, so that the id is committed before the reply.
-        return existing is null
-            ? server.AddMember(id, request.Address, request.Role, out entry)
-            : server.MoveMember(id, request.Address, out entry);
-    }
-
-    /// <summary>
-    /// Whether a member at the node's address is connected, or was added after the request arrived. That happens if the
-    /// node abandoned this request and its next one succeeded first. A second id would then belong to nobody. If the
-    /// connection is only a stale one to a member that has died, a retry succeeds once it has closed.
-    /// </summary>
-    private bool SeemsToHaveJoined(JoinAttempt attempt, ClusterConfiguration current) => current.Members
-        .Where(member => HostPort.AreSame(member.Address, attempt.Request.Address))
-        .Any(member => context.Mesh.IsConnected(member.Id) || attempt.MembersAtArrival.Find(member.Id) is null);
-
-    /// <summary>The member whose id a joining node takes, preferably a learner; null if it needs a new id.</summary>
-    private Member? FindMemberToClaim(
-        ClusterConfiguration members, int requestedId, string address, Member[] registered) => members.Members
-            .Where(member => IsIdClaimable(member) && (requestedId == 0 || member.Id == requestedId))
-            .Where(member => HostPort.AreSame(member.Address, address) || registered.Any(one => one.Id == member.Id))
-            .MinBy(member => member.Role == MemberRole.Learner ? 0 : 1);
-
-    /// <summary>Why a joining node cannot have the id that it asks for; null if it can, or asks for none.</summary>
-    private string? CheckRequestedId(int requestedId, string address, ClusterConfiguration members, Member[] registered)
-    {
-        if (requestedId <= 0 || registered.Any(member => member.Id == requestedId))
-            return null;
-
-        if (members.UsedIds.Contains(requestedId))
-            return IdUsed;
-
-        // The id is unused. But with a new id, the node would bypass an operator's registration of it as a learner.
-        if (Array.Find(registered, member => member.Role == MemberRole.Learner) is not { } learner)
-            return null;
-
-        return $"address {address} is registered for learner {learner.Id}: "
-            + $"set {context.SettingNames.NodeId} to that, or to 0";
-    }
-
-    /// <summary>
-    /// Whether a joining node may take an existing member's id. That is needed if an operator registered the member in
-    /// advance, or if the node lost the reply to an earlier join. It is safe only for a non-voter, which has cast no
-    /// vote and counted toward no commit, so an empty disk loses nothing.
-    /// </summary>
-    private bool IsIdClaimable(Member member) => !member.IsVoter && !context.Mesh.IsConnected(member.Id);
 
     /// <summary>
     /// Handles a join from an address that already belongs to a member. If that member is a disconnected non-voter with
@@ -282,11 +183,11 @@ internal sealed class MembershipRequestHandler(
             // The only member without a peer status is this leader.
             bool responds = peer is null || peer.Silence < server.Options.ElectionTimeout;
             return (member, responds, status.IsConfigurationCommitted);
-        }, default);
+        }, otherwise: default);
         if (former is null || !isCommitted)
             return false;
 
-        if (IsIdClaimable(former) && former.Role == request.Role)
+        if (JoinAttempt.IsIdClaimable(former, context.Mesh) && former.Role == request.Role)
         {
             reply(Done(former.Id));
             return true;
@@ -302,25 +203,6 @@ internal sealed class MembershipRequestHandler(
             _ = ChangeAsync(NoObjection, remove, () => retry, reply);
 
         return true;
-    }
-
-    /// <summary>
-    /// Asks the host whether the joining node may become a voter. Other nodes that are catching up may get their votes
-    /// before or after it, so the host is asked both without and with them.
-    /// </summary>
-    private async Task<string?> CheckNewVoterAsync(string address)
-    {
-        IReadOnlyList<Member> members = context.Configuration.Members;
-
-        // The joining node has no id yet, and is listed as 0.
-        Member[] voters = [.. members.Where(member => member.IsVoter), new Member(0, IsVoter: false, address)];
-        Member[] pending = [.. members.Where(
-            member => member is { IsVoter: false, Role: MemberRole.Voter } && context.Mesh.IsConnected(member.Id))];
-        string? objection = await context.Host.CheckVotersAsync(voters).ConfigureAwait(false);
-        if (objection is not null || pending.Length == 0)
-            return objection;
-
-        return await context.Host.CheckVotersAsync([.. voters, .. pending]).ConfigureAwait(false);
     }
 
     private async Task<string?> CheckRemovalAsync(int id, bool canBeForced)
@@ -378,18 +260,5 @@ internal sealed class MembershipRequestHandler(
             ? committed() : new MembershipReply(MembershipStatus.InDoubt, "the change is not committed yet")));
         if (result != ProposeResult.Accepted)
             reply(ReplyToFailedProposal(result));
-    }
-
-    /// <summary>What the steps of a join pass on: the check to the proposal, and the proposal to the reply.</summary>
-    private sealed class JoinAttempt(MembershipRequest request, ClusterConfiguration membersAtArrival)
-    {
-        public MembershipRequest Request => request;
-
-        public ClusterConfiguration MembersAtArrival => membersAtArrival;
-
-        /// <summary>The members whose id may be claimed, and whose address leads to the joining node.</summary>
-        public Member[] Registered { get; set; } = [];
-
-        public int AssignedId { get; set; }
     }
 }

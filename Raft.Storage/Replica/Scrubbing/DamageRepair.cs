@@ -20,6 +20,8 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
     private const long MaxPause = 2000;
     private const long TransferDelay = 5000;
 
+    private const long NoSnapshotNeeded = 0;
+
     private volatile FileDamage[] _known = [];
     private long _foundAt;
     private long _nextAttemptAt;
@@ -40,7 +42,7 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
             return;
 
         FileDamage?[] found = [.. segments.Select(segment => segment.Damage), snapshot, metadata];
-        Report([.. found.OfType<FileDamage>()], now);
+        UpdateKnownDamage([.. found.OfType<FileDamage>()], now);
         if (_known.Length == 0 || now < _nextAttemptAt)
             return;
 
@@ -49,14 +51,16 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
         if (metadata is not null)
             replica.Scrubber.RunInBackground(files.MetadataFile.Rewrite);
 
-        // The index that a new snapshot must reach before the damaged segments can be deleted; 0 if none is needed.
-        long neededIndex =
-            segments.Length == 0 ? 0 : DiscardSegments(log, segments.Max(segment => segment.Sequence));
-        if (snapshot is not null || (neededIndex > 0 && replica.Loop.AppliedIndex >= neededIndex))
+        long neededIndex = NoSnapshotNeeded;
+        if (segments.Length > 0)
+            neededIndex = DiscardSegments(log, through: segments.Max(segment => segment.Sequence));
+
+        bool isSnapshotDamaged = snapshot is not null;
+        bool segmentsAwaitSnapshot = neededIndex > NoSnapshotNeeded;
+        if (isSnapshotDamaged || (segmentsAwaitSnapshot && replica.Loop.AppliedIndex >= neededIndex))
             replica.Snapshots.TakeUnlessPaused();
 
-        bool needsSnapshot = snapshot is not null || neededIndex > 0;
-        if (needsSnapshot)
+        if (isSnapshotDamaged || segmentsAwaitSnapshot)
             TransferLeadershipIfOverdue(now);
     }
 
@@ -76,7 +80,7 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
     }
 
     /// <summary>Logs the damage that is new or gone, and stores the current damage as known.</summary>
-    private void Report(FileDamage[] current, long now)
+    private void UpdateKnownDamage(FileDamage[] current, long now)
     {
         foreach (FileDamage damage in current.Except(_known))
         {
@@ -98,10 +102,10 @@ internal sealed class DamageRepair(RaftReplica replica, ILogger logger)
     /// <summary>
     /// Frees all segments up to and including the given segment, if the latest snapshot covers their entries.
     /// </summary>
-    /// <returns>0 if the segments were freed; otherwise the index that a snapshot has to reach.</returns>
+    /// <returns>NoSnapshotNeeded if the segments were freed; otherwise the index that a snapshot must reach.</returns>
     private long DiscardSegments(RaftLog log, uint through)
     {
-        long neededIndex = 0;
+        long neededIndex = NoSnapshotNeeded;
         replica.Step(server =>
         {
             long last = log.EndSegment(through);

@@ -32,7 +32,7 @@ public sealed class DiskScrubber
     private readonly ILogger _logger;
     private byte[]? _buffer;
     private IEnumerator<long>? _pass;
-    private long? _idleSince;
+    private long? _intervalStartedAt;
     private long _nextSliceAt;
     private long _passBytes;
     private volatile bool _isBusy;
@@ -76,8 +76,9 @@ public sealed class DiskScrubber
         if (_isBusy || Interval <= TimeSpan.Zero || now < _nextSliceAt)
             return;
 
-        _idleSince ??= now;
-        if (_pass is not null || now - _idleSince >= Interval.TotalMilliseconds)
+        _intervalStartedAt ??= now;
+        bool isInPass = _pass is not null;
+        if (isInPass || now - _intervalStartedAt >= Interval.TotalMilliseconds)
             RunInBackground(RunSlice);
     }
 
@@ -140,7 +141,7 @@ public sealed class DiskScrubber
         PauseFor(RestFactor * _passBytes);
         _pass?.Dispose();
         _pass = null;
-        _idleSince = null;
+        _intervalStartedAt = null;
         _passBytes = 0;
     }
 

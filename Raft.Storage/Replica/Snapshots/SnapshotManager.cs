@@ -36,10 +36,12 @@ public sealed class SnapshotManager
     private BackgroundThread? _writer;
     private int _isBusy;
 
-    // These describe the attempt in progress. An I/O error while writing only ends it. Any other exception fails the
-    // replica, unless _toleratesAnyFailure is set, which it can be only for an optional snapshot.
+    // These describe the attempt in progress.
     private long _startedAt;
     private string? _exportPath;
+    private bool _keepsTail;
+
+    // An I/O error only ends the attempt. Any other exception fails the replica, unless this is set.
     private bool _toleratesAnyFailure;
 
     // The cluster time and ReceivedCount at the moment of the capture.
@@ -79,7 +81,7 @@ public sealed class SnapshotManager
                 return false;
 
             long limit = _format.MaxLogBytes;
-            return limit > 0 && _replica.Read(static (_, log) => log.FileSize, 0L) > limit;
+            return limit > 0 && _replica.Read(static (_, log) => log.FileSize, otherwise: 0L) > limit;
         }
     }
 
@@ -180,7 +182,7 @@ public sealed class SnapshotManager
 
     /// <summary>Writes the state to another file. The node's own snapshot and its log stay as they are.</summary>
     /// <returns>Null when the file is on disk; otherwise the reason why it was not written.</returns>
-    internal Task<string?> ExportAsync(string path) => BeginAttempt(keepsTail: true, path);
+    internal Task<string?> ExportAsync(string path) => BeginAttempt(keepsTail: true, exportPath: path);
 
     /// <summary>Waits until no background thread writes a snapshot.</summary>
     internal void JoinWriter() => _writer?.Join();
@@ -218,32 +220,33 @@ public sealed class SnapshotManager
 
     private Task<string?> BeginAttempt(bool keepsTail, string? exportPath = null, bool isOptional = false)
     {
-        if (GetBlockedReason() is { } obstacle)
-            return Task.FromResult<string?>(obstacle);
+        if (GetBlockedReason() is { } blockedReason)
+            return Task.FromResult<string?>(blockedReason);
 
         if (Interlocked.Exchange(ref _isBusy, 1) != 0)
             return Task.FromResult<string?>(Busy);
 
         _startedAt = _time.Milliseconds();
         _exportPath = exportPath;
+        _keepsTail = keepsTail;
         _toleratesAnyFailure = isOptional && _options.SurvivesOptionalSnapshots;
         Completion<string?> done = new();
-        _loop.Post(() => Capture(keepsTail, done));
+        _loop.Post(() => Capture(done));
         return done.Task;
     }
 
     /// <summary>On the apply loop: captures the state at the last applied entry, and starts writing it.</summary>
-    private void Capture(bool keepsTail, Completion<string?> done)
+    private void Capture(Completion<string?> done)
     {
         Affinity.Require(ThreadRole.Apply);
         EntryId last = _loop.LastApplied;
         ClusterConfiguration members = _replica.ConfigurationAt(last.Index);
 
         // The configuration is empty if the node has stopped.
-        string? obstacle = members.UsedIds.Count == 0 ? Stopped : GetBlockedReason();
-        if (obstacle is not null)
+        string? blockedReason = members.UsedIds.Count == 0 ? Stopped : GetBlockedReason();
+        if (blockedReason is not null)
         {
-            EndAttempt(done, obstacle);
+            EndAttempt(done, blockedReason);
             return;
         }
 
@@ -265,43 +268,43 @@ public sealed class SnapshotManager
             return;
         }
 
-        WriteAndEnd(capture, last, keepsTail, done);
-    }
-
-    /// <summary>Writes on this thread, or leaves the rest of the attempt to a background thread.</summary>
-    private void WriteAndEnd(SnapshotCapture capture, EntryId last, bool keepsTail, Completion<string?> done)
-    {
-        string? failure;
-
         // A concurrent capture can be written while the state changes. Any other occupies the apply loop meanwhile.
-        if (!capture.IsConcurrent)
+        if (capture.IsConcurrent)
         {
-            failure = Write(capture, last, keepsTail);
+            StartWriter(capture, last, done);
         }
         else
         {
-            try
-            {
-                _writer = BackgroundThread.Start("snapshot", () => WriteInBackground(capture, last, keepsTail, done));
-                return;
-            }
-            catch (IOException exception)
-            {
-                failure = exception.Message; // no thread could be started
-            }
+            string? failure = Write(capture, last);
+            ReleaseAndEnd(capture, done, failure);
         }
+    }
 
+    private void StartWriter(SnapshotCapture capture, EntryId last, Completion<string?> done)
+    {
+        try
+        {
+            _writer = BackgroundThread.Start("snapshot", () => WriteInBackground(capture, last, done));
+        }
+        catch (IOException exception)
+        {
+            ReleaseAndEnd(capture, done, exception.Message);
+        }
+    }
+
+    private void ReleaseAndEnd(SnapshotCapture capture, Completion<string?> done, string? failure)
+    {
         capture.Release?.Invoke();
         RecordOutcome(failure);
         EndAttempt(done, failure);
     }
 
-    private void WriteInBackground(SnapshotCapture capture, EntryId last, bool keepsTail, Completion<string?> done)
+    private void WriteInBackground(SnapshotCapture capture, EntryId last, Completion<string?> done)
     {
         string? failure = Stopped;
         try
         {
-            failure = Write(capture, last, keepsTail);
+            failure = Write(capture, last);
             if (capture.Release is { } release)
                 _loop.Invoke(release);
 
@@ -320,14 +323,14 @@ public sealed class SnapshotManager
     }
 
     /// <summary>Returns the reason for a failure, or null.</summary>
-    private string? Write(SnapshotCapture capture, EntryId last, bool keepsTail)
+    private string? Write(SnapshotCapture capture, EntryId last)
     {
         try
         {
             if (_exportPath is { } path)
                 WriteExport(capture, last, path);
             else
-                StoreAndCompact(capture, last, keepsTail);
+                StoreAndCompact(capture, last);
 
             return null;
         }
@@ -349,7 +352,7 @@ public sealed class SnapshotManager
         export.Keep();
     }
 
-    private void StoreAndCompact(SnapshotCapture capture, EntryId last, bool keepsTail)
+    private void StoreAndCompact(SnapshotCapture capture, EntryId last)
     {
         using SnapshotStream file = Store.Create(last);
         ulong checksum = capture.Write(file);
@@ -357,7 +360,7 @@ public sealed class SnapshotManager
         // Commit returns null if a snapshot from the leader has superseded this one.
         if (file.Commit(checksum) is { } id)
         {
-            _replica.Step(server => CompactLog(server, id, keepsTail));
+            _replica.Step(server => CompactLog(server, id));
             _logger.LogInformation(
                 "Snapshot up to entry {Last}: {Bytes} bytes in {File}", id.Last, id.Size, Store.Path);
         }
@@ -365,14 +368,14 @@ public sealed class SnapshotManager
         _schedule.OnWritten(Store.Id);
     }
 
-    private void CompactLog(RaftServer server, SnapshotId id, bool keepsTail)
+    private void CompactLog(RaftServer server, SnapshotId id)
     {
         if (Store.IsLocalSnapshotObsolete)
             return;
 
         // Compaction reads the time of the snapshot's last entry. The log returns this value if that entry is damaged.
         _replica.Files!.Log!.SnapshotTime = _capturedTime;
-        _replica.Disk.SnapshotTaken(server, id, keepsTail, RetainedCount(id.Last.Index));
+        _replica.Disk.SnapshotTaken(server, id, _keepsTail, RetainedCount(id.Last.Index));
         Reported?.Invoke(server, id);
     }
 

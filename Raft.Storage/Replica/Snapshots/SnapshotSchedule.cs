@@ -87,23 +87,23 @@ internal sealed class SnapshotSchedule(
         Volatile.Write(ref _optionalRetryAt, long.MinValue);
     }
 
-    /// <summary>Pauses all snapshots after a failure. The argument is the duration of the attempt.</summary>
-    public void OnFailed(long milliseconds)
+    /// <summary>Pauses all snapshots after a failure.</summary>
+    public void OnFailed(long attemptMilliseconds)
     {
-        Volatile.Write(ref _retryAt, Now + RetryMilliseconds + (RetryFactor * milliseconds));
+        Volatile.Write(ref _retryAt, Now + RetryMilliseconds + (RetryFactor * attemptMilliseconds));
         _stateSizeAtFailure = format.MaxSnapshotBytes;
         ConsecutiveFailures++;
     }
 
     /// <summary>Pauses only the optional snapshots.</summary>
-    public void OnOptionalFailed(long milliseconds)
+    public void OnOptionalFailed(long attemptMilliseconds)
     {
         // Measure the log's growth from the previous capture again. Otherwise each attempt would postpone the regular
         // snapshot, and the log would grow without a limit.
         _growthBaseline = _previousGrowthBaseline;
         long pause = (long)RetryMilliseconds << _optionalFailures;
         _optionalFailures = Math.Min(_optionalFailures + 1, MaxRetryDoublings);
-        Volatile.Write(ref _optionalRetryAt, Now + pause + (RetryFactor * milliseconds));
+        Volatile.Write(ref _optionalRetryAt, Now + pause + (RetryFactor * attemptMilliseconds));
     }
 
     /// <summary>
@@ -178,8 +178,7 @@ internal sealed class SnapshotSchedule(
         if (size > hardLimit)
             return SnapshotUrgency.Immediate;
 
-        // Read takes the consensus lock, and returns its second argument while Raft is not running.
-        if (replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), false))
+        if (replica.Read(server => server.IsSendingSnapshot || IsReaderLagging(), otherwise: false))
             return SnapshotUrgency.None;
 
         // The member waits for its turn until the log is 50% over its limit, or fills its share of the disk.
@@ -198,7 +197,8 @@ internal sealed class SnapshotSchedule(
 
     // Compaction keeps a reader's entries up to half of the log's limit, so a smaller log need not wait for the reader.
     private bool MustOptionalWait(long size) => replica.Read(
-        server => server.IsSendingSnapshot || (size > replica.Disk.LogLimit / 2 && IsReaderLagging()), false);
+        server => server.IsSendingSnapshot || (size > replica.Disk.LogLimit / 2 && IsReaderLagging()),
+        otherwise: false);
 
     /// <summary>
     /// Under the consensus lock: whether a reader needs more entries than compaction is likely to keep. The exact bound

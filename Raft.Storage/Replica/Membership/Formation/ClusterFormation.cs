@@ -91,23 +91,14 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
         try
         {
             bool wasEmpty = !HasCluster;
-            while (!HasCluster)
-            {
-                string? waitReason = await RunRoundAsync(_policy, stopping).ConfigureAwait(false);
-                if (waitReason is null)
-                    break;
-
-                ReportWaitReason(waitReason);
-                await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
-            }
-
-            _waitReason = null;
+            await JoinOrBootstrapAsync(_policy, stopping).ConfigureAwait(false);
             await AnnounceAddressAsync(_policy, stopping).ConfigureAwait(false);
+
             // After a restart, this node treats an older member at its address as its own former id only if the
             // operator configured that address. An automatically assigned address may have belonged to a member that is
             // merely down.
             if (wasEmpty || context.Options.HasFixedAddress)
-                await RemoveFormerIdsAsync(stopping).ConfigureAwait(false);
+                await new FormerIdRemoval(context, RoundInterval).RunAsync(stopping).ConfigureAwait(false);
 
             _isComplete = true;
 
@@ -191,6 +182,21 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
 
         return $"the nodes of {context.SettingNames.Seeds} belong to different clusters: "
             + string.Join(", ", identified.Select(member => $"{member.Address} to {member.State!.ClusterId}"));
+    }
+
+    private async Task JoinOrBootstrapAsync(IBootstrapPolicy policy, CancellationToken stopping)
+    {
+        while (!HasCluster)
+        {
+            string? waitReason = await RunRoundAsync(policy, stopping).ConfigureAwait(false);
+            if (waitReason is null)
+                break;
+
+            ReportWaitReason(waitReason);
+            await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
+        }
+
+        _waitReason = null;
     }
 
     /// <summary>One round: asks all seeds, then joins or bootstraps if possible.</summary>
@@ -285,58 +291,6 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
     }
 
     /// <summary>
-    /// Removes the ids that this node had before it lost its disk: members with a lower id at this node's address. If
-    /// those members stayed, they would count as voters that are down. The removal waits until this node is a voter. By
-    /// then the leader has reached this node at that address, which proves that the older member is not there.
-    /// </summary>
-    private async Task RemoveFormerIdsAsync(CancellationToken stopping)
-    {
-        while (true)
-        {
-            (bool isDone, int former, string? leader) = context.Read(FindFormerId, FormerIdSearch.RetryLater);
-            if (isDone)
-                return;
-
-            if (leader is not null)
-            {
-                MembershipClient client = new(context, new(MembershipChange.Remove, former));
-                (_, MembershipReply reply) = await client
-                    .SendAsync([leader], stopRetrying: stopping, cancellation: stopping).ConfigureAwait(false);
-                context.Logger.LogInformation(
-                    "This node was node {Former} before it lost its data. Removing that node from the cluster: {Reply}",
-                    former, reply.Status == MembershipStatus.Done ? "OK" : reply.Text);
-            }
-
-            await Platform.Delay(RoundInterval, stopping).ConfigureAwait(false);
-        }
-    }
-
-    private FormerIdSearch FindFormerId(RaftServer server)
-    {
-        ClusterConfiguration configuration = server.Configuration;
-        if (configuration.Find(server.NodeId) is not { } self || !self.HasIntendedRole())
-            return FormerIdSearch.RetryLater; // this node is still catching up
-
-        // Only a voter removes a former id. A learner could not take over that member's vote.
-        Member? former = null;
-        if (self.IsVoter && context.Mesh.OwnAddress is { } own && HostPort.AreSame(self.Address, own))
-        {
-            former = configuration.Members.FirstOrDefault(
-                member => member.Id < self.Id && HostPort.AreSame(member.Address, self.Address));
-        }
-
-        if (former is null)
-            return FormerIdSearch.NothingToRemove;
-
-        // If the older member is connected, it is alive and has moved, and the configuration will soon have its new
-        // address.
-        if (context.Mesh.IsConnected(former.Id))
-            return FormerIdSearch.RetryLater;
-
-        return new FormerIdSearch(IsDone: false, former.Id, configuration.Find(server.Leader)?.Address);
-    }
-
-    /// <summary>
     /// Polls the seed name for members of another cluster. Two complete clusters that share a DNS name never dial each
     /// other, so they would otherwise go unnoticed.
     /// </summary>
@@ -367,13 +321,5 @@ internal sealed class ClusterFormation(MembershipContext context, ClusterJoiner 
             context.Logger.Log(level, "No cluster yet: {Reason}", reason);
 
         _logged = (reason, level);
-    }
-
-    /// <summary>An id to remove, and where to request that. Without an address, nothing can be requested yet.</summary>
-    private readonly record struct FormerIdSearch(bool IsDone, int FormerId, string? LeaderAddress)
-    {
-        public static FormerIdSearch RetryLater => default;
-
-        public static FormerIdSearch NothingToRemove => new(IsDone: true, FormerId: 0, LeaderAddress: null);
     }
 }

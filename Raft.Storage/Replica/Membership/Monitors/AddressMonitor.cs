@@ -16,8 +16,9 @@ namespace Raft.Storage.Membership;
 internal sealed class AddressMonitor(MembershipContext context, AddressVerifier verifier)
 {
     private const long RetryMilliseconds = 10_000;
+    private const long NotWhileUpdating = long.MaxValue;
 
-    // The earliest time of the next check, in milliseconds; long.MaxValue while an update is in progress.
+    // The earliest time of the next check, in milliseconds.
     private long _nextCheck = long.MinValue;
     private string? _lastFailure;
 
@@ -37,9 +38,9 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
 
     public void Check(long now)
     {
-        if (now >= Interlocked.Read(ref _nextCheck) && context.Read(FindMoved, null) is { } moved)
+        if (now >= Interlocked.Read(ref _nextCheck) && context.Read(FindMoved, otherwise: null) is { } moved)
         {
-            Interlocked.Exchange(ref _nextCheck, long.MaxValue);
+            Interlocked.Exchange(ref _nextCheck, NotWhileUpdating);
             _ = UpdateAsync(moved);
         }
     }
@@ -68,11 +69,10 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
         if (id != server.NodeId)
             return mesh.AnnouncedBy(id);
 
-        // The leader's own address. It counts as verified if the leader is the only member. If followers cannot request
-        // the change, it also counts as verified once all of them have connected to the leader.
-        bool isVerified = server.Configuration.Members
-            .All(member => member.Id == id || (!followersVerify && mesh.HasInbound(member.Id)));
-        return isVerified ? mesh.OwnAddress : null;
+        IEnumerable<Member> followers = server.Configuration.Members.Where(member => member.Id != id);
+        bool acceptsOwnAddress = followersVerify
+            ? !followers.Any() : followers.All(follower => mesh.HasInbound(follower.Id));
+        return acceptsOwnAddress ? mesh.OwnAddress : null;
     }
 
     private async Task UpdateAsync(Member moved)
@@ -118,16 +118,7 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
     private async Task<string?> RequestChangeAsync(Member moved)
     {
         if (context.IsLeader)
-        {
-            ProposeResult result = context.Host.Propose(
-                (server, out entry) => server.MoveMember(moved.Id, moved.Address, out entry),
-                fate =>
-                {
-                    if (fate == ProposalFate.Committed)
-                        context.Logger.LogInformation("Node {NodeId} is at {Address} now", moved.Id, moved.Address);
-                });
-            return result == ProposeResult.InvalidChange ? "it is no longer a member" : null;
-        }
+            return ProposeChange(moved);
 
         if (!context.Protocol.CanRequestMove)
             return null;
@@ -138,5 +129,17 @@ internal sealed class AddressMonitor(MembershipContext context, AddressVerifier 
             moved.Address, new(MembershipChange.Move, moved.Id, moved.Address), limit.Token).ConfigureAwait(false);
         return reply.Status is MembershipStatus.Denied or MembershipStatus.Refused or MembershipStatus.NoSuchMember
             ? reply.Text : null;
+    }
+
+    private string? ProposeChange(Member moved)
+    {
+        ProposeResult result = context.Host.Propose(
+            (server, out entry) => server.MoveMember(moved.Id, moved.Address, out entry),
+            fate =>
+            {
+                if (fate == ProposalFate.Committed)
+                    context.Logger.LogInformation("Node {NodeId} is at {Address} now", moved.Id, moved.Address);
+            });
+        return result == ProposeResult.InvalidChange ? "it is no longer a member" : null;
     }
 }

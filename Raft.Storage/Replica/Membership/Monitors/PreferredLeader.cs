@@ -37,36 +37,57 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
         if (!_transferring.IsCompleted)
             return;
 
-        string address = context.Options.PreferredLeader;
-
-        // After a node has lost its disk and rejoined, its old and its new id share the address for a while. The higher
-        // id is the live member.
-        Member? preferred = address.Length == 0 ? null
-            : status.Configuration.Members.Where(member => HostPort.AreSame(member.Address, address)).MaxBy(m => m.Id);
-        if (_preferredId != (preferred?.Id ?? 0))
-        {
-            _preferredId = preferred?.Id ?? 0;
-            _doublings = 0;
-            _healthySince = null;
-            _leadingSince = null;
-        }
-
+        Member? preferred = FindPreferred(status);
+        ResetIfChanged(preferred?.Id ?? 0);
         if (preferred is null)
             return;
 
-        TrackLeadership(status.Leader == preferred.Id, now);
-        TimeSpan timeout = context.Read(static server => server.Options.ElectionTimeout, TimeSpan.Zero);
-        if (IsHealthy(status, preferred))
+        TrackLeadership(leads: status.Leader == preferred.Id, now);
+        long probation = ProbationMilliseconds();
+        TrackHealth(status, preferred, now);
+        bool hasPassedProbation = _healthySince is { } since && now - since >= probation;
+        bool isInCooldown = _lastLimp is { } limp && limp.Node == preferred.Id && now < limp.MayReturnAt;
+        if (hasPassedProbation && !isInCooldown)
+            Transfer(preferred, now);
+    }
+
+    private Member? FindPreferred(RaftStatus status)
+    {
+        string address = context.Options.PreferredLeader;
+        if (address.Length == 0)
+            return null;
+
+        // After a node has lost its disk and rejoined, its old and its new id share the address for a while. The higher
+        // id is the live member.
+        return status.Configuration.Members.Where(member => HostPort.AreSame(member.Address, address)).MaxBy(m => m.Id);
+    }
+
+    private void ResetIfChanged(int preferredId)
+    {
+        if (preferredId == _preferredId)
+            return;
+
+        _preferredId = preferredId;
+        _doublings = 0;
+        _healthySince = null;
+        _leadingSince = null;
+    }
+
+    private long ProbationMilliseconds()
+    {
+        TimeSpan timeout = context.Read(static server => server.Options.ElectionTimeout, otherwise: TimeSpan.Zero);
+        return ((long)timeout.TotalMilliseconds * ProbationInElectionTimeouts) << _doublings;
+    }
+
+    private void TrackHealth(RaftStatus status, Member preferred, long now)
+    {
+        if (CanTakeOver(status, preferred) && ProbeRecovery(preferred.Id))
             _healthySince ??= now;
         else
             _healthySince = null;
 
         // Under load, a follower always lags a little. So it need only reach this index by the next check.
         _committedAtLastCheck = status.Cursors.Committed;
-        long probation = ((long)timeout.TotalMilliseconds * ProbationInElectionTimeouts) << _doublings;
-        bool isInCooldown = _lastLimp is { } limp && limp.Node == preferred.Id && now < limp.MayReturnAt;
-        if (now - _healthySince >= probation && !isInCooldown)
-            Transfer(preferred, now);
     }
 
     private void TrackLeadership(bool leads, long now)
@@ -91,9 +112,8 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
     /// <summary>Called when the preferred node has lost its leadership.</summary>
     private void TrackLimping(long now)
     {
-        // A node "is recovering" from when it is found slow until it has proved healthy. Read takes the consensus lock,
-        // and returns its second argument while Raft is not running.
-        bool limps = context.Read(_ => context.Replica.Limping.IsRecovering(_preferredId), false);
+        // A node "is recovering" from when it is found slow until it has proved healthy.
+        bool limps = context.Read(_ => context.Replica.Limping.IsRecovering(_preferredId), otherwise: false);
         if (!limps || !context.Options.ReplacesSlowLeader)
         {
             _lastLimp = null;
@@ -116,7 +136,7 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
     /// Whether the preferred member could take over now. Always false on a follower, because only a leader has the
     /// status of its peers.
     /// </summary>
-    private bool IsHealthy(RaftStatus status, Member preferred)
+    private bool CanTakeOver(RaftStatus status, Member preferred)
     {
         if (!preferred.CanLead() || !status.IsConfigurationCommitted || status.IsTransferring)
             return false;
@@ -131,17 +151,17 @@ internal sealed class PreferredLeader(MembershipContext context, LeadershipTrans
             return false;
 
         // A leader with a skewed clock would resign again. An offset within the tolerance is reported as 0.
-        if (context.Replica.Clocks.OffsetOf(peer.Id) != 0)
-            return false;
-
-        return !context.Options.ReplacesSlowLeader || context.Read(_ => CheckRecovery(peer.Id), false);
+        return context.Replica.Clocks.OffsetOf(peer.Id) == 0;
     }
 
     /// <summary>
     /// Returns false if a member has limped, and has yet to prove healthy. In that case it also requests more
     /// measurements, which an idle cluster would not take.
     /// </summary>
-    private bool CheckRecovery(int node)
+    private bool ProbeRecovery(int node) =>
+        !context.Options.ReplacesSlowLeader || context.Read(_ => ProbeRecoveryLocked(node), otherwise: false);
+
+    private bool ProbeRecoveryLocked(int node)
     {
         if (!context.Replica.Limping.IsRecovering(node))
             return true;

@@ -29,6 +29,7 @@ public readonly record struct NodeReadiness(RaftRole? Role, string? NotReadyReas
 internal sealed class ReadinessMonitor
 {
     private const long NotCaughtUp = -1;
+    private const long MinStallMilliseconds = 1000;
 
     private static readonly TimeSpan IntervalWhenNotReady = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IntervalWhenReady = TimeSpan.FromSeconds(1);
@@ -37,20 +38,15 @@ internal sealed class ReadinessMonitor
     // committed meanwhile.
     private static readonly TimeSpan MaxCatchUpTime = TimeSpan.FromSeconds(1);
 
-    private const long MinStallMilliseconds = 1000;
-
     private readonly MembershipContext _context;
     private readonly ClusterFormation _formation;
+    private readonly ApplyStallTimer _stallTimer = new();
     private Completion _nextSetback = new();
     private long _changesAndStalls;
     private long _readyAt = long.MinValue;
     private long _setbacksWhenCaughtUp = NotCaughtUp;
     private volatile bool _isPastStartup;
     private volatile bool _isStalled;
-
-    // For how long the apply loop has run one work item, and for how long it has applied no entry of its backlog.
-    private Progress _itemProgress;
-    private Progress _entryProgress;
 
     public ReadinessMonitor(MembershipContext context, ClusterFormation formation)
     {
@@ -84,23 +80,23 @@ internal sealed class ReadinessMonitor
             _isPastStartup = true;
 
         bool isTooSlow = _context.Replica.Limping.IsUnready;
-        string? obstacle = phase switch
+        string? reason = phase switch
         {
             MembershipPhase.None => _formation.WasRemoved ? "removed" : "uninitialized",
             MembershipPhase.Joining => "joining",
-            MembershipPhase.Loading => ObstacleWhileLoading(),
-            _ => ObstacleOfMember(state, isTooSlow),
+            MembershipPhase.Loading => ReasonWhileLoading(),
+            _ => ReasonOfMember(state, isTooSlow),
         };
 
         // WasRecentlyReady is meant to bridge an election. It ends at once for a node that has been slow for seconds
         // while the others serve.
-        if (obstacle is null)
+        if (reason is null)
             Volatile.Write(ref _readyAt, Platform.TickCount);
-        else if (isTooSlow && phase == MembershipPhase.Member && (obstacle is "behind" or "slow"))
+        else if (isTooSlow && phase == MembershipPhase.Member && (reason is "behind" or "slow"))
             Volatile.Write(ref _readyAt, long.MinValue);
 
         bool isInCluster = phase is MembershipPhase.Loading or MembershipPhase.Member;
-        return new NodeReadiness(isInCluster ? state.Role : null, obstacle, WasRecentlyReady);
+        return new NodeReadiness(isInCluster ? state.Role : null, reason, WasRecentlyReady);
     }
 
     /// <summary>Catches up with the leader after each setback, until the node stops.</summary>
@@ -111,7 +107,7 @@ internal sealed class ReadinessMonitor
             while (true)
             {
                 // Both are read before catching up, so that a setback during the wait causes another round.
-                Completion changed = Volatile.Read(ref _nextSetback);
+                Completion nextSetback = Volatile.Read(ref _nextSetback);
                 long setbacks = Setbacks;
                 if (_context.Host.Phase != MembershipPhase.Member)
                     Volatile.Write(ref _setbacksWhenCaughtUp, NotCaughtUp);
@@ -119,7 +115,7 @@ internal sealed class ReadinessMonitor
                     Volatile.Write(ref _setbacksWhenCaughtUp, setbacks);
 
                 TimeSpan pause = Check().NotReadyReason is null ? UntilCommonCheck : IntervalWhenNotReady;
-                await Task.WhenAny(changed.Task, Platform.Delay(pause, stopping)).ConfigureAwait(false);
+                await Task.WhenAny(nextSetback.Task, Platform.Delay(pause, stopping)).ConfigureAwait(false);
                 stopping.ThrowIfCancellationRequested();
             }
         }
@@ -133,9 +129,9 @@ internal sealed class ReadinessMonitor
     /// Health probes tolerate a long "loading" state only at startup. Later, Docker Swarm would kill a container that
     /// keeps reporting it, so a long load of a snapshot is reported as "behind".
     /// </summary>
-    private string ObstacleWhileLoading() => _isPastStartup && !WasRecentlyReady ? "behind" : "loading";
+    private string ReasonWhileLoading() => _isPastStartup && !WasRecentlyReady ? "behind" : "loading";
 
-    private string? ObstacleOfMember(in RaftChange state, bool isTooSlow)
+    private string? ReasonOfMember(in RaftChange state, bool isTooSlow)
     {
         if (_context.Replica.Holds?.Held is not null)
             return "held";
@@ -167,16 +163,7 @@ internal sealed class ReadinessMonitor
     private void DetectStall(RaftServer server)
     {
         Affinity.Require(ThreadRole.Consensus);
-        ApplyLoop loop = _context.Replica.Loop;
-        long applied = loop.AppliedIndex;
-
-        // An entry with several commands reports progress after each. Adding the count of these reports makes both sums
-        // change during such an entry, so that it is not taken for a stall. Their values mean nothing.
-        long reports = loop.ProgressReports;
-        long itemStall = _itemProgress.Sample(loop.RunningItem + reports); // the sum is null while the loop is idle
-        bool hasBacklog = applied < server.Cursors.Committed;
-        long entryStall = _entryProgress.Sample(hasBacklog ? applied + reports : null);
-        long stalledFor = Math.Max(itemStall, entryStall);
+        long stalledFor = _stallTimer.Sample(_context.Replica.Loop, server.Cursors.Committed);
         bool isStalled =
             stalledFor >= Math.Max(MinStallMilliseconds, _context.Options.RequestTimeout.TotalMilliseconds / 2);
         if (isStalled && !_isStalled)
@@ -203,24 +190,5 @@ internal sealed class ReadinessMonitor
         return _context.Host.CatchUp(caughtUp.SetResult)
             && await caughtUp.Task.WaitAsync(stopping).ConfigureAwait(false)
             && Platform.TickCount - began < MaxCatchUpTime.TotalMilliseconds;
-    }
-
-    private struct Progress
-    {
-        private long? _position;
-        private long _since;
-
-        /// <summary>Returns the milliseconds spent at this position. Null means that there is nothing to do.</summary>
-        public long Sample(long? position)
-        {
-            long now = Platform.TickCount;
-            if (position is null || position != _position)
-            {
-                _position = position;
-                _since = now;
-            }
-
-            return now - _since;
-        }
     }
 }
