@@ -82,12 +82,16 @@ public sealed class TransportReader
     public int Length => _end - _start;
 
     /// <summary>The memory held for input, in bytes. Other threads may read it as an estimate.</summary>
-    public int Capacity => _buffer.Length + (_segmentEnd is null ? 0 : Transport.SegmentSize);
+    public int Capacity => _buffer.Length + (IsWindowInPipe ? Transport.SegmentSize : 0);
 
     /// <summary>
     /// Whether a <see cref="ReadAhead"/> has been started, and no <see cref="ReceiveAsync"/> has returned it yet.
     /// </summary>
     public bool IsReadingAhead => _readAhead is not null;
+
+    private bool IsAllConsumed => _start == _end;
+
+    private bool IsWindowInPipe => _segmentEnd is not null;
 
     /// <summary>
     /// Removes bytes from the start of <see cref="Unread"/>. Their memory stays valid until the next read is started or
@@ -113,10 +117,10 @@ public sealed class TransportReader
     public ValueTask<int> ReceiveAsync(int needed)
     {
         if (_readAhead is not { } started)
-            return _timeSlice.Track(StartRead(needed, isAhead: false));
+            return _timeSlice.Track(StartRead(needed, isReadAhead: false));
 
         // If a client's input has been consumed since the read began, free its buffer, unless the read is using it.
-        if (_start == _end && !_readsIntoBuffer && !_readsPeerFrames)
+        if (IsAllConsumed && !_readsIntoBuffer && !_readsPeerFrames)
         {
             _start = _end = 0;
             ReplaceBuffer([]);
@@ -145,7 +149,7 @@ public sealed class TransportReader
     /// <see cref="ReceiveAsync"/> returns this read instead of starting another.
     /// </summary>
     /// <param name="needed">The minimum length of the incomplete message, as far as it is known.</param>
-    public Task ReadAhead(int needed) => _readAhead ??= StartRead(needed, isAhead: true).AsTask();
+    public Task ReadAhead(int needed) => _readAhead ??= StartRead(needed, isReadAhead: true).AsTask();
 
     /// <summary>
     /// Moves to another thread if this connection has used up its time slice. One thread serves many connections, so
@@ -159,7 +163,7 @@ public sealed class TransportReader
     /// <summary>Releases the memory for input after the last read. Idempotent.</summary>
     public void Complete()
     {
-        if (_readAhead is not null)
+        if (IsReadingAhead)
             return; // the pending read may still write to that memory, so it is left to the garbage collector
 
         _start = 0;
@@ -187,7 +191,7 @@ public sealed class TransportReader
     /// </summary>
     internal bool TryDetachConsumed()
     {
-        if (_segmentEnd is not null || _readAhead is not null)
+        if (IsWindowInPipe || IsReadingAhead)
             return false;
 
         _buffer = [];
@@ -197,17 +201,17 @@ public sealed class TransportReader
     }
 
     /// <summary>
-    /// Chooses the memory for the next read, and starts it. isAhead means that the caller may go on parsing meanwhile.
+    /// Chooses the memory for the next read, and starts it. During a read ahead, the caller may go on parsing.
     /// </summary>
-    private ValueTask<int> StartRead(int needed, bool isAhead)
+    private ValueTask<int> StartRead(int needed, bool isReadAhead)
     {
         _messageLength = needed;
         _readsIntoBuffer = false;
         GrowNextBufferIfFilled();
         ReturnPipeSegment();
-        if (_start == _end)
+        if (IsAllConsumed)
         {
-            // All input is consumed, so the connection may now be idle for long.
+            // The connection may now be idle for long.
             int capacity = CapacityForNextMessage();
             ResetBuffer(capacity);
             if (_epoll is not null && !MayHoldBetweenMessages(capacity))
@@ -218,7 +222,7 @@ public sealed class TransportReader
             return ReadPipeAsync();
 
         // A read ahead may still be pending when the connection becomes idle, so it must not pin a large buffer.
-        if (isAhead && !_readsPeerFrames && _buffer.Length > InitialCapacity)
+        if (isReadAhead && !_readsPeerFrames && _buffer.Length > InitialCapacity)
             return RentAndReceiveAsync(_epoll, Math.Min(_buffer.Length, _maxReusedCapacity));
 
         Reserve(1);
@@ -304,7 +308,7 @@ public sealed class TransportReader
     private void AcceptRented(byte[] rented, int length)
     {
         _rentedByRead = null;
-        if (_start == _end)
+        if (IsAllConsumed)
         {
             ReplaceBuffer(rented);
             _start = 0;
@@ -320,7 +324,7 @@ public sealed class TransportReader
 
     private void AcceptFromPipe()
     {
-        if (_start == _end && _receivedFromPipe.IsSingleSegment)
+        if (IsAllConsumed && _receivedFromPipe.IsSingleSegment)
         {
             _window = _receivedFromPipe.First;
             _start = 0;
@@ -356,7 +360,7 @@ public sealed class TransportReader
     /// </summary>
     private void Reserve(int count)
     {
-        Invariant.Check(_segmentEnd is null, "The unread bytes must be in the buffer.");
+        Invariant.Check(!IsWindowInPipe, "The unread bytes must be in the buffer.");
         long length = _end - _start;
         // Also reserve space for the missing part of the message, but only a bounded amount before it has arrived.
         long missing = _messageLength - length;

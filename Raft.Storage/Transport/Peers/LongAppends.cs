@@ -41,19 +41,23 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     private IFrameLane? _lane;
     private bool _wasLastLaneRefused;
 
-    // The template of the main connection's heartbeats while IsInFlight. Only Term and Previous are used. As in any
-    // append, Previous is the entry that the follower must already have. Here it starts as the entry before the first
-    // large append, and advances to each large entry that the follower acknowledges.
-    private AppendRequest _mainHeartbeat;
+    // The term of the large appends in flight.
+    private long _term;
+
+    // The previous entry that the main connection's heartbeats name meanwhile, which the follower must already have. It
+    // starts as the entry before the first large append, and advances to each large entry that is acknowledged.
+    private EntryId _heartbeatPrevious;
 
     // The last large entry that was sent. None once it is acknowledged or rejected, or the lane is replaced.
     private EntryId _largeAppendEnd;
 
     // The term in which TryFollow sent the peer a TimeoutNow, which makes it this leader's successor; 0 if none.
-    private long _handedOverIn;
+    private long _timeoutNowTerm;
 
     /// <summary>Whether a large append is in flight: sent, not yet answered, and its lane still open.</summary>
-    private bool IsInFlight => _largeAppendEnd != EntryId.None && _lane is { HasEnded: false };
+    private bool IsInFlight => _largeAppendEnd != EntryId.None && IsLaneOpen;
+
+    private bool IsLaneOpen => _lane is { HasEnded: false };
 
     /// <summary>
     /// Sends an append over the lane if it is large or follows a large one. Returns what the main connection sends.
@@ -64,52 +68,43 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </param>
     public AppendRequest Route(in AppendRequest message, long snapshotPermit)
     {
-        // A message follows the large append in flight, unless Raft has changed its term or gone back to entries before
-        // that append.
-        if (IsInFlight && message.Term == _mainHeartbeat.Term
-            && message.Previous.Index >= _mainHeartbeat.Previous.Index)
+        if (IsInFlight && !Supersedes(message))
         {
             // The large append must not be sent twice. So the lane carries this message only if all its entries come
             // after the large append. Otherwise the lane carries a heartbeat.
             bool hasLaterEntries = message.Previous.Index >= _largeAppendEnd.Index && !message.Entries.IsEmpty;
             Send(_lane!, hasLaterEntries ? message : HeartbeatFor(message, _largeAppendEnd), snapshotPermit);
-            return HeartbeatFor(message, _mainHeartbeat.Previous);
+            return HeartbeatFor(message, _heartbeatPrevious);
         }
 
         if (IndexOfLarge(message.Entries.Span) < 0)
             return message;
 
-        // Open a new lane if there is no usable one. Also replace the lane if an earlier large append is still in
-        // flight. That append is obsolete: this message did not follow it, so Raft has changed its term or gone back to
-        // earlier entries.
-        if (IsInFlight || _lane is not { HasEnded: false })
-        {
-            _wasLastLaneRefused = _lane is { HasEnded: true, WasAccepted: false };
-            _lane?.Dispose(); // its queued frames are obsolete
-            _lane = open();
-            _largeAppendEnd = EntryId.None;
-        }
+        // A large append that is still in flight here has been superseded.
+        if (IsInFlight || !IsLaneOpen)
+            ReplaceLane();
 
         // After a refusal, a new lane is only a trial, and is not used until the follower has accepted it.
         if (_lane is null || (_wasLastLaneRefused && !_lane.WasAccepted))
             return message;
 
         // No other large append is in flight now, so this one begins a new series.
-        _mainHeartbeat = message with { Entries = default };
+        _term = message.Term;
+        _heartbeatPrevious = message.Previous;
         _unanswered.Clear();
         Send(_lane, message, snapshotPermit);
-        return HeartbeatFor(message, _mainHeartbeat.Previous);
+        return HeartbeatFor(message, _heartbeatPrevious);
     }
 
     /// <summary>Returns to the main connection once a reply shows that the large append has been processed.</summary>
     public void OnReply(in AppendReply reply)
     {
-        if (_largeAppendEnd == EntryId.None || reply.Term < _mainHeartbeat.Term)
+        if (_largeAppendEnd == EntryId.None || reply.Term < _term)
             return;
 
         // The follower now has these large entries, so the main connection's heartbeats may name them.
         while (reply.Success && _unanswered.TryPeek(out (long, EntryId Last) next) && next.Last.Index <= reply.Match)
-            _mainHeartbeat = _mainHeartbeat with { Previous = _unanswered.Dequeue().Last };
+            _heartbeatPrevious = _unanswered.Dequeue().Last;
 
         // The follower has either stored the last large append, or rejected one, and with it all that follow. In a
         // rejection, Match is the index right before the rejected frame.
@@ -123,20 +118,20 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     /// </summary>
     public bool TryFollow(in TimeoutNow message)
     {
-        if (!IsInFlight || message.Term != _mainHeartbeat.Term)
+        if (!IsInFlight || message.Term != _term)
             return false;
 
         byte[] frame = new byte[PeerCodec.TimeoutNowSize];
         PeerCodec.Write(frame, message);
         _lane!.Send(frame, default, []);
-        _handedOverIn = message.Term;
+        _timeoutNowTerm = message.Term;
         return true;
     }
 
     /// <summary>This member no longer leads: stops the large appends in flight, except to its successor.</summary>
     public void Abandon()
     {
-        if (IsInFlight && _handedOverIn != _mainHeartbeat.Term)
+        if (IsInFlight && _timeoutNowTerm != _term)
         {
             _lane!.Dispose();
             _lane = null;
@@ -144,6 +139,18 @@ internal sealed class LongAppends(Func<IFrameLane?> open, int minLargeBytes) : I
     }
 
     public void Dispose() => _lane?.Dispose();
+
+    /// <summary>Whether Raft has changed its term, or gone back to entries before the appends in flight.</summary>
+    private bool Supersedes(in AppendRequest message) =>
+        message.Term != _term || message.Previous.Index < _heartbeatPrevious.Index;
+
+    private void ReplaceLane()
+    {
+        _wasLastLaneRefused = _lane is { HasEnded: true, WasAccepted: false };
+        _lane?.Dispose(); // its queued frames are obsolete
+        _lane = open();
+        _largeAppendEnd = EntryId.None;
+    }
 
     /// <summary>
     /// Sends an append over the lane, and records its large entries as in flight. Only the last payload of a frame is

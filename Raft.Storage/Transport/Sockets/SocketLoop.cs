@@ -49,11 +49,7 @@ public sealed class SocketLoop
     private static SocketLoop? _current;
 
     private readonly Queue<IDeferredWork> _deferred = [];
-    private readonly Lock _lock = new();
-    private readonly Stack<int> _freeSlots = [];
-    private EpollTransport?[] _slots = new EpollTransport?[64];
-    private int _usedSlots;
-    private long _generation;
+    private readonly SocketTable _sockets = new();
     private long _iterations;
     private long _busyTicks;
     // A batch begins with each iteration, and again whenever TryDefer finds it older than MaxDeferral.
@@ -178,15 +174,8 @@ public sealed class SocketLoop
         return true;
     }
 
-    /// <summary>Frees the slot of a closed socket.</summary>
-    internal void Unregister(long key)
-    {
-        lock (_lock)
-        {
-            _slots[SlotOf(key)] = null;
-            _freeSlots.Push(SlotOf(key));
-        }
-    }
+    /// <summary>Forgets a closed socket.</summary>
+    internal void Unregister(long key) => _sockets.Remove(key);
 
     private static SocketLoop[] StartAll()
     {
@@ -203,27 +192,9 @@ public sealed class SocketLoop
         return loops;
     }
 
-    /// <summary>
-    /// A socket's epoll key has the socket's index in <c>_slots</c> in its low 32 bits. Slots are reused, so the high
-    /// 32 bits hold a counter that makes the key unique.
-    /// </summary>
-    private static int SlotOf(long key) => (int)key;
-
     private EpollTransport Add(Socket socket, Action<Transport>? onAccepted)
     {
-        EpollTransport transport;
-        lock (_lock)
-        {
-            int slot = _freeSlots.TryPop(out int free) ? free : _usedSlots++;
-            if (slot == _slots.Length)
-                Array.Resize(ref _slots, slot * 2);
-
-            long key = (_generation << 32) | (uint)slot;
-            _generation++;
-            transport = new EpollTransport(this, key, socket, onAccepted);
-            _slots[slot] = transport;
-        }
-
+        EpollTransport transport = _sockets.Add(this, socket, onAccepted);
         if (onAccepted is null)
             Epoll.Add(socket.SafeHandle, transport.Key);
         else
@@ -284,12 +255,7 @@ public sealed class SocketLoop
         return true;
     }
 
-    private void Dispatch(in SocketEvent ready)
-    {
-        EpollTransport? transport = Volatile.Read(ref _slots)[SlotOf(ready.Key)];
-        if (transport?.Key == ready.Key) // otherwise the socket was closed, and its slot may have been reused
-            transport.OnEvent(ready);
-    }
+    private void Dispatch(in SocketEvent ready) => _sockets.Find(ready.Key)?.OnEvent(ready);
 
     /// <summary>The result of <see cref="BeginInlineWork"/>.</summary>
     internal readonly ref struct InlineWorkScope(SocketLoop? loop, long since)

@@ -101,36 +101,32 @@ public sealed class RenewableCertificate
         Func<SslStreamCertificateContext, string?> findFault, ILogger logger, bool isImmediate)
     {
         Content? content = null;
-        string? fault = null;
+        string? readError = null;
         try
         {
             content = Read();
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
-            fault = exception.Message;
+            readError = exception.Message;
         }
 
         string digest = content?.Digest ?? "unreadable";
         bool isSettled = digest == _lastPolledDigest;
-        bool isNew = digest != _loadedDigest;
         _lastPolledDigest = digest;
-        if (!isNew)
+        if (digest == _loadedDigest)
         {
             _lastWarningKey = "";
             _refusal = null;
+            if (isImmediate && content is not null)
+                _ = LoadUnlessFaulty(content, authorities, findFault); // not a renewal, so it is not reported
         }
-
-        bool shouldLoad = isImmediate || (isNew && isSettled);
-        if (!shouldLoad)
-            return;
-
-        if (content is not null)
-            fault = LoadUnlessFaulty(content, authorities, findFault);
-
-        _refusal = isNew ? fault : null;
-        if (isNew)
+        else if (isSettled || isImmediate)
+        {
+            string? fault = content is null ? readError : LoadUnlessFaulty(content, authorities, findFault);
+            _refusal = fault;
             LogRenewal(digest, fault, logger);
+        }
     }
 
     private void LogRenewal(string digest, string? fault, ILogger logger)
