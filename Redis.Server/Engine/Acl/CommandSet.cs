@@ -6,7 +6,6 @@ namespace Redis.Server.Engine.Acl;
 internal sealed class CommandSet
 {
     // One bit per command, indexed by Command.Ordinal. Commands beyond the array are allowed if IncludesFuture is set.
-    // The word is Ordinal >> 6, and a shift by Ordinal uses only its low six bits.
     private ulong[] _bits = [];
     private Dictionary<Command, List<byte[]>> _firstArguments = [];
     private List<string> _rules = [];
@@ -27,10 +26,7 @@ internal sealed class CommandSet
     {
         string normalized = string.Create(rule.Length, rule, static (lower, given) =>
             System.Text.Ascii.ToLower(given, lower, out _));
-
-        // Compare without the leading + or -. A rule for a command also replaces the rules for "command|subcommand".
-        _rules.RemoveAll(known => known.AsSpan(1).StartsWith(normalized.AsSpan(1), StringComparison.Ordinal)
-            && (known.Length == normalized.Length || known[normalized.Length] == '|'));
+        _rules.RemoveAll(earlier => Replaces(normalized, earlier));
         _rules.Add(normalized);
     }
 
@@ -79,8 +75,8 @@ internal sealed class CommandSet
 
     public bool Has(Command command)
     {
-        int word = command.Ordinal >> 6;
-        return word < _bits.Length ? (_bits[word] & (1UL << command.Ordinal)) != 0 : IncludesFuture;
+        int word = WordOf(command);
+        return word < _bits.Length ? (_bits[word] & BitOf(command)) != 0 : IncludesFuture;
     }
 
     public bool Allows(Command command, CommandArgs args)
@@ -117,6 +113,15 @@ internal sealed class CommandSet
         IncludesFuture = IncludesFuture,
     };
 
+    private static int WordOf(Command command) => command.Ordinal >> 6;
+
+    private static ulong BitOf(Command command) => 1UL << (command.Ordinal & 63);
+
+    /// <summary>Whether the earlier rule, whatever its sign, is about the same name or "name|subcommand".</summary>
+    private static bool Replaces(string rule, string earlier) =>
+        earlier.AsSpan(1).StartsWith(rule.AsSpan(1), StringComparison.Ordinal)
+        && (earlier.Length == rule.Length || earlier[rule.Length] == '|');
+
     private void Reset(bool all)
     {
         _bits = [];
@@ -127,7 +132,7 @@ internal sealed class CommandSet
 
     private void Set(Command command, bool allow)
     {
-        int word = command.Ordinal >> 6;
+        int word = WordOf(command);
         if (word >= _bits.Length)
         {
             int before = _bits.Length;
@@ -135,7 +140,7 @@ internal sealed class CommandSet
             _bits.AsSpan(before).Fill(IncludesFuture ? ulong.MaxValue : 0);
         }
 
-        ulong bit = 1UL << command.Ordinal;
+        ulong bit = BitOf(command);
         _bits[word] = allow ? _bits[word] | bit : _bits[word] & ~bit;
         IsAll &= allow;
     }

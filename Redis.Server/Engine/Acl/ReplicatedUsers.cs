@@ -20,6 +20,11 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     private const string RevisionField = "raft-users-revision";
     private const string LockedAtField = "raft-users-locked-at";
 
+    // The kinds of users in a snapshot.
+    private const string PlainMarker = "+";
+    private const string HidesLocalMarker = "=";
+    private const string TombstoneMarker = "-";
+
     // Immutable, because network threads read it while the apply thread replaces it.
     private volatile ImmutableSortedDictionary<string, ReplicatedUser> _users =
         ImmutableSortedDictionary.Create<string, ReplicatedUser>(StringComparer.Ordinal);
@@ -136,10 +141,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
     /// <param name="isLocal">Whether nodes configure a local user of this name, so that a tombstone is needed.</param>
     public bool Delete(string name, bool isLocal)
     {
-        bool known = _users.TryGetValue(name, out ReplicatedUser? user);
-
-        // The user does not exist if it has a tombstone, or is neither replicated nor local.
-        bool exists = known ? user!.Rights is not null : isLocal;
+        bool isReplicated = _users.TryGetValue(name, out ReplicatedUser? user);
+        bool exists = isReplicated ? !user!.IsTombstone : isLocal;
         if (!exists)
             return false;
 
@@ -152,10 +155,7 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         return true;
     }
 
-    /// <summary>
-    /// Writes one line per user: the name, a marker (+ exists, = exists and hides a local user, - deleted) and the
-    /// rules.
-    /// </summary>
+    /// <summary>Writes one line per user: the name, a marker and the rules.</summary>
     public void Save(RdbExtras extras)
     {
         SaveForDigest(extras);
@@ -198,10 +198,10 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         UpdateLockedAtAndRevision();
     }
 
-    private static char MarkerOf(ReplicatedUser user) =>
-        user.Rights is null ? '-'
-        : user.HidesLocal ? '='
-        : '+';
+    private static string MarkerOf(ReplicatedUser user) =>
+        user.IsTombstone ? TombstoneMarker
+        : user.HidesLocal ? HidesLocalMarker
+        : PlainMarker;
 
     private void PublishChange(string name)
     {
@@ -230,8 +230,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
         {
             string[] parts = line.Split(' ', 3); // the name, the marker and the rules (see Save)
             string marker = parts[1];
-            AclRights? rights = marker == "-" ? null : rules.Parse(parts[2]);
-            users[parts[0]] = new ReplicatedUser(rights, HidesLocal: marker != "+");
+            AclRights? rights = marker == TombstoneMarker ? null : rules.Parse(parts[2]);
+            users[parts[0]] = new ReplicatedUser(rights, HidesLocal: marker != PlainMarker);
             names.Add(parts[0]);
         }
 
@@ -242,5 +242,8 @@ internal sealed class ReplicatedUsers(CommandTable table, Action<string> changed
 
     /// <param name="Rights">Null for a tombstone.</param>
     /// <param name="HidesLocal">Whether some node's configuration might have a local user of the same name.</param>
-    private sealed record ReplicatedUser(AclRights? Rights, bool HidesLocal);
+    private sealed record ReplicatedUser(AclRights? Rights, bool HidesLocal)
+    {
+        public bool IsTombstone => Rights is null;
+    }
 }
