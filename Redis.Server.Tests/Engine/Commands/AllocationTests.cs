@@ -83,8 +83,8 @@ internal sealed class AllocationTests
         context.Reply.Clear();
         parser.Parse(frame, out _);
         CommandArgs args = parser.Args(frame);
-        context.Step.BeginEntry(new EntryPosition(1, index + 1), 1000 + index);
+        context.Step.BeginApply(new EntryPosition(1, index + 1), 1000 + index);
         context.Table.Resolve(args, context.Reply)!.Handler!(context, args);
-        context.Step.EndEntry(64);
+        context.Step.EndApply(64);
     }
 }

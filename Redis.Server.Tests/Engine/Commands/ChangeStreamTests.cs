@@ -481,10 +481,10 @@ internal sealed class ChangeStreamTests
 
     private void RunUpstream(string commands)
     {
-        _node.Context.Step.BeginEntry(new EntryPosition(1, 5), _node.Now);
+        _node.Context.Step.BeginApply(new EntryPosition(1, 5), _node.Now);
         ReplicationSource after = new SourceCommands(_node.Context).Run(new ReplicationSource(1, "redis", 6379),
             [.. commands.Split("; ").SelectMany(command => RespClient.Request(command.Split(' ')))]);
-        _node.Context.Step.EndEntry(maxExpiries: 0);
+        _node.Context.Step.EndApply(maxExpiries: 0);
         Assert.That(after.StopReason, Is.Empty);
     }
 

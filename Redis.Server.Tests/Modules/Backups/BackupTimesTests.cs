@@ -41,7 +41,7 @@ internal sealed class BackupTimesTests
 
     private BackupTimes At(long later)
     {
-        _context.Step.BeginEntry(new EntryPosition(1, ++_index), _now += later);
+        _context.Step.BeginApply(new EntryPosition(1, ++_index), _now += later);
         return Times;
     }
 

@@ -246,11 +246,11 @@ internal sealed class LogArchiveTests
 
         ArchiveState restored = new(context);
         restored.Restore(extras);
-        context.Step.BeginEntry(new EntryPosition(2, 10), Epoch);
+        context.Step.BeginApply(new EntryPosition(2, 10), Epoch);
         restored.OnTermBegan();
         Assert.That(
             restored.Current, Is.EqualTo(new ArchiveCheckpoint(LogPoint.Of(Entry(9)), 1, Epoch + 5, Epoch + 9)));
-        context.Step.BeginEntry(new EntryPosition(1, 2), Epoch);
+        context.Step.BeginApply(new EntryPosition(1, 2), Epoch);
         restored.OnTermBegan();
         Assert.That(restored.Current, Is.EqualTo(ArchiveCheckpoint.None));
 

@@ -19,7 +19,6 @@ internal static class PortableExponentials
     private const int LogSteps = 128;
 
     // If |x| exceeds ExponentLimit, e^x overflows or is zero. Above Saturation, e^-x is negligible next to e^x.
-    // Tests of the form !(magnitude < Saturation) are also true for NaN.
     private const double ExponentLimit = 800;
     private const double Saturation = 22;
 
@@ -77,8 +76,10 @@ internal static class PortableExponentials
     public static double Sinh(double x)
     {
         double magnitude = Math.Abs(x);
-        if (!(magnitude < Saturation))
-            return double.IsNaN(x) ? double.NaN : Math.CopySign(RoundedExp(magnitude, scale: -1), x);
+        if (double.IsNaN(x))
+            return double.NaN;
+        if (magnitude >= Saturation)
+            return Math.CopySign(RoundedExp(magnitude, scale: -1), x);
 
         // Both forms equal (e^x - e^-x) / 2, written in terms of t = e^x - 1 to avoid cancellation.
         double t = ExpMinusOne(magnitude);
@@ -88,8 +89,10 @@ internal static class PortableExponentials
     public static double Cosh(double x)
     {
         double magnitude = Math.Abs(x);
-        if (!(magnitude < Saturation))
-            return double.IsNaN(x) ? double.NaN : RoundedExp(magnitude, scale: -1);
+        if (double.IsNaN(x))
+            return double.NaN;
+        if (magnitude >= Saturation)
+            return RoundedExp(magnitude, scale: -1);
 
         if (magnitude < Ln2.High / 2)
         {
@@ -104,8 +107,10 @@ internal static class PortableExponentials
     public static double Tanh(double x)
     {
         double magnitude = Math.Abs(x);
-        if (!(magnitude < Saturation))
-            return double.IsNaN(x) ? double.NaN : Math.CopySign(1, x);
+        if (double.IsNaN(x))
+            return double.NaN;
+        if (magnitude >= Saturation)
+            return Math.CopySign(1, x);
 
         // tanh y = t / (t + 2) with t = e^2y - 1. Below 1, this is evaluated at y = -|x| and negated.
         double t = ExpMinusOne(magnitude < 1 ? -2 * magnitude : 2 * magnitude);

@@ -68,6 +68,10 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     /// <summary>Whether the key holds the stream, and events are appended to it. Thread-safe.</summary>
     public bool IsRecording => _options is not null && !IsStalled;
 
+    // Clients can delete or overwrite the key like any other. A stalled stream is checked every time, so that recording
+    // resumes once the key is usable.
+    private bool MustCheckKey => _needsReopen || IsStalled;
+
     private long ByteLimit => Math.Clamp(context.Budget.MaxMemory / ShareDivisor, MinBytes, MaxBytes);
 
     /// <summary>Whether a key is the stream, which is never evicted.</summary>
@@ -159,23 +163,15 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     /// <summary>Appends the collected events, and returns whether the stream has changed.</summary>
     public bool AppendPending()
     {
-        if (_options is null || (_pending.Length == 0 && !_needsReopen && !IsStalled))
+        if (_options is null || (_pending.Length == 0 && !MustCheckKey))
             return false;
 
         if (_pending.Length > BatchBytes)
             context.Budget.Announce(_pending.Length); // lets the node free memory first
 
         Keyspace keyspace = context.Databases[0];
-
-        // Clients can delete or overwrite the key like any other. If they may have, Reopen checks it first. A stalled
-        // stream is checked at every call, so that recording resumes once the key is usable.
-        StreamValue? stream = null;
-        if (!_needsReopen && !IsStalled)
-            stream = keyspace.FindForWrite(_key).Object as StreamValue;
-        stream ??= Reopen(keyspace);
-
         bool hasChanged = false;
-        if (stream is not null)
+        if (OpenForAppend(keyspace) is { } stream)
         {
             hasChanged = Append(stream);
             hasChanged |= Trim(stream, _options.MaxLength);
@@ -342,6 +338,9 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
         return null;
     }
 
+    private StreamValue? OpenForAppend(Keyspace keyspace) =>
+        !MustCheckKey && keyspace.FindForWrite(_key).Object is StreamValue stream ? stream : Reopen(keyspace);
+
     /// <summary>
     /// Finds or creates the stream after its key may have changed, and adds a reset event unless the stream still ends
     /// with the last event that was appended. Returns null if the key holds another type, or a stream whose ids are
@@ -351,10 +350,10 @@ internal sealed class ChangeStream(CommandContext context) : IKeyspaceObserver, 
     {
         RedisValue value = keyspace.Peek(_key);
         StreamValue? stream = value.Object as StreamValue;
-        // Intact means that the stream ends with our last event, and that no event has been dropped since. IsStalled
-        // still has its earlier value here, and is then decided anew. A missing key is no stall: it is created below.
-        bool isIntact = !IsStalled && stream?.LastId == _lastEventId;
-        IsStalled = !isIntact && !value.IsNone && !CanAppendTo(stream);
+        bool hasDroppedEvents = IsStalled;
+        bool isIntact = !hasDroppedEvents && stream?.LastId == _lastEventId;
+        bool isUsable = isIntact || value.IsNone || CanAppendTo(stream);
+        IsStalled = !isUsable;
         if (IsStalled)
             return null;
 

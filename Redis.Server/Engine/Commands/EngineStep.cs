@@ -28,13 +28,16 @@ internal sealed class EngineStep(CommandContext context)
     // A request's ordinal enters the seed above the bits that a log index uses.
     private const int OrdinalShift = 55;
 
+    // The group version that introduced the memory budget also gave replies a generator of their own.
+    private const int ForkedRandomVersion = GroupVersion.MemoryBudget;
+
     private readonly Databases _databases = context.Databases;
     private readonly ReplicatedState _state = context.State;
     private readonly DeterministicRandom _random = new();
+    private readonly StepMicroseconds _microseconds = new(context);
     private bool _isSeeded;
     private long _seed; // seeds the generator, together with the entry's term, at the step's first use of it
     private long _reads;
-    private long _microseconds; // 0 until the step asks for the time
 
     /// <summary>The entry being applied; for a read, the last applied one.</summary>
     public EntryPosition Entry { get; private set; }
@@ -46,7 +49,7 @@ internal sealed class EngineStep(CommandContext context)
     public long EntriesBegun { get; private set; }
 
     /// <summary>The last value of TIME that this node has generated for a read; 0 if there was none.</summary>
-    public long MicrosecondsOfLastRead { get; private set; }
+    public long MicrosecondsOfLastRead => _microseconds.OfLastRead;
 
     /// <summary>True while an entry is applied, false during a read. Only entries may change state.</summary>
     public bool IsApplying { get; private set; }
@@ -101,58 +104,30 @@ internal sealed class EngineStep(CommandContext context)
     /// buffers. If they came from <c>Random</c>, the entry's later commands would get different numbers on different
     /// nodes.
     /// </summary>
-    public DeterministicRandom RandomForReply
+    public DeterministicRandom ForkRandomForReply()
     {
-        get
-        {
-            // Fork and Copy both return a separate generator. Fork seeds it with a number drawn from Random. Copy
-            // clones Random without advancing it, so the next command draws the same numbers again. The choice has
-            // nothing to do with the memory budget, but belongs to the same group version.
-            if (context.Version >= GroupVersion.MemoryBudget)
-                return Random.Fork(); // advances the entry's generator once, however much the reply draws
-
-            // Older logs must keep their results. There, a reply to a script uses the entry's generator, since every
-            // node builds it in full. The exception is a reply that RAFT.ONCE captures and may drop midway
-            // (MayTruncate).
-            bool allNodesDrawAlike = context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply);
-            return allNodesDrawAlike ? Random : Random.Copy();
-        }
+        // Fork advances the entry's generator once, however much the reply draws.
+        return context.Version >= ForkedRandomVersion ? Random.Fork() : LegacyRandomForReply();
     }
 
     /// <summary>The value of TIME in a script or a transaction. As in Redis, it stands still within the step.</summary>
     /// <param name="clockOfRead">The node's clock, for a transaction that only reads. An entry ignores it.</param>
-    public long GetMicroseconds(Func<long>? clockOfRead = null)
-    {
-        if (context.Version < GroupVersion.ScriptMicroseconds)
-            return LeaderClockNow * 1000;
-
-        if (_microseconds == 0)
-        {
-            if (IsApplying)
-                _microseconds = _state.ScriptClock.Next(context.Now, context.Version);
-            else
-                _microseconds = clockOfRead?.Invoke() ?? NextMicrosecondsForRead();
-        }
-
-        return _microseconds;
-    }
+    public long GetMicroseconds(Func<long>? clockOfRead = null) => _microseconds.Get(clockOfRead);
 
     /// <summary>
     /// Starts one step of an entry. Its commands see the given time, and random numbers seeded from its position.
-    /// Despite their names, BeginEntry and EndEntry are called for each request: an entry with three requests gets
-    /// three pairs of calls, with <paramref name="ordinal"/> 0, 1 and 2. An entry without a request gets one pair.
+    /// <paramref name="ordinal"/> is the request's place in the entry, from 0. An entry without a request is one step.
     /// </summary>
-    public void BeginEntry(EntryPosition entry, long time, int ordinal = 0)
+    public void BeginApply(EntryPosition entry, long time, int ordinal = 0)
     {
         Entry = entry;
         if (ordinal == 0)
             EntriesBegun++;
-        _seed = entry.Index + ((long)ordinal << OrdinalShift);
+        ResetRandom(seed: entry.Index + ((long)ordinal << OrdinalShift));
         IsApplying = true;
         IsAbandoned = false;
         _databases.Now = time;
-        _isSeeded = false;
-        _microseconds = 0;
+        _microseconds.Reset();
         _databases.RecentChanges.BeginEntry(entry.Index, time);
         _databases.ShrinksValues = context.Version >= GroupVersion.MemoryBudget;
         _databases.StoredReplies.StopCountingExpired(time); // towards maxmemory
@@ -162,22 +137,13 @@ internal sealed class EngineStep(CommandContext context)
     }
 
     /// <summary>
-    /// Ends the step that BeginEntry started: serves the blocked commands whose keys are ready, deletes at most
+    /// Ends the step that BeginApply started: serves the blocked commands whose keys are ready, deletes at most
     /// <paramref name="maxExpiries"/> expired keys, and appends the step's events to the stream of changes.
     /// </summary>
-    public void EndEntry(int maxExpiries)
+    public void EndApply(int maxExpiries)
     {
         if (!IsAbandoned)
-        {
-            _state.Waiting.ServeReadyWaiters();
-            _databases.RemoveExpired(maxExpiries);
-            _databases.StoredReplies.ExpireDue(context.Now);
-            _state.Waiting.ServeReadyWaiters(); // a blocked consumer's stream may have just expired, with its group
-
-            // Appended events wake the readers of the stream of changes, and serving those may cause more events.
-            while (_state.Changes.AppendPending())
-                _state.Waiting.ServeReadyWaiters();
-        }
+            RunTriggeredWork(maxExpiries);
 
         _state.Changes.EndEntry();
         _state.ReplicatedWatches.EndEntry();
@@ -198,29 +164,38 @@ internal sealed class EngineStep(CommandContext context)
     public void BeginRead(EntryPosition at, long time)
     {
         Entry = at;
-        IsApplying = IsAbandoned = false;
+        IsApplying = false;
+        IsAbandoned = false;
         _databases.Now = time;
-        _seed = long.MinValue + _reads++; // far from the seeds of entries
+        ResetRandom(seed: long.MinValue + _reads++); // far from the seeds of entries
+        _microseconds.Reset();
+    }
+
+    private void RunTriggeredWork(int maxExpiries)
+    {
+        _state.Waiting.ServeReadyWaiters();
+        _databases.RemoveExpired(maxExpiries);
+        _databases.StoredReplies.ExpireDue(context.Now);
+        _state.Waiting.ServeReadyWaiters(); // a blocked consumer's stream may have just expired, with its group
+
+        // Appended events wake the readers of the stream of changes, and serving those may cause more events.
+        while (_state.Changes.AppendPending())
+            _state.Waiting.ServeReadyWaiters();
+    }
+
+    private void ResetRandom(long seed)
+    {
+        _seed = seed;
         _isSeeded = false;
-        _microseconds = 0;
     }
 
     /// <summary>
-    /// The value of TIME for a read. The leader's clock gives only milliseconds, so the microseconds count this node's
-    /// reads. Once an entry has used TIME in this millisecond, reads repeat that entry's value, because the next
-    /// microsecond belongs to the next entry.
+    /// Keeps the results of older logs. A reply that every node builds in full draws from the entry's generator. Any
+    /// other draws from a copy, so the next command gets the same numbers again.
     /// </summary>
-    private long NextMicrosecondsForRead()
+    private DeterministicRandom LegacyRandomForReply()
     {
-        long now = LeaderClockNow;
-        long valueOfLastEntry = _state.ScriptClock.LatestAt(now);
-        if (valueOfLastEntry >= now * 1000)
-            return valueOfLastEntry;
-
-        if (MicrosecondsOfLastRead / 1000 == now)
-            MicrosecondsOfLastRead = Math.Min(MicrosecondsOfLastRead + 1, (now * 1000) + 999);
-        else
-            MicrosecondsOfLastRead = ScriptClock.FirstOfRead(now, context.Version);
-        return MicrosecondsOfLastRead;
+        bool isBuiltInFullOnAllNodes = context.Request.RepliesToScript && !_state.Once.MayTruncate(context.Reply);
+        return isBuiltInFullOnAllNodes ? Random : Random.Copy();
     }
 }

@@ -67,7 +67,7 @@ internal sealed class OnceExecutor(CommandContext context)
     // buffer is bounded, because otherwise every node would run out of memory at the same entry.
     private RespWriter CapturedReply => field ??= new RespWriter { MayGrowTo = MayGrowCapturedReply };
 
-    private static ReadOnlySpan<byte> TooLong => "ERR it was done, but the answer is too long"u8;
+    private static ReadOnlySpan<byte> TooLongError => "ERR it was done, but the answer is too long"u8;
 
     private StoredReplies Replies => context.Databases.StoredReplies;
 
@@ -85,29 +85,26 @@ internal sealed class OnceExecutor(CommandContext context)
     public bool TryReplyToDuplicate(in OnceRequest request, out ReadOnlySpan<byte> repeated)
     {
         repeated = default;
-        if (Replies.TryFind(request.Token, request.Hash, context.Now, out StoredReply known))
+        if (Replies.TryFind(request.Token, request.Hash, context.Now, out StoredReply stored))
         {
-            if (!request.Fingerprint.Matches(known.Fingerprint))
+            if (!request.Fingerprint.Matches(stored.Fingerprint))
             {
                 context.Reply.Error(Errors.TokenReused);
             }
-            else if (known.Reply.IsEmpty) // the reply was too long to store
+            else if (stored.Reply.IsEmpty) // the reply was too long to store
             {
-                context.Reply.Error(TooLong);
+                context.Reply.Error(TooLongError);
             }
             else
             {
-                repeated = known.Reply;
-                Send(repeated, known.Version, context.Reply);
+                repeated = stored.Reply;
+                Send(repeated, stored.Version, context.Reply);
             }
 
             return true;
         }
 
-        // An earlier attempt also has no stored reply while it is blocked, or while its elements are just reserved.
-        BlockedClients blocked = context.Databases.Blocked;
-        BlockedClient? waiter = blocked.Find(request.Token) ?? blocked.Reservations.Find(request.Token)?.Waiter;
-        if (waiter is null)
+        if (FindBlockedAttempt(request.Token) is not { } waiter)
             return false;
 
         if (!request.Fingerprint.Matches(waiter.Once!.Fingerprint))
@@ -121,13 +118,13 @@ internal sealed class OnceExecutor(CommandContext context)
         return false;
     }
 
-    /// <summary>Starts capturing the reply of a request, in the given RESP version.</summary>
-    public void Begin(int version)
+    /// <summary>Starts capturing the reply of a request.</summary>
+    public void Begin(int respVersion)
     {
         long limit = context.Budget.MeasureBufferLimit();
         _bufferLimit = limit == MemoryBudget.Unlimited ? limit : Math.Min(limit, MaxStoredReplyBytes);
         _clientReply = context.Reply;
-        CapturedReply.Version = version;
+        CapturedReply.Version = respVersion;
         CapturedReply.ErrorWritten = _clientReply.ErrorWritten;
         context.Reply = CapturedReply;
         // Like a reply to a script, this reply is built on every node.
@@ -163,7 +160,7 @@ internal sealed class OnceExecutor(CommandContext context)
         {
             // An empty reply records that the request has run, but that its reply was too long to store.
             Replies.Add(request, [], context.Now + context.Options.OnceRetention);
-            reply.Error(TooLong);
+            reply.Error(TooLongError);
         }
         else if (context.State.Waiting.IsWaiting)
         {
@@ -217,6 +214,13 @@ internal sealed class OnceExecutor(CommandContext context)
             Store(once.Request, once.Version == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
     }
 
+    /// <summary>An earlier attempt has no stored reply while it is blocked, or has only reserved elements.</summary>
+    private BlockedClient? FindBlockedAttempt(ReadOnlySpan<byte> token)
+    {
+        BlockedClients blocked = context.Databases.Blocked;
+        return blocked.Find(token) ?? blocked.Reservations.Find(token)?.Waiter;
+    }
+
     /// <summary>
     /// Runs a blocked command. As for any command, a deterministic bug becomes an error reply instead of stopping every
     /// node.
@@ -236,10 +240,10 @@ internal sealed class OnceExecutor(CommandContext context)
     }
 
     /// <summary>Writes a captured reply, translated if the client now speaks another version of RESP.</summary>
-    private static void Send(ReadOnlySpan<byte> answer, int version, RespWriter reply)
+    private static void Send(ReadOnlySpan<byte> answer, int respVersion, RespWriter reply)
     {
         reply.ErrorCount += answer.StartsWith("-"u8) ? 1 : 0;
-        if (version == reply.Version)
+        if (respVersion == reply.Version)
             reply.Raw(answer);
         else if (!reply.IsMuted)
             ReplyTranslation.Write(answer, reply);

@@ -32,8 +32,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     private byte[] _changedKey = new byte[64];
     private int _changedKeyLength;
 
-    // The number of changes that the running command has made.
-    private int _changeCount;
+    private int _changesOfRunningCommand;
 
     // The database that the recorded commands have selected.
     private int _selectedDatabase;
@@ -81,7 +80,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     public void Run(Command command, CommandArgs args)
     {
         int errors = _context.Reply.ErrorCount;
-        _changeCount = 0;
+        _changesOfRunningCommand = 0;
         _isCommandRunning = true;
         try
         {
@@ -97,7 +96,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             return;
 
         EffectForm form = EffectFormOf(command);
-        if (_changeCount > 0 || IsRecordedWithoutChangedKey(form))
+        if (_changesOfRunningCommand > 0 || IsRecordedWithoutChangedKey(form))
             Record(form, command, args);
     }
 
@@ -170,8 +169,8 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
 
     public void OnModified(ReadOnlySpan<byte> key)
     {
-        _changeCount++;
-        if (_changeCount == 1)
+        _changesOfRunningCommand++;
+        if (_changesOfRunningCommand == 1)
         {
             if (key.Length > _changedKey.Length)
                 _changedKey = new byte[key.Length * 2];
@@ -186,7 +185,7 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
     {
     }
 
-    public void OnFlushed() => _changeCount++;
+    public void OnFlushed() => _changesOfRunningCommand++;
 
     public void OnEvent(int database, EventClass kind, ReadOnlySpan<byte> name, ReadOnlySpan<byte> key)
     {
@@ -263,10 +262,10 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
                 RecordPoppedMembers(args[1]);
                 break;
             case EffectForm.FieldExpiries or EffectForm.Persisted:
-                RecordFields(args, hasValues: false);
+                RecordFieldExpiries(args);
                 break;
             case EffectForm.FieldValues: // HSETEX
-                RecordFields(args, hasValues: true);
+                RecordFieldValues(args);
                 break;
             case EffectForm.Restored:
                 RecordValue(_context.Keyspace.Number, args[1]);
@@ -436,28 +435,35 @@ internal sealed class EffectRecorder : IEffects, IKeyspaceObserver
             .With("FORCE"u8).With("JUSTID"u8).With("LASTID"u8).With(group.LastDeliveredId);
     }
 
-    /// <summary>
-    /// Records the resulting state of the hash fields that a command names after FIELDS. In HSETEX, each is followed by
-    /// a value (hasValues); in commands such as HEXPIRE, it is not. A field that is gone or has expired becomes HDEL.
-    /// Before <see cref="GroupVersion.ReplicatedFieldExpiries"/>, a mere change of expiry is not recorded.
-    /// </summary>
-    private void RecordFields(CommandArgs args, bool hasValues)
+    /// <summary>Records HSETEX. The fields and values follow the word FIELDS and their number.</summary>
+    private void RecordFieldValues(CommandArgs args)
     {
+        const int WordsPerField = 2;
         HashValue? hash = Find<HashValue>(args[1]);
-        int wordsPerField = hasValues ? 2 : 1;
-        _ = FieldBlock.TryFind(args, wordsPerField, out int keywordAt, out int end);
-        bool recordsAll = hasValues || _context.Version >= GroupVersion.ReplicatedFieldExpiries;
-
-        // The fields follow the word FIELDS and their number. If a field has lost its expiry, the HSET of RecordField
-        // clears it on the replica.
-        for (int i = keywordAt + 2; i < end; i += wordsPerField)
+        _ = FieldBlock.TryFind(args, WordsPerField, out int keywordAt, out int end);
+        for (int i = keywordAt + 2; i < end; i += WordsPerField)
         {
             if (hash is null || !hash.Contains(args[i], _context.ExpiryCutoff))
                 Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
-            else if (!hasValues && FieldExpiryOf(hash, args[i]) is >= 0 and long time)
-                RecordFieldExpiry(args[1], args[i], time);
-            else if (recordsAll)
+            else
                 RecordField(args[1], args[i]);
+        }
+    }
+
+    /// <summary>Records a command such as HEXPIRE. The fields follow the word FIELDS and their number.</summary>
+    private void RecordFieldExpiries(CommandArgs args)
+    {
+        const int WordsPerField = 1;
+        HashValue? hash = Find<HashValue>(args[1]);
+        _ = FieldBlock.TryFind(args, WordsPerField, out int keywordAt, out int end);
+        for (int i = keywordAt + 2; i < end; i += WordsPerField)
+        {
+            if (hash is null || !hash.Contains(args[i], _context.ExpiryCutoff))
+                Begin(3, "HDEL"u8).With(args[1]).With(args[i]);
+            else if (FieldExpiryOf(hash, args[i]) is >= 0 and long time)
+                RecordFieldExpiry(args[1], args[i], time);
+            else if (_context.Version >= GroupVersion.ReplicatedFieldExpiries)
+                RecordField(args[1], args[i]); // its HSET clears the expiry on the replica
         }
     }
 

@@ -4,7 +4,6 @@ using Redis.Server.Engine.Entries;
 using Redis.Server.Engine.Formats;
 using Redis.Server.Engine.Memory;
 using Redis.Server.Engine.Once;
-using Redis.Server.Engine.Rdb;
 using Redis.Server.Engine.Scripting;
 using Redis.Server.Engine.Store;
 using Redis.Server.Engine.Tracking;
@@ -38,6 +37,7 @@ internal sealed class CommandRunner
     private readonly ApplyTimeAclCheck _rights;
     private readonly RequestDecoder _decoder;
     private readonly TransactionRunner _transactions;
+    private readonly InternalEntryRunner _internalEntries;
     private readonly Predicate<Command> _isRefusedWhenFull;
     private ReadOnlyMemory<byte> _runningPayload;
     private bool _runningHasToken;
@@ -64,6 +64,7 @@ internal sealed class CommandRunner
             (user, args) => ReplicatedUsers.Of(context).DenialOf(user, args, context.Version);
         _decoder = new RequestDecoder(context, _rights);
         _transactions = new TransactionRunner(context, this, _decoder, meter);
+        _internalEntries = new InternalEntryRunner(context, this);
         Prefetcher = new KeyPrefetcher(context);
         context.Observers = Observers = new LocalObservers(context);
     }
@@ -134,12 +135,9 @@ internal sealed class CommandRunner
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
-            // If it were not caught, the exception would stop every node, now and after each restart. Reply with an
-            // error instead, and replace the payload with a tick, an entry that only advances time.
+            // If it were not caught, the exception would stop every node, now and after each restart.
             ReplyInternalError(exception, replyAt);
-            request = default;
-            request.Payload = EntryPayload.TickBytes;
-            request.IsQuick = true;
+            PrepareTick(out request);
         }
     }
 
@@ -166,9 +164,7 @@ internal sealed class CommandRunner
         }
 
         _context.Reply.Error(Errors.Skipped);
-        request = default;
-        request.Payload = EntryPayload.TickBytes;
-        request.IsQuick = true;
+        PrepareTick(out request);
     }
 
     /// <summary>
@@ -190,7 +186,7 @@ internal sealed class CommandRunner
         in PreparedRequest request, EntryPosition entry, long time, EngineClient? client, int ordinal)
     {
         SetUpContextFor(request);
-        _context.Step.BeginEntry(entry, time, ordinal);
+        _context.Step.BeginApply(entry, time, ordinal);
 
         // A transaction with watched keys evicts later, in CheckWatchesAndEvict, because it may evict one of them.
         if (request.Watched.IsEmpty)
@@ -205,7 +201,7 @@ internal sealed class CommandRunner
     }
 
     /// <summary>The second half, which lets waiters and Redis replicas see the request's changes.</summary>
-    public void EndApply() => _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
+    public void EndApply() => _context.Step.EndApply(ExpiresActively ? MaxExpiriesPerEntry : 0);
 
     /// <summary>
     /// Applies an entry without a request, such as a leader's no-op or a membership change. Such an entry advances
@@ -215,14 +211,14 @@ internal sealed class CommandRunner
     public void ApplyRaftEntry(EntryPosition entry, long time, bool beginsTerm)
     {
         _context.Request = new CurrentRequest();
-        _context.Step.BeginEntry(entry, time);
+        _context.Step.BeginApply(entry, time);
         if (beginsTerm)
         {
             _context.State.Waiting.BeginTerm();
             _context.State.TermBegan?.Invoke();
         }
 
-        _context.Step.EndEntry(ExpiresActively ? MaxExpiriesPerEntry : 0);
+        EndApply();
     }
 
     /// <summary>
@@ -317,13 +313,13 @@ internal sealed class CommandRunner
         _context.Budget.Run(command, args, admittedBytes);
         client?.Database = _context.Keyspace.Number; // SELECT in a transaction may have changed it
         Observers.CallObserver = null;
-        if (!_context.Step.WillRunAgain)
-        {
-            _meter?.OnExecuted(command, args, started, _context.Reply.ErrorCount > errors, client,
-                _context.Reply.Length - replyStart);
-            if (client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && command is not ScriptCommand)
-                Observers.Invalidations.TrackRead(session, command, args);
-        }
+        if (_context.Step.WillRunAgain)
+            return;
+
+        bool hasFailed = _context.Reply.ErrorCount > errors;
+        _meter?.OnExecuted(command, args, started, hasFailed, client, _context.Reply.Length - replyStart);
+        if (client?.Tracking is { } session && command.Has(CommandFlags.ReadOnly) && command is not ScriptCommand)
+            Observers.Invalidations.TrackRead(session, command, args);
     }
 
     /// <summary>
@@ -335,6 +331,14 @@ internal sealed class CommandRunner
         _onDefect?.Invoke(exception);
         _context.Reply.Truncate(replyAt);
         _context.Reply.Error("ERR internal error, see the server's log"u8);
+    }
+
+    /// <summary>Replaces a request that cannot run with a tick, an entry that only advances time.</summary>
+    private static void PrepareTick(out PreparedRequest request)
+    {
+        request = default;
+        request.Payload = EntryPayload.TickBytes;
+        request.IsQuick = true;
     }
 
     private void SetUpContextFor(in PreparedRequest request)
@@ -379,7 +383,7 @@ internal sealed class CommandRunner
             if (payload[0] is EntryPayload.Command or EntryPayload.Transaction)
                 CheckAndRun(request, payload, client);
             else
-                ApplyInternalEntry(payload);
+                _internalEntries.Apply(payload);
         }
         catch (Exception exception) when (DeterministicFault.IsDeterministic(exception))
         {
@@ -416,84 +420,6 @@ internal sealed class CommandRunner
             RefuseForMemory(request, client);
         else
             Execute(request, client);
-    }
-
-    private void ApplyInternalEntry(ReadOnlySpan<byte> payload)
-    {
-        switch (payload[0])
-        {
-            case EntryPayload.Tick:
-                break;
-            case EntryPayload.Unblock:
-                ApplyUnblock(payload);
-                break;
-            case EntryPayload.Claim:
-                BookkeepingEntries++;
-                ClaimPayload.Apply(payload, _context);
-                break;
-            case EntryPayload.SessionEnded:
-                ApplySessionEnded(payload);
-                break;
-            case EntryPayload.ScriptAnswer:
-                break; // the waiting script read this entry as soon as it was committed
-            case EntryPayload.Options:
-                ApplyOptions(DataOptionsCodec.Decode(payload[1..]));
-                break;
-            case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
-                RaiseVersion(payload);
-                break;
-            case EntryPayload.MemberMemory:
-                _context.Budget.Members.Apply(payload[1..]);
-                break;
-            case byte kind when _context.State.EntryKinds.TryGetValue(kind, out EntryKind? registered):
-                if (kind == EntryPayload.Subscribers)
-                    BookkeepingEntries++;
-
-                registered.Apply(payload);
-                break;
-            default:
-                throw new UnknownEntryException($"the kind {payload[0]}");
-        }
-    }
-
-    private void ApplyUnblock(ReadOnlySpan<byte> payload)
-    {
-        (EntryPosition waiter, UnblockReason reason) = UnblockPayload.Read(payload);
-        if (reason == UnblockReason.Refused)
-            _context.State.Waiting.Refuse(waiter, UnblockPayload.Error(payload));
-        else
-            _context.State.Waiting.Unblock(waiter, reason);
-    }
-
-    /// <summary>Drops the blocked commands of a node's earlier sessions. A session is one run of its process.</summary>
-    private void ApplySessionEnded(ReadOnlySpan<byte> payload)
-    {
-        (int node, long currentSession) = SessionEndedPayload.Read(payload);
-        _context.State.Waiting.EndSessions(
-            node, currentSession, _context.State.Slots is { } guard ? guard.RefusalOf : null);
-    }
-
-    private void ApplyOptions(DataOptions options)
-    {
-        _once.OnOptionsChanging(options);
-        _context.Options = options;
-        _context.State.Changes.Configure(options.ChangeStream);
-    }
-
-    private void RaiseVersion(ReadOnlySpan<byte> payload)
-    {
-        // The proposer's memory follows the kind, the version, and a byte that only release 0.4.0 reads.
-        const int MemoryAt = 3;
-        if (_context.Version < GroupVersion.OrderedRights)
-            ReplicatedUsers.Of(_context).ResetRevision(); // earlier releases have no revision of the users
-
-        int former = _context.Version;
-        int proposed = payload[1];
-        _context.Version = Math.Max(_context.Version, proposed);
-        if (proposed > former && payload.Length > MemoryAt)
-            _context.Budget.Members.Apply(payload[MemoryAt..]);
-
-        _context.State.VersionRaised?.Invoke(former);
     }
 
     /// <summary>

@@ -66,13 +66,10 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
         }
 
         request.Payload = payload;
-
-        // A command that is newer than the group version takes the slow path too, where Resolve rejects it.
         bool isParsed = bytes[0] == EntryPayload.Command && !ranges.IsEmpty;
         if (!isParsed || known!.Since > context.Version)
-            return DecodeUnparsed(bytes, ref request);
+            return DecodeUnparsed(bytes, ref request); // this rejects a command that is newer than the group version
 
-        // The caller has parsed the command and looked it up already.
         _parser.Restore(ranges);
         request.Command = known;
         request.Args = _parser.Args(bytes);
@@ -174,15 +171,15 @@ internal sealed class RequestDecoder(CommandContext context, ApplyTimeAclCheck r
             ResumedDeadline = envelope.ResumedDeadline,
         };
 
-        // ReplyVersion is positive only if a header carries an idempotency token.
-        if (envelope.ReplyVersion > 0 && context.Version < GroupVersion.Once)
+        bool hasToken = envelope.ReplyVersion > 0;
+        if (hasToken && context.Version < GroupVersion.Once)
         {
             context.Reply.Error(Errors.NotSupportedByAll(OnceCommand.Row.Name)); // older members skip it too
             return EntryPayload.TickBytes;
         }
 
         request.StoredReplyVersion = envelope.ReplyVersion;
-        request.HasToken = envelope.ReplyVersion > 0;
+        request.HasToken = hasToken;
         request.Token = Envelope.AsMemory(envelope.Token, payload);
         return Envelope.AsMemory(envelope.Request, payload);
     }

@@ -108,7 +108,7 @@ internal struct ListPack
         int end = bytes.Length - 1;
         while (position < end)
         {
-            if (end - position < MaxEncodingLength && !HasCompleteEncoding(bytes[position..end]))
+            if (end - position < EncodingLength(bytes[position]))
                 return false;
             int size = ListPackCodec.SizeAt(bytes[position..]);
             if (size <= 0 || size > end - position)
@@ -188,8 +188,8 @@ internal struct ListPack
             int size = isShort ? 1 + length : ListPackCodec.SizeAt(bytes[position..]);
             if (leftToSkip == 0)
             {
-                // A short string of another length cannot match, and need not be decoded.
-                if ((!isShort || length == element.Text.Length) && this[position].Equals(element))
+                bool mayMatch = !isShort || length == element.Text.Length;
+                if (mayMatch && this[position].Equals(element))
                     return position;
                 leftToSkip = skip;
             }
@@ -202,18 +202,18 @@ internal struct ListPack
         return None;
     }
 
-    public void Append(in PackedElement element) => Splice(TerminatorAt, 0, element);
+    public void Append(in PackedElement element) => Splice(TerminatorAt, removed: 0, element);
 
-    public void Prepend(in PackedElement element) => Splice(HeaderSize, 0, element);
+    public void Prepend(in PackedElement element) => Splice(HeaderSize, removed: 0, element);
 
     /// <summary>
     /// Inserts an element at a position, shifting the rest, or appends it if the position is <see cref="None"/>.
     /// </summary>
     public void InsertBefore(int position, in PackedElement element) =>
-        Splice(position == None ? TerminatorAt : position, 0, element);
+        Splice(position == None ? TerminatorAt : position, removed: 0, element);
 
     public void InsertAfter(int position, in PackedElement element) =>
-        Splice(position + EntrySize(position), 0, element);
+        Splice(position + EntrySize(position), removed: 0, element);
 
     public void Replace(int position, in PackedElement element) =>
         Splice(position, EntrySize(position), element, isReplacement: true);
@@ -233,7 +233,7 @@ internal struct ListPack
         for (; removed < count && Storage[end] != ListPackCodec.End; removed++)
             end += EntrySize(end);
         int headerCount = HeaderCount;
-        Resize(position, end - position, 0);
+        Resize(position, removed: end - position, added: 0);
         if (headerCount != CountUnknown)
             SetHeaderCount(headerCount - removed);
         return Storage[position] == ListPackCodec.End ? None : position;
@@ -254,7 +254,7 @@ internal struct ListPack
         int count = Math.Min(Count + other.Count, CountUnknown);
         int at = TerminatorAt;
         ReadOnlySpan<byte> entries = other.Bytes[HeaderSize..^1];
-        Resize(at, 0, entries.Length);
+        Resize(at, removed: 0, added: entries.Length);
         entries.CopyTo(Storage[at..]);
         SetHeaderCount(count);
     }
@@ -410,14 +410,11 @@ internal struct ListPack
 
     private static bool IsOneByteInteger(byte first) => first < ListPackCodec.Text6;
 
-    /// <summary>
-    /// Whether the last 1 to 4 bytes hold the encoding of an entry, which gives its kind and size. That takes 5 bytes
-    /// for Text32, 2 from Integer13 to below Text32, and otherwise 1.
-    /// </summary>
-    private static bool HasCompleteEncoding(ReadOnlySpan<byte> rest)
+    /// <summary>The length of an entry's encoding, which gives its kind and size.</summary>
+    private static int EncodingLength(byte first) => first switch
     {
-        byte encoding = rest[0];
-        return encoding < ListPackCodec.Integer13
-            || (encoding < ListPackCodec.Text32 ? rest.Length >= 2 : encoding != ListPackCodec.Text32);
-    }
+        ListPackCodec.Text32 => MaxEncodingLength,
+        >= ListPackCodec.Integer13 and < ListPackCodec.Text32 => 2,
+        _ => 1,
+    };
 }

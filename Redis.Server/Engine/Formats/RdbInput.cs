@@ -18,7 +18,7 @@ internal sealed class RdbInput
 
     private readonly Stream? _source;
     private readonly byte[] _buffer;
-    private byte[] _compressed = [];
+    private byte[] _scratch = [];
     private int _position;
     private int _end;
 
@@ -259,28 +259,30 @@ internal sealed class RdbInput
         if ((long)length > ((long)compressedLength + 2) / 3 * Lzf.MaxMatch)
             throw CorruptionError($"LZF string of {compressedLength} bytes cannot expand to {length}");
 
-        ReadOnlySpan<byte> compressed;
-        if (compressedLength <= _end - _position)
-        {
-            compressed = _buffer.AsSpan(_position, compressedLength);
-            _position += compressedLength;
-        }
-        else if (compressedLength <= BufferSize)
-        {
-            if (_compressed.Length < compressedLength)
-                _compressed = new byte[(int)BitOperations.RoundUpToPowerOf2((uint)compressedLength)];
-            ReadExactly(_compressed.AsSpan(0, compressedLength));
-            compressed = _compressed.AsSpan(0, compressedLength);
-        }
-        else
-        {
-            compressed = ReadBytes(compressedLength);
-        }
-
+        ReadOnlySpan<byte> compressed = ReadTemporary(compressedLength);
         Charge?.Invoke(2L * length); // the expanded string, and the copy that the loaded value may make
         Allocating?.Invoke(length);
         byte[] result = GC.AllocateUninitializedArray<byte>(length);
         return Lzf.TryDecompress(compressed, result) ? result : throw CorruptionError("Damaged LZF string");
+    }
+
+    /// <summary>Reads bytes that stay valid only until the next read, which usually saves an allocation.</summary>
+    private Span<byte> ReadTemporary(int length)
+    {
+        if (length <= _end - _position)
+        {
+            Span<byte> buffered = _buffer.AsSpan(_position, length);
+            _position += length;
+            return buffered;
+        }
+
+        if (length > BufferSize)
+            return ReadBytes(length);
+
+        if (_scratch.Length < length)
+            _scratch = new byte[(int)BitOperations.RoundUpToPowerOf2((uint)length)];
+        ReadExactly(_scratch.AsSpan(0, length));
+        return _scratch.AsSpan(0, length);
     }
 
     private byte[] ReadBytes(int length)

@@ -135,8 +135,7 @@ internal sealed class BlockingCommands
 
         foreach (BlockedClient client in _clients.GetWaitersToWake(_context.Now))
         {
-            _parser.Parse(client.Frame, out _);
-            CommandArgs args = _parser.Args(client.Frame);
+            CommandArgs args = ParseCommandOf(client);
             Command command = _context.Table.Find(args[0])!;
             long nextCheckAt = command.WakesAt!(_context, args, client.Database, out ReadOnlySpan<byte> readyKey);
             if (!readyKey.IsEmpty)
@@ -340,18 +339,20 @@ internal sealed class BlockingCommands
             _clients.Remove(client);
 
         if (reply.ErrorCount > 0)
-        {
-            _parser.Parse(client.Frame, out _);
-            _context.Observers.OnBlockedCommandFailed(_context.Table.Find(_parser.Args(client.Frame)[0])!, isRefused);
-        }
+            _context.Observers.OnBlockedCommandFailed(_context.Table.Find(ParseCommandOf(client)[0])!, isRefused);
 
         Replies!.End(client.Id);
     }
 
-    private void Serve(BlockedClient client, byte[] key)
+    private CommandArgs ParseCommandOf(BlockedClient client)
     {
         _parser.Parse(client.Frame, out _);
-        CommandArgs args = _parser.Args(client.Frame);
+        return _parser.Args(client.Frame);
+    }
+
+    private void Serve(BlockedClient client, byte[] key)
+    {
+        CommandArgs args = ParseCommandOf(client);
         if (RefusalOf(client, args) is { Length: > 0 } refusal)
         {
             Replies!.OnRefused(client);

@@ -99,7 +99,7 @@ internal static class HashIteration
 
         // In a log entry, nodes without the client discard the reply (IsMuted) and skip the loop. It therefore has its
         // own generator, so that Step.Random gives later commands the same numbers on all nodes.
-        DeterministicRandom random = context.Step.RandomForReply;
+        DeterministicRandom random = context.Step.ForkRandomForReply();
         int firstLive = 0;
         for (long left = count; left > 0 && !context.Reply.IsMuted; left--)
             ReplyField(context.Reply, RandomField(context, hash, random, ref firstLive), hasValues);

@@ -150,8 +150,8 @@ internal static class SetRandom
             context.Reply.ArrayHeader((int)Math.Min(-count, int.MaxValue));
 
             // A negative count allows repeats. Nodes that discard the reply (IsMuted) skip the loop below. The loop
-            // therefore draws from RandomForReply, so that the replicated generator stays in step on all nodes.
-            DeterministicRandom random = context.Step.RandomForReply;
+            // therefore draws from its own fork, so that the replicated generator stays in step on all nodes.
+            DeterministicRandom random = context.Step.ForkRandomForReply();
             for (; count < 0 && !context.Reply.IsMuted; count++)
                 context.Reply.BulkString(set[random.Next(set.Count)]);
             return;

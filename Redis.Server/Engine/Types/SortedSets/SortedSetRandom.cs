@@ -40,7 +40,7 @@ internal static class SortedSetRandom
         SortedSetReplies.Header(context.Reply, count, hasScores);
         // In a log entry, nodes without the client discard the reply (IsMuted) and skip the loop. It therefore has its
         // own generator, so that Step.Random gives later commands the same numbers on all nodes.
-        DeterministicRandom random = context.Step.RandomForReply;
+        DeterministicRandom random = context.Step.ForkRandomForReply();
         for (; count > 0 && !context.Reply.IsMuted; count--)
         {
             SortedSetCursor cursor = set.Seek(random.Next(set.Count));

@@ -104,9 +104,9 @@ internal sealed class AppendOnlyCommands(CommandContext context, Action<Action> 
             int version = context.Version;
             // Enable all features of this release. Other members never run these commands; they receive a snapshot.
             context.Version = GroupVersion.Newest;
-            context.Step.BeginEntry(default, now());
+            context.Step.BeginApply(default, now());
             _position = _commands.Run(_position, commands.Span);
-            context.Step.EndEntry(maxExpiries: 0);
+            context.Step.EndApply(maxExpiries: 0);
             context.Version = version;
         });
         if (_position.StopReason.Length > 0)

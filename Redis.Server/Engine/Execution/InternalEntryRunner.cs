@@ -1,0 +1,94 @@
+using Redis.Server.Engine.Acl;
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Entries;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Rdb;
+using Redis.Server.Engine.Values;
+
+namespace Redis.Server.Engine.Execution;
+
+/// <summary>
+/// Applies the log entries that the servers propose themselves, as opposed to clients' commands and transactions. They
+/// settle blocked commands, change options, or raise the group version, the feature level that all members support. The
+/// first byte of a payload gives its kind, and modules can register further kinds.
+/// </summary>
+internal sealed class InternalEntryRunner(CommandContext context, CommandRunner runner)
+{
+    public void Apply(ReadOnlySpan<byte> payload)
+    {
+        switch (payload[0])
+        {
+            case EntryPayload.Tick:
+                break;
+            case EntryPayload.Unblock:
+                ApplyUnblock(payload);
+                break;
+            case EntryPayload.Claim:
+                runner.BookkeepingEntries++;
+                ClaimPayload.Apply(payload, context);
+                break;
+            case EntryPayload.SessionEnded:
+                ApplySessionEnded(payload);
+                break;
+            case EntryPayload.ScriptAnswer:
+                break; // the waiting script read this entry as soon as it was committed
+            case EntryPayload.Options:
+                ApplyOptions(DataOptionsCodec.Decode(payload[1..]));
+                break;
+            case EntryPayload.Version when payload[1] <= GroupVersion.Newest:
+                RaiseVersion(payload);
+                break;
+            case EntryPayload.MemberMemory:
+                context.Budget.Members.Apply(payload[1..]);
+                break;
+            case byte kind when context.State.EntryKinds.TryGetValue(kind, out EntryKind? registered):
+                if (kind == EntryPayload.Subscribers)
+                    runner.BookkeepingEntries++;
+
+                registered.Apply(payload);
+                break;
+            default:
+                throw new UnknownEntryException($"the kind {payload[0]}");
+        }
+    }
+
+    private void ApplyUnblock(ReadOnlySpan<byte> payload)
+    {
+        (EntryPosition waiter, UnblockReason reason) = UnblockPayload.Read(payload);
+        if (reason == UnblockReason.Refused)
+            context.State.Waiting.Refuse(waiter, UnblockPayload.Error(payload));
+        else
+            context.State.Waiting.Unblock(waiter, reason);
+    }
+
+    /// <summary>Drops the blocked commands of a node's earlier sessions. A session is one run of its process.</summary>
+    private void ApplySessionEnded(ReadOnlySpan<byte> payload)
+    {
+        (int node, long currentSession) = SessionEndedPayload.Read(payload);
+        context.State.Waiting.EndSessions(
+            node, currentSession, context.State.Slots is { } guard ? guard.RefusalOf : null);
+    }
+
+    private void ApplyOptions(DataOptions options)
+    {
+        context.State.Once.OnOptionsChanging(options);
+        context.Options = options;
+        context.State.Changes.Configure(options.ChangeStream);
+    }
+
+    private void RaiseVersion(ReadOnlySpan<byte> payload)
+    {
+        // The proposer's memory follows the kind, the version, and a byte that only release 0.4.0 reads.
+        const int MemoryAt = 3;
+        if (context.Version < GroupVersion.OrderedRights)
+            ReplicatedUsers.Of(context).ResetRevision(); // earlier releases have no revision of the users
+
+        int former = context.Version;
+        int proposed = payload[1];
+        context.Version = Math.Max(context.Version, proposed);
+        if (proposed > former && payload.Length > MemoryAt)
+            context.Budget.Members.Apply(payload[MemoryAt..]);
+
+        context.State.VersionRaised?.Invoke(former);
+    }
+}
