@@ -16,31 +16,29 @@ namespace Redis.Server.Engine.Scripting.Libraries;
 /// </remarks>
 internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, Action<int, string> log) : IDisposable
 {
-    // Each command that a script calls counts as this many Lua instructions, plus one per 16 bytes of its reply.
+    // Costs, in Lua instructions.
     private const int CallCost = 100;
-
-    // The instructions that are charged, from GroupVersion.ScriptCosts on, for waiting for the leader's reply (which
-    // takes a log entry) and for a line of redis.log.
-    private const int LeaderReplyCost = 50_000;
     private const int LogCost = 1000;
+    private const long LogCostPerByte = 8;
+    private const int ReplyBytesPerInstruction = 16;
+    private const int HashedBytesPerInstruction = 4;
 
-    // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
-    private const int SpareBytes = 64;
-
-    private readonly RespWriter _request = new();
-    private readonly RespWriter _reply = new();
+    private readonly ScriptCallBuffers _buffers = new(machine, context);
+    private readonly ScriptCallDispatcher _dispatcher = new(context);
 
     // Prices a command by the data that it processes. Null before GroupVersion.ScriptCosts.
     private readonly CommandCost? _cost = machine.IsMetered ? new CommandCost(context) : null;
 
-    // The longest request or reply of the current call.
-    private long _maxLength;
-    private ArgRange[] _ranges = new ArgRange[16]; // where each argument lies in _request
+    private enum ErrorMode
+    {
+        Raise,
+        ReturnAsValue,
+    }
 
     public IEnumerable<(string Name, LuaFunction Function)> Functions =>
     [
-        ("call", lua => Call(lua, raises: true)), ("pcall", lua => Call(lua, raises: false)), ("sha1hex", Sha1Hex),
-        ("log", Log),
+        ("call", lua => Call(lua, ErrorMode.Raise)), ("pcall", lua => Call(lua, ErrorMode.ReturnAsValue)),
+        ("sha1hex", Sha1Hex), ("log", Log),
         ("setresp", SetRespVersion), ("set_repl", SetReplication), ("acl_check_cmd", CheckPermission),
     ];
 
@@ -55,182 +53,77 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
     {
         Run = run;
         Version = 2;
-        // A script that runs as a read is allowed to fail if this node runs out of memory. A script in a log entry must
-        // not fail for that reason, because replicas would diverge.
-        bool isRead = !context.Step.IsApplying;
-        _reply.CanBeDropped = isRead;
-        _request.CanBeDropped = isRead;
-        _reply.MayGrowTo ??= length => context.Budget.MayBuffer(length - SpareBytes, _maxLength);
-        _request.MayGrowTo = _reply.MayGrowTo;
+        _buffers.BeginScript();
     }
 
-    public void Dispose()
-    {
-        _request.Dispose();
-        _reply.Dispose();
-    }
+    public void Dispose() => _buffers.Dispose();
 
     /// <summary>Implements redis.call, which raises a command's error, and redis.pcall, which returns it.</summary>
-    private int Call(LuaThread lua, bool raises)
+    private int Call(LuaThread lua, ErrorMode mode)
     {
-        if (!TryReadArguments(lua, out string problem))
-            return Fail(lua, problem, raises);
-        CommandArgs args = new(_request.Written, _ranges.AsSpan(0, lua.Top));
-        _reply.Clear();
-        Command? command = FindCommand(args);
-        if (RefusalOf(command, args) is { } refusal)
-            return Reject(lua, command, refusal, raises);
+        if (!_buffers.TryBeginCall(lua, out CommandArgs args, out string problem))
+            return Fail(lua, problem, mode);
+        _buffers.Reply.Clear();
+        Command? command = _dispatcher.FindCommand(args);
+        if (_dispatcher.RefusalOf(command, args, Run) is { } refusal)
+            return Reject(lua, command, refusal, mode);
 
-        NoteIfWrite(command!);
+        RecordIfWrite(command!);
         lua.Top = 0;
-        _cost?.Begin(command!, args);
-        Execute(command!, args);
-        long work = _cost?.End(command!, args) ?? 0;
-        _request.Clear(); // a long buffer must not outlive the call
-        machine.Spend(work);
-        return PushReply(lua, command!, raises);
+        ExecuteAndCharge(command!, args);
+        return PushReply(lua, command!, mode);
     }
 
-    private int Reject(LuaThread lua, Command? command, string refusal, bool raises)
+    private void ExecuteAndCharge(Command command, in CommandArgs args)
+    {
+        _cost?.Begin(command, args);
+        _buffers.Reply.Version = Version;
+        _dispatcher.Execute(command, args, _buffers.Reply);
+        long work = _cost?.End(command, args) ?? 0;
+        _buffers.ClearRequest();
+        machine.Spend(work);
+    }
+
+    /// <summary>Reports a command that the script may not call.</summary>
+    private int Reject(LuaThread lua, Command? command, string refusal, ErrorMode mode)
     {
         machine.Spend(CallCost);
         context.Observers.OnCallRejected(command, Encoding.Latin1.GetBytes(refusal));
         lua.Top = 0;
-        if (raises)
-            lua.PushPointer(machine.ErrorSentinel);
+        int pushed = PushSentinelIfRaising(lua, mode);
         ReplyToLua.PushError(lua, Encoding.Latin1.GetBytes(refusal));
-        return raises ? 2 : 1;
+        return pushed + 1;
     }
 
-    private int PushReply(LuaThread lua, Command command, bool raises)
+    private int PushReply(LuaThread lua, Command command, ErrorMode mode)
     {
-        bool isTooLong = IsTooLong(_reply);
-        machine.Charge(lua, CallCost + (isTooLong ? _maxLength : _reply.Length) / 16);
-        if (isTooLong)
+        RespWriter reply = _buffers.Reply;
+        if (_buffers.IsReplyTooLong)
         {
-            _reply.Clear();
-            return Fail(lua, $"the reply to '{command.Name}' is longer than the {_maxLength} bytes that the script may hold", raises);
+            machine.Charge(lua, CallCost + _buffers.MaxLength / ReplyBytesPerInstruction);
+            reply.Clear();
+            return Fail(lua, $"the reply to '{command.Name}' is longer than the {_buffers.MaxLength} bytes that the script may hold", mode);
         }
 
-        machine.Reserve(_reply.Length); // a metered machine stops the script if the reply does not fit
-        bool isError = _reply.Written[0] == '-';
-        if (raises && isError)
-            lua.PushPointer(machine.ErrorSentinel);
-        new ReplyToLua(machine, lua, _reply.Written).Push();
-        _reply.Clear();
-        return raises && isError ? 2 : 1;
+        machine.Charge(lua, CallCost + reply.Length / ReplyBytesPerInstruction);
+        machine.Reserve(reply.Length); // may stop the script at its memory limit
+        bool isError = reply.Written[0] == '-';
+        int pushed = isError ? PushSentinelIfRaising(lua, mode) : 0;
+        new ReplyToLua(machine, lua, reply.Written).Push();
+        reply.Clear();
+        return pushed + 1;
     }
 
-    /// <summary>The reply to a script that this node abandons, because it installs a snapshot or stops.</summary>
-    private static ReadOnlySpan<byte> Abandoned => "ERR this node gets a snapshot instead"u8;
-
-    /// <summary>Runs a command, with its reply redirected from the client to _reply.</summary>
-    private void Execute(Command command, CommandArgs args)
+    /// <summary>Call before pushing an error. Returns the number of values that it has pushed.</summary>
+    private int PushSentinelIfRaising(LuaThread lua, ErrorMode mode)
     {
-        RespWriter outer = context.Reply;
-        _reply.Version = Version;
-        _reply.UsesRedis70Format = context.Version < GroupVersion.NewerScriptReplies;
-        _reply.UsesShortestDigits = context.Version < GroupVersion.Redis88;
-        context.Reply = _reply;
-        context.Request.RepliesToScript = true;
-        context.Observers.OnCalling(isInScript: true);
-        try
-        {
-            if (context.Step.IsAbandoned)
-                _reply.Error(Abandoned); // a script can catch this, and go on until the machine stops it
-            else if (command.Has(CommandTraits.NodeLocalReply) && context.Version >= command.LeaderReplySince)
-                RunWithLeaderReply(command, args);
-            else if (command.Handler is not null)
-                context.Budget.Run(command, args); // the usual case: checks the memory, and runs the handler
-            else if (KeylessCommands.Has(command))
-                KeylessCommands.Run(command, args, context); // TIME, PING and the like, with deterministic replies
-            else
-                RunNodeLocal(Scripts.Of(context).NodeLocalHandlers(command)!, args);
-        }
-        finally
-        {
-            context.Reply = outer;
-            context.Request.RepliesToScript = false;
-        }
-
-        try
-        {
-            context.Observers.OnCalled(command, args, _reply.Written, isInScript: true);
-        }
-        catch (Exception exception)
-        {
-            throw NodeFaultException.From(exception); // observers are node-local, so this is not a script error
-        }
+        if (mode == ErrorMode.ReturnAsValue)
+            return 0;
+        lua.PushPointer(machine.ErrorSentinel);
+        return 1;
     }
 
-    /// <summary>Runs a command about the node, such as INFO, whose handler is outside the engine.</summary>
-    private void RunNodeLocal(NodeLocalHandler handler, CommandArgs args)
-    {
-        using RespWriter localReply = new() { Version = Version };
-        handler(args, localReply);
-        WriteLeaderReply(localReply);
-    }
-
-    /// <summary>Runs a command of the engine whose reply differs between nodes, such as OBJECT ENCODING.</summary>
-    private void RunWithLeaderReply(Command command, CommandArgs args)
-    {
-        using RespWriter localReply = new() { Version = Version };
-        context.Reply = localReply;
-        context.Run(command, args);
-        WriteLeaderReply(localReply);
-    }
-
-    /// <summary>
-    /// In a log entry, waits for the leader's reply and writes it in place of the local one, so that all replicas see
-    /// the same value. A script that runs on this node alone gets the local reply.
-    /// </summary>
-    private void WriteLeaderReply(RespWriter localReply)
-    {
-        context.Request.Work += LeaderReplyCost; // read by _cost when the call ends
-        if (Scripts.Of(context).Monitor.GetAgreedReply(localReply.Written.ToArray()) is { } agreed)
-            _reply.Raw(agreed);
-        else
-            _reply.Error(Abandoned);
-    }
-
-    private Command? FindCommand(CommandArgs args)
-    {
-        Command? command = context.Table.Find(args[0]);
-        if (command is { Subcommands.Count: > 0 } && args.Count > 1)
-            return context.Table.FindSubcommand(command, args[1]);
-        return command;
-    }
-
-    /// <summary>The error if the script may not call the command; null if it may.</summary>
-    private string? RefusalOf(Command? command, CommandArgs args)
-    {
-        if (command == null || command.Since > context.Version)
-            return "ERR Unknown Redis command called from script";
-        if (!command.Accepts(args.Count))
-            return "ERR Wrong number of args calling Redis command from script";
-
-        // Scripts may call blocking commands from the version InScriptsSince on, or in any version after DEBUG
-        // SET-DISABLE-DENY-SCRIPTS (ScriptsMayBlock).
-        bool isForScripts = !command.Has(CommandFlags.NoScript)
-            && (context.Version >= command.InScriptsSince || context.Options.ScriptsMayBlock);
-        if (!isForScripts || !HasImplementation(command))
-            return "ERR This Redis command is not allowed from script";
-        if (context.Request.Caller?.CheckScriptCall(command, args) is { } forbidden) // the user's ACL
-            return $"ERR {forbidden}";
-        if (context.State.Slots?.RefusalInScript(command, args) is { } slotError)
-            return slotError;
-        if (Run.IsReadOnly && command.MayWrite)
-            return "ERR Write commands are not allowed from read-only scripts.";
-        if (context.State.Forbids(command)) // the data are read-only, as under REPLICAOF
-            return System.Text.Encoding.ASCII.GetString(Errors.ReadOnly);
-
-        // As in Redis, a script that has begun to write may go on, so that it is not left half done.
-        if (Run.IsOverMaxMemory && command.DeniesOom(context.Version) && !Run.HasWritten)
-            return "OOM command not allowed when used memory > 'maxmemory'.";
-        return null;
-    }
-
-    private void NoteIfWrite(Command command)
+    private void RecordIfWrite(Command command)
     {
         // MayWrite also covers commands such as PUBLISH. RAFT.ONCE must learn of any such effect, so that it does not
         // let a retry run the script again after a transient error.
@@ -240,83 +133,15 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             Run = Run with { HasWritten = true };
     }
 
-    private bool HasImplementation(Command command) =>
-        command.Handler != null || KeylessCommands.Has(command) || IsNodeLocal(command);
-
-    private bool IsNodeLocal(Command command) =>
-        context.Version >= GroupVersion.ScriptNodeQueries && Scripts.Of(context).NodeLocalHandlers(command) is not null;
-
-    /// <summary>
-    /// Encodes the Lua arguments as a RESP request, as if a client had sent it. This begins a call, so it also sets the
-    /// call's length limit.
-    /// </summary>
-    private bool TryReadArguments(LuaThread lua, out string problem)
-    {
-        _maxLength = Math.Min(machine.MaxResultLength, context.Budget.MeasureBufferLimit());
-        int count = lua.Top;
-        problem = count == 0 ? "Please specify at least one argument for this redis lib call" : "";
-        _request.Clear();
-        _request.ArrayHeader(count);
-        if (_ranges.Length < count)
-            _ranges = new ArgRange[count * 2];
-        for (int i = 0; i < count && problem.Length == 0; i++)
-        {
-            switch (lua.TypeOf(i + 1))
-            {
-                case LuaType.String:
-                    Append(i, lua.Bytes(i + 1));
-                    break;
-                case LuaType.Number:
-                    AppendNumber(i, lua.Number(i + 1));
-                    break;
-                default:
-                    problem = "Lua redis lib command arguments must be strings or integers";
-                    break;
-            }
-        }
-
-        if (problem.Length == 0 && IsTooLong(_request))
-        {
-            problem = $"the arguments are longer than the {_maxLength} bytes that the script may hold";
-            _request.Clear();
-        }
-
-        return problem.Length == 0;
-    }
-
-    /// <summary>
-    /// Whether the written data exceeds the script's size limit. A writer discards its data (IsDropped) only when it
-    /// has to enlarge its buffer past the limit. Buffer capacities differ between nodes, so on some nodes the oversized
-    /// data may fit and not be discarded. Checking the length too gives the same result on every node.
-    /// </summary>
-    private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > _maxLength;
-
-    private void Append(int index, ReadOnlySpan<byte> text)
-    {
-        machine.Spend(LuaArguments.ValueCost * 2 + text.Length / 8);
-        _request.BulkString(text);
-        _ranges[index] = new ArgRange(_request.Length - text.Length - 2, text.Length); // before the CRLF
-    }
-
-    private void AppendNumber(int index, double value)
-    {
-        Span<byte> text = stackalloc byte[Numbers.MaxDoubleLength];
-        Append(index, text[..LuaNumbers.FormatArgument(value, context.Version >= GroupVersion.ScriptNumbers, text)]);
-    }
-
-    /// <summary>
-    /// Reports incorrect use of the library, like Redis's luaPushError. The error is raised, except that redis.pcall
-    /// returns it as a value.
-    /// </summary>
-    private int Fail(LuaThread lua, string problem, bool raises = true)
+    /// <summary>Reports incorrect use of the library, like Redis's luaPushError.</summary>
+    private int Fail(LuaThread lua, string problem, ErrorMode mode = ErrorMode.Raise)
     {
         lua.Top = 0;
-        if (raises)
-            lua.PushPointer(machine.ErrorSentinel);
+        int pushed = PushSentinelIfRaising(lua, mode);
         lua.NewTable(0, 1);
         lua.Push("ERR " + problem);
         lua.SetField(-2, "err"u8);
-        return raises ? 2 : 1;
+        return pushed + 1;
     }
 
     private int Sha1Hex(LuaThread lua)
@@ -325,7 +150,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
             return Fail(lua, "wrong number of arguments");
         ReadOnlySpan<byte> text = lua.TypeOf(1) is LuaType.String or LuaType.Number
             ? LuaArguments.Text(lua, 1, "sha1hex") : default;
-        machine.Charge(lua, text.Length / 4);
+        machine.Charge(lua, text.Length / HashedBytesPerInstruction);
         machine.Spend(CallCost);
         lua.Push(ScriptCache.ComputeDigest(text));
         return 1;
@@ -349,7 +174,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         {
             if (lua.TypeOf(i) is not (LuaType.String or LuaType.Number))
                 continue;
-            machine.Spend(lua.Bytes(i).Length * 8L);
+            machine.Spend(lua.Bytes(i).Length * LogCostPerByte);
             if (i > 2)
                 text.Add((byte)' ');
             text.AddRange(LuaArguments.Text(lua, i, "log"));
@@ -387,10 +212,9 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
 
     private int CheckPermission(LuaThread lua)
     {
-        if (!TryReadArguments(lua, out string problem))
+        if (!_buffers.TryBeginCall(lua, out CommandArgs args, out string problem))
             return Fail(lua, problem);
-        CommandArgs args = new(_request.Written, _ranges.AsSpan(0, lua.Top));
-        Command? command = FindCommand(args);
+        Command? command = _dispatcher.FindCommand(args);
         if (command == null || command.Since > context.Version)
             return Fail(lua, "Invalid command passed to redis.acl_check_cmd()");
         if (context.Version >= GroupVersion.PermissionQueryArity && !command.Accepts(args.Count))
@@ -398,7 +222,7 @@ internal sealed class RedisLibrary(LuaMachine machine, CommandContext context, A
         machine.Spend(CallCost);
 
         // This is only a query, so a denial is not recorded in ACL LOG.
-        lua.Push(context.Request.Caller?.CanRun(command, args) != false);
+        lua.Push(context.Request.Caller?.CanRun(command, args) ?? true);
         return 1;
     }
 }

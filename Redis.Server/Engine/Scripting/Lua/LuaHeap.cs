@@ -6,8 +6,8 @@ namespace Redis.Server.Engine.Scripting.Lua;
 /// <summary>
 /// Supplies the native memory of one Lua state. Its role depends on the group version:
 /// <list type="bullet">
-/// <item>From GroupVersion.ScriptCosts on, Lua's allocator is <see cref="WorkMeter"/>, which enforces a script's limits
-/// itself, and takes its blocks from Allocate, Resize and Free.</item>
+/// <item>From GroupVersion.ScriptCosts on, Lua's allocator is <see cref="MeteredAllocator"/>, which only takes its
+/// blocks from Allocate, Resize and Free. <see cref="WorkMeter"/> enforces a script's limits.</item>
 /// <item>Before that version, Lua's allocator is UnmeteredAllocator, which also charges and pauses the script. The
 /// remarks, Charged, PendingBytes, IsPauseDue, PauseForVerdict and IsOverLimit concern only this case.</item>
 /// </list>

@@ -1,0 +1,115 @@
+using Redis.Server.Engine.Commands;
+using Redis.Server.Engine.Formats;
+using Redis.Server.Engine.Scripting.Lua;
+
+namespace Redis.Server.Engine.Scripting.Libraries;
+
+/// <summary>
+/// Holds the RESP request and reply of the command that a script calls, within a length limit on which all nodes agree.
+/// </summary>
+internal sealed class ScriptCallBuffers(LuaMachine machine, CommandContext context) : IDisposable
+{
+    // Slack on the size limit, because RespWriter may reserve slightly more than it writes.
+    private const int SpareBytes = 64;
+
+    private readonly RespWriter _request = new();
+    private ArgRange[] _ranges = new ArgRange[16]; // where each argument lies in _request
+
+    public RespWriter Reply { get; } = new();
+
+    /// <summary>The limit for the request and for the reply of the current call.</summary>
+    public long MaxLength { get; private set; }
+
+    public bool IsReplyTooLong => IsTooLong(Reply);
+
+    public void BeginScript()
+    {
+        // A script that runs as a read is allowed to fail if this node runs out of memory. A script in a log entry must
+        // not fail for that reason, because replicas would diverge.
+        bool isRead = !context.Step.IsApplying;
+        Reply.CanBeDropped = isRead;
+        _request.CanBeDropped = isRead;
+        Reply.MayGrowTo ??= length => context.Budget.MayBuffer(length - SpareBytes, MaxLength);
+        _request.MayGrowTo = Reply.MayGrowTo;
+    }
+
+    /// <summary>
+    /// Sets the call's length limit, and encodes the values on Lua's stack as a request, as if a client had sent it.
+    /// </summary>
+    public bool TryBeginCall(LuaThread lua, out CommandArgs args, out string problem)
+    {
+        MaxLength = Math.Min(machine.MaxResultLength, context.Budget.MeasureBufferLimit());
+        if (EncodeRequest(lua) is { } error)
+        {
+            args = default;
+            problem = error;
+            return false;
+        }
+
+        args = new CommandArgs(_request.Written, _ranges.AsSpan(0, lua.Top));
+        problem = "";
+        return true;
+    }
+
+    /// <summary>Discards the request, so that a long buffer does not outlive its call.</summary>
+    public void ClearRequest() => _request.Clear();
+
+    public void Dispose()
+    {
+        _request.Dispose();
+        Reply.Dispose();
+    }
+
+    /// <summary>Returns an error message, or null on success.</summary>
+    private string? EncodeRequest(LuaThread lua)
+    {
+        int count = lua.Top;
+        _request.Clear();
+        _request.ArrayHeader(count);
+        if (count == 0)
+            return "Please specify at least one argument for this redis lib call";
+
+        if (_ranges.Length < count)
+            _ranges = new ArgRange[count * 2];
+        for (int i = 0; i < count; i++)
+        {
+            switch (lua.TypeOf(i + 1))
+            {
+                case LuaType.String:
+                    Append(i, lua.Bytes(i + 1));
+                    break;
+                case LuaType.Number:
+                    AppendNumber(i, lua.Number(i + 1));
+                    break;
+                default:
+                    return "Lua redis lib command arguments must be strings or integers";
+            }
+        }
+
+        if (!IsTooLong(_request))
+            return null;
+        _request.Clear();
+        return $"the arguments are longer than the {MaxLength} bytes that the script may hold";
+    }
+
+    /// <summary>
+    /// Whether the written data exceeds the script's size limit. A writer discards its data (IsDropped) only when it
+    /// has to enlarge its buffer past the limit. Buffer capacities differ between nodes, so on some nodes the oversized
+    /// data may fit and not be discarded. Checking the length too gives the same result on every node.
+    /// </summary>
+    private bool IsTooLong(RespWriter written) => written.IsDropped || written.Length > MaxLength;
+
+    private void Append(int index, ReadOnlySpan<byte> text)
+    {
+        int instructions = LuaArguments.ValueCost * 2 + text.Length / 8;
+        machine.Spend(instructions);
+        _request.BulkString(text);
+        _ranges[index] = new ArgRange(_request.Length - text.Length - 2, text.Length); // before the CRLF
+    }
+
+    private void AppendNumber(int index, double value)
+    {
+        Span<byte> text = stackalloc byte[Numbers.MaxDoubleLength];
+        Append(index, text[..LuaNumbers.FormatArgument(value, context.Version >= GroupVersion.ScriptNumbers, text)]);
+    }
+}
